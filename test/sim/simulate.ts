@@ -18,7 +18,7 @@ import { checkWhole, readLast } from "./recovery/liveness.ts";
 import { readEverywhere } from "./recovery/replicas.ts";
 import { isStrong, keysOf } from "./scenario/scenario.ts";
 import type { Scenario } from "./scenario/scenario.ts";
-import { countOutcomes, countStates } from "./states/run-states.ts";
+import { countOutcomes, countScenario, countStates } from "./states/run-states.ts";
 import { countSiblings } from "./states/siblings-states.ts";
 import { countStrong } from "./states/strong-states.ts";
 import { Trace } from "./world/trace.ts";
@@ -94,7 +94,7 @@ export async function simulate(
   const { operations } = world;
   const n = world.now.document.buckets.get(DEFAULT_BUCKET)?.n;
   const history: History = { operations, replicas, n, tellsExpired, collections, documents };
-  sometimes.note(`workload ${scenario.workload ?? "register"}`);
+  countScenario(scenario, sometimes);
   return {
     scenario,
     history,

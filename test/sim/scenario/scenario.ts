@@ -250,10 +250,7 @@ function drawBusy(
   const drawn = drawWorkload(rng.fork("workload"), scenario);
   const isAboutMembers =
     wanted.workload === "members" || rng.fork("members").fraction() < membersShare(wanted.workload);
-  const isAboutBuckets =
-    wanted.workload === "buckets" ||
-    ((wanted.workload === undefined || wanted.workload === "upgrade") &&
-      rng.fork("buckets change").fraction() < BUCKETS_SHARE);
+  const isAboutBuckets = rng.fork("buckets change").fraction() < bucketsShare(wanted.workload);
   const among = isAboutMembers ? withMembers(scenario, rng.fork("n changes")) : scenario;
   const played = withWorkload(
     isAboutBuckets ? withBuckets(among, rng.fork("read repair")) : among,
@@ -269,8 +266,9 @@ function drawBusy(
   return played.workload === "register" ? withExpiry(withForgetting(told)) : told;
 }
 
+/** More than half of the runs with followers, so that one campaign is about both. */
 function coordinatorsShare(workload: WantedWorkload | undefined): number {
-  return workload === "followers" ? 1 / 2 : COORDINATORS_SHARE;
+  return workload === "followers" ? 0.55 : COORDINATORS_SHARE;
 }
 
 function forgettingShare(workload: WantedWorkload | undefined): number {
@@ -282,6 +280,13 @@ function membersShare(workload: WantedWorkload | undefined): number {
   if (workload === "upgrade") return UPGRADES_WITH_MEMBERS_SHARE;
   if (workload === "followers" || workload === "coordinators") return 2 * MEMBERS_SHARE;
   return workload === undefined ? MEMBERS_SHARE : 0;
+}
+
+/** Where members change twice as often, buckets change half as often: together in a third of the runs again. */
+function bucketsShare(workload: WantedWorkload | undefined): number {
+  if (workload === "buckets") return 1;
+  if (workload === "followers" || workload === "coordinators") return BUCKETS_SHARE / 2;
+  return workload === undefined || workload === "upgrade" ? BUCKETS_SHARE : 0;
 }
 
 /** The workload of the clients; undefined: the seed draws it. */

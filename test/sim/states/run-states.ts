@@ -1,7 +1,19 @@
 import type { Operation } from "../../../src/checker/history.ts";
 import type { Sometimes } from "../../../src/checker/sometimes.ts";
+import type { Scenario } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
+
+/** So that a campaign tells how many of its runs were about what. */
+export function countScenario(scenario: Scenario, sometimes: Sometimes): void {
+  const { changesBuckets, coordinators, follows, joiners, workload = "register" } = scenario;
+  sometimes.note(`workload ${workload}`);
+  if (changesBuckets === true || joiners !== undefined) {
+    sometimes.note("runs that change members, N or buckets");
+  }
+  if (follows === true) sometimes.note("runs with followers");
+  if (coordinators !== undefined) sometimes.note("runs with nodes without data");
+}
 
 export function countOutcomes(operations: readonly Operation[], sometimes: Sometimes): void {
   const acknowledged = new Set<string>();
