@@ -75,13 +75,16 @@ class Window {
     );
   }
 
-  /** Whether few enough writes can have been stamped above the acknowledged one by then. */
+  /**
+   * Whether few enough writes can stand above the acknowledged one by then. Those with its own stamp can: among them the
+   * hash of the write id decides.
+   */
   #remembers(write: LogicalWrite, { acked, until }: { acked: Operation; until: number }): boolean {
     const { stamp } = acked;
     if (stamp === undefined || this.#newest - stamp > RECENT_STAMPS) return false;
     let above = 0;
     for (const [other, { stamp: theirs, call }] of this.#others) {
-      if (other === write || call > until || (theirs !== undefined && theirs <= stamp)) continue;
+      if (other === write || call > until || (theirs !== undefined && theirs < stamp)) continue;
       above += 1;
       if (above >= RECENT_MAX) return false;
     }

@@ -67,6 +67,11 @@ describe("which retries are held to it", () => {
     expect(verdictOf(FIRST, ...others(16), RETRY)).toBe("true");
   });
 
+  test("those with its own stamp count as newer ones", () => {
+    expect(verdictOf(FIRST, ...others(15, { stamp: FIRST.stamp }), RETRY)).toBe("false");
+    expect(verdictOf(FIRST, ...others(16, { stamp: FIRST.stamp }), RETRY)).toBe("true");
+  });
+
   test("older ones and later ones do not count, and unknown ones do", () => {
     expect(verdictOf(FIRST, ...others(16, { stamp: 99 }), RETRY)).toBe("false");
     expect(verdictOf(FIRST, ...others(16, { call: 6, end: 7 }), RETRY)).toBe("false");
