@@ -21,6 +21,8 @@ interface LogSegment {
 export class DiskImage {
   /** What readers see. An id has one character for each byte, so that sorted ids are in byte order. */
   #visible = new Map<string, Uint8Array>();
+  /** Those ids, sorted; undefined: not since a restart. */
+  #sorted: string[] | undefined;
   /** What no loss of power can take away any more; the segments hold what is newer. */
   readonly #durable = new Map<string, Uint8Array>();
   #durableBytes = 0;
@@ -57,15 +59,18 @@ export class DiskImage {
 
   /** In byte order. */
   entries(): readonly (readonly [key: Uint8Array, value: Uint8Array])[] {
-    const ids = [...this.#visible.keys()].toSorted((a, b) => (a < b ? -1 : 1));
-    return ids.map((id) => [latin1(id), this.#visible.get(id) ?? latin1("")]);
+    return this.#ids.map((id) => [latin1(id), this.#visible.get(id) ?? latin1("")]);
   }
 
   /** The keys between two others, in byte order. */
   keysBetween(after: Uint8Array, before: Uint8Array): readonly Uint8Array[] {
-    const [first, last] = [latin1Text(after), latin1Text(before)];
-    const ids = [...this.#visible.keys()].filter((id) => id > first && id < last);
-    return ids.toSorted((a, b) => (a < b ? -1 : 1)).map((id) => latin1(id));
+    const ids = this.#ids;
+    const first = countBelow(ids, `${latin1Text(after)}\0`);
+    return ids.slice(first, countBelow(ids, latin1Text(before))).map((id) => latin1(id));
+  }
+
+  get #ids(): readonly string[] {
+    return (this.#sorted ??= [...this.#visible.keys()].toSorted((a, b) => (a < b ? -1 : 1)));
   }
 
   /** Writes a batch to the current log file, where a restart finds it; readers do not see it yet. */
@@ -83,8 +88,14 @@ export class DiskImage {
   /** Shows the entry to readers. */
   reveal({ writes }: LogEntry): void {
     for (const { id, value } of writes) {
-      if (value === undefined) this.#visible.delete(id);
-      else this.#visible.set(id, value);
+      const wasThere = this.#visible.has(id);
+      if (value === undefined) {
+        if (wasThere) this.#sorted?.splice(countBelow(this.#sorted, id), 1);
+        this.#visible.delete(id);
+      } else {
+        if (!wasThere) this.#sorted?.splice(countBelow(this.#sorted, id), 0, id);
+        this.#visible.set(id, value);
+      }
       this.#unreadable.delete(id);
     }
   }
@@ -159,6 +170,7 @@ export class DiskImage {
     this.#fold();
     this.#segments = [{ entries: [], synced: 0 }];
     this.#visible = new Map(this.#durable);
+    this.#sorted = undefined;
   }
 
   /** Moves entries out of the logs that are on the disk for certain and have no uncertain entry before them. */
@@ -184,6 +196,17 @@ export class DiskImage {
       this.#durableBytes += sizeOf(id, value);
     }
   }
+}
+
+/** How many of the sorted ids lie before this one. */
+function countBelow(ids: readonly string[], id: string): number {
+  let [below, beyond] = [0, ids.length];
+  while (below < beyond) {
+    const middle = (below + beyond) >> 1;
+    if ((ids[middle] ?? "") < id) below = middle + 1;
+    else beyond = middle;
+  }
+  return below;
 }
 
 function sizeOf(id: string, value: Uint8Array | undefined): number {

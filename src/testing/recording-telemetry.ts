@@ -1,4 +1,3 @@
-import { assert } from "../core/assert.ts";
 import { METRICS } from "../ports/metrics.ts";
 import type { MetricName } from "../ports/metrics.ts";
 import type { LogFields, Logger, Metrics, Telemetry } from "../ports/telemetry.ts";
@@ -94,7 +93,6 @@ function seriesOf(
 
 function nameOf(metric: MetricName, labels: readonly string[]): string {
   const named = METRICS[metric].labels;
-  assert(labels.length === named.length, `${metric} has ${named.length} labels`);
-  const [first = ""] = labels;
-  return labels.length <= 1 ? first : labels.join("\n");
+  if (labels.length !== named.length) throw new Error(`${metric} has ${named.length} labels`);
+  return labels.length <= 1 ? (labels[0] ?? "") : labels.join("\n");
 }

@@ -1,18 +1,11 @@
 import { assert } from "../core/assert.ts";
 import type { Clock, Instant, Timer } from "../ports/clock.ts";
+import { EventHeap } from "./event-heap.ts";
 
 /** What the wall clock shows at instant 0, unless a test says otherwise. Any moment will do, as long as it is fixed. */
 const WALL_MS = 1_700_000_000_000;
 /** A run that takes longer than this in virtual time is not going to end. */
 const RUN_MS_MAX = 3_600_000;
-
-interface Event {
-  readonly at: Instant;
-  /** Events of one instant run in the order in which they were asked for. */
-  readonly sequence: number;
-  readonly action: () => void;
-  cancelled: boolean;
-}
 
 export interface VirtualTimeOptions {
   /**
@@ -20,6 +13,8 @@ export interface VirtualTimeOptions {
    * does that (`setImmediate`), a number of awaits does not.
    */
   readonly drain: () => Promise<void>;
+  /** Called whenever an event and all that it set in motion have ended. */
+  readonly onQuiescent?: (() => void) | undefined;
   readonly wallMs?: number;
 }
 
@@ -32,12 +27,13 @@ export interface VirtualTimeOptions {
 export class VirtualTime {
   readonly #drain: () => Promise<void>;
   readonly #wallMs: number;
-  readonly #heap: Event[] = [];
+  readonly #onQuiescent: (() => void) | undefined;
+  readonly #events = new EventHeap();
   #now: Instant = 0;
-  #sequence = 0;
   #stepping = false;
 
-  constructor({ drain, wallMs = WALL_MS }: VirtualTimeOptions) {
+  constructor({ drain, onQuiescent, wallMs = WALL_MS }: VirtualTimeOptions) {
+    this.#onQuiescent = onQuiescent;
     this.#drain = drain;
     this.#wallMs = wallMs;
   }
@@ -59,31 +55,14 @@ export class VirtualTime {
   /** Schedules an event of the world itself, such as a fault. Those of a process go through its clock. */
   after(delayMs: number, action: () => void): Timer {
     assert(!Number.isNaN(delayMs), "a delay is a number");
-    const at = this.#now + Math.max(0, delayMs);
-    const event: Event = { at, sequence: this.#sequence, action, cancelled: false };
-    this.#sequence += 1;
-    push(this.#heap, event);
-    return {
-      cancel() {
-        event.cancelled = true;
-      },
-    };
+    return this.#events.add(this.#now + Math.max(0, delayMs), action);
   }
 
   /** Runs the next event and lets its effects settle. @returns false when there is none. */
   async step(): Promise<boolean> {
-    assert(!this.#stepping, "one caller at a time drives the time line");
-    const event = this.#next();
-    if (event === undefined) return false;
-    pop(this.#heap);
-    this.#now = event.at;
-    this.#stepping = true;
-    try {
-      event.action();
-      await this.#drain();
-    } finally {
-      this.#stepping = false;
-    }
+    if (this.#events.nextAt === undefined) return false;
+    let left = 1;
+    await this.#runWhile(() => left-- > 0);
     return true;
   }
 
@@ -91,9 +70,8 @@ export class VirtualTime {
   async advance(ms: number): Promise<void> {
     const until = this.#now + ms;
     await this.#drain();
-    for (let next = this.#next(); next !== undefined && next.at <= until; next = this.#next()) {
-      await this.step();
-    }
+    this.#onQuiescent?.();
+    await this.#runWhile((nextAt) => nextAt !== undefined && nextAt <= until);
     this.#now = until;
   }
 
@@ -101,14 +79,15 @@ export class VirtualTime {
   async runUntil(condition: () => boolean, { withinMs = RUN_MS_MAX } = {}): Promise<void> {
     const until = this.#now + withinMs;
     await this.#drain();
-    while (!condition()) {
-      const next = this.#next();
-      if (next === undefined) {
+    this.#onQuiescent?.();
+    await this.#runWhile((nextAt) => {
+      if (condition()) return false;
+      if (nextAt === undefined) {
         throw new Error(`nothing is left to happen at ${this.#now} ms and the condition is false`);
       }
-      if (next.at > until) throw new Error(`the condition is false after ${withinMs} ms`);
-      await this.step();
-    }
+      if (nextAt > until) throw new Error(`the condition is false after ${withinMs} ms`);
+      return true;
+    });
   }
 
   /** Runs events until the promise settles, and hands on its value or error. */
@@ -122,9 +101,20 @@ export class VirtualTime {
     return promise;
   }
 
-  #next(): Event | undefined {
-    while (this.#heap[0]?.cancelled === true) pop(this.#heap);
-    return this.#heap[0];
+  /** One loop with one `await` for each event: a simulated run has 50,000 of them. */
+  async #runWhile(goesOn: (nextAt: Instant | undefined) => boolean): Promise<void> {
+    for (let at = this.#events.nextAt; goesOn(at); at = this.#events.nextAt) {
+      assert(!this.#stepping, "one caller at a time drives the time line");
+      this.#now = at ?? this.#now;
+      this.#stepping = true;
+      try {
+        this.#events.take()?.();
+        await this.#drain();
+        this.#onQuiescent?.();
+      } finally {
+        this.#stepping = false;
+      }
+    }
   }
 }
 
@@ -197,39 +187,4 @@ export class VirtualClock implements Clock {
     if (this.#state === "running") action();
     else if (this.#state === "paused") this.#held.push(action);
   }
-}
-
-function before(a: Event, b: Event): boolean {
-  return a.at < b.at || (a.at === b.at && a.sequence < b.sequence);
-}
-
-/** The binary heap of Williams (CACM 1964): the children of `i` are `2i + 1` and `2i + 2`. */
-function push(heap: Event[], event: Event): void {
-  let at = heap.length;
-  heap.push(event);
-  while (at > 0) {
-    const parent = (at - 1) >> 1;
-    const above = heap[parent];
-    if (above === undefined || !before(event, above)) break;
-    heap[at] = above;
-    at = parent;
-  }
-  heap[at] = event;
-}
-
-function pop(heap: Event[]): void {
-  const last = heap.pop();
-  if (last === undefined || heap.length === 0) return;
-  let at = 0;
-  for (;;) {
-    const left = heap[2 * at + 1];
-    const right = heap[2 * at + 2];
-    if (left === undefined) break;
-    const child = right !== undefined && before(right, left) ? 2 * at + 2 : 2 * at + 1;
-    const smaller = heap[child];
-    if (smaller === undefined || !before(smaller, last)) break;
-    heap[at] = smaller;
-    at = child;
-  }
-  heap[at] = last;
 }

@@ -70,6 +70,8 @@ export class Layout {
   readonly #unions = new Map<number, readonly (readonly NodeId[])[]>();
   /** Buckets that are alike share one object. */
   readonly #sets = new WeakMap<Bucket, (ReplicaSet | undefined)[]>();
+  /** A node asks for its own with every heartbeat. */
+  #others: { readonly of: NodeId; readonly ids: readonly NodeId[] } | undefined;
 
   /** The same for every permutation of `members`, so every node computes the same from its peer list. */
   constructor({ number, members, kept = NOTHING_KEPT, transfer }: LayoutParts) {
@@ -118,7 +120,13 @@ export class Layout {
 
   /** All members but this one. */
   others(node: NodeId): readonly NodeId[] {
-    return this.members.map(({ id }) => id).filter((id) => id !== node);
+    if (this.#others?.of !== node) {
+      this.#others = {
+        of: node,
+        ids: this.members.map(({ id }) => id).filter((id) => id !== node),
+      };
+    }
+    return this.#others.ids;
   }
 
   member(id: NodeId): Member {

@@ -304,7 +304,8 @@ export class Wholeness {
   /** Who is taken for dead has nothing to say any more. */
   #peers(): readonly NodeId[] {
     const { layout } = this.#modules.document();
-    return layout.others(this.#options.id).filter((peer) => !layout.isDead(peer));
+    const others = layout.others(this.#options.id);
+    return layout.transfer === undefined ? others : others.filter((peer) => !layout.isDead(peer));
   }
 }
 

@@ -5,12 +5,12 @@ import { join } from "node:path";
 import process from "node:process";
 import type { ChunkReport, ReportedFailure } from "./chunk-report.ts";
 import { belowFloors } from "../states/floors.ts";
-import { SIM_FLAGS, SIM_MAIN } from "./sim-process.ts";
+import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
 
 /** Seeds per process: few enough that a crash costs little, many enough for the process to warm up. */
-const CHUNK_SEEDS = 250;
+const CHUNK_SEEDS = 500;
 /** A chunk that takes longer is taken to hang. */
-const CHUNK_MS_MAX = 1_800_000;
+const CHUNK_MS_MAX = 3_600_000;
 const OUTPUT_LINES_KEPT = 60;
 
 export interface NightlyOptions {
@@ -107,7 +107,7 @@ function chunksOf({ from, seeds }: NightlyOptions): Chunk[] {
 function runChunk({ from, seeds }: Chunk, { args, out }: NightlyOptions): Promise<ChunkReport> {
   const file = join(out, `chunk-${from}.json`);
   const range = ["--from", String(from), "--seeds", String(seeds), "--report", file];
-  const child = spawn(process.execPath, [...SIM_FLAGS, SIM_MAIN, ...range, ...args], {
+  const child = spawn(process.execPath, [...CAMPAIGN_FLAGS, SIM_MAIN, ...range, ...args], {
     stdio: ["ignore", "pipe", "pipe"],
     timeout: CHUNK_MS_MAX,
   });

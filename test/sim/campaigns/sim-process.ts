@@ -7,18 +7,19 @@ import { buildOf } from "../../support/build-of.ts";
 export const SIM_MAIN = join(buildOf(undefined), "test/sim/main.js");
 /**
  * These flags save a seventh of the processor time (`time node … --from 1 --seeds 150`), and more in short runs. The
- * first one keeps processes that share the cores from collecting garbage on threads of their own. Inlining costs a
- * process more than it saves before hundreds of seeds. The last flag helps because errors are a part of every run;
- * `npm run sim`, which replays a failed seed, leaves it out and shows the stacks. For the others see ../../kv.
+ * first one keeps processes that share the cores from collecting garbage on threads of their own. The last flag
+ * helps because errors are a part of every run; `npm run sim`, which replays a failed seed, leaves it out and shows the
+ * stacks. For the others see ../../kv.
  */
-export const SIM_FLAGS = [
+export const CAMPAIGN_FLAGS = [
   "--single-threaded",
   "--min-semi-space-size=32",
   "--max-semi-space-size=32",
   "--no-allocation-site-pretenuring",
-  "--no-turbo-inlining",
   "--stack-trace-limit=0",
 ];
+/** Inlining costs a process more than it saves in its first dozens of seeds. */
+const SIM_FLAGS = [...CAMPAIGN_FLAGS, "--no-turbo-inlining"];
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface SimEnded {

@@ -20,8 +20,7 @@ export class SeenDocuments {
     for (const machine of machines) {
       const { document } = machine;
       if (document === undefined || document.version === FIRST_VERSION) continue;
-      if (!machine.isServing) continue;
-      if (this.#last.get(machine)?.document === document) continue;
+      if (this.#last.get(machine)?.document === document || !machine.isServing) continue;
       const seen = { node: machine.id, at, document };
       this.#last.set(machine, seen);
       this.#all.push(seen);

@@ -104,11 +104,8 @@ export class World {
     const { changesBuckets, joiners, upgrade } = scenario;
     const isWatched = changesBuckets === true || joiners !== undefined || upgrade !== undefined;
     this.documents = isWatched ? new SeenDocuments() : undefined;
-    const drainAndLook = async (): Promise<void> => {
-      await drain();
-      this.documents?.look(this.machines, this.time.now());
-    };
-    this.time = new VirtualTime({ drain: isWatched ? drainAndLook : drain, wallMs: WALL_MS });
+    const onQuiescent = (): void => this.documents?.look(this.machines, this.time.now());
+    this.time = new VirtualTime({ drain, onQuiescent, wallMs: WALL_MS });
     const count = scenario.nodes + (scenario.joiners ?? 0);
     const ids = Array.from({ length: count }, (_, i) => parseNodeId(`n${i + 1}`));
     const { n, r, w, recordCacheBytes, clockOffsetMaxMs, heartbeatEveryMs } = scenario;
