@@ -42,7 +42,9 @@ class Follower {
 
   /** Between two questions. */
   pause(): Promise<void> {
-    return this.#world.pause(this.#pauseMsMax * this.#rng.fraction() ** 3);
+    // Not `**`, whose last digit differs between versions of Node.js: a seed is the same run on all of them.
+    const share = this.#rng.fraction();
+    return this.#world.pause(this.#pauseMsMax * (share * share * share));
   }
 
   /** Asks one of the nodes once. @returns whether it was told that nothing else has changed */
