@@ -79,7 +79,7 @@ async function writeAbove(
   const above = newest > newestSeen ? newest : newestSeen;
   const stamp = stampAfter({ own: minted.stamp, newest: above });
   const { writeId } = plan.identity;
-  const version = versionOf(plan, { ...minted, stamp });
+  const version = versionOf(plan, { stamp, actor: minted.actor, latest: minted.latest });
   // With the writes that this node's own replica remembers: replicas that remember the same store these very bytes.
   const remembered = mergeRecent(recentOf(stamp, plan.identity), recent);
   const record = encodeRecord(plan.key, version, remembered);

@@ -36,8 +36,8 @@ export async function mintStamp(plan: WritePlan, stamps: Stamps): Promise<Minted
  * @throws as {@link mintStamp}
  */
 export async function mintPromptly(plan: WritePlan, stamps: Stamps): Promise<Minted & Dot> {
-  const dot = await minted(plan, () => stamps.mintPromptly());
-  return { ...dot, latest: stamps.latest(END_OF_TIME) };
+  const { stamp, actor } = await minted(plan, () => stamps.mintPromptly());
+  return { stamp, actor, latest: stamps.latest(END_OF_TIME) };
 }
 
 async function minted<T>(plan: WritePlan, mint: () => T | Promise<T>): Promise<T> {

@@ -90,7 +90,7 @@ async function askForDigests(
     },
     modules,
   );
-  checkEnd(await round.run(), { plan, quorum, failures: round.failures });
+  checkEnd(await round.run(), { plan, quorum, round });
   return quorum;
 }
 
@@ -117,20 +117,24 @@ async function fetchRecords(
     },
     modules,
   );
-  checkEnd(await round.run(), { plan, quorum, failures: round.failures });
+  checkEnd(await round.run(), { plan, quorum, round });
   return quorum;
 }
 
 function checkEnd(
   end: RoundEnd,
-  at: { readonly plan: ReadPlan; readonly quorum: ReadQuorum; readonly failures: string },
+  at: {
+    readonly plan: ReadPlan;
+    readonly quorum: ReadQuorum;
+    readonly round: Pick<Round<unknown>, "failures">;
+  },
 ): void {
   if (end === "met") return;
   const r = at.plan.r + at.plan.extra;
   const { acked } = at.quorum;
   throw new KvError(
     end === "deadline" ? "read-timeout" : "read-unavailable",
-    `${acked} of ${r} required replicas answered${at.failures}`,
+    `${acked} of ${r} required replicas answered${at.round.failures}`,
     { needed: r, acked },
   );
 }

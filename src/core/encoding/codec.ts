@@ -48,7 +48,10 @@ export class ByteWriter {
 
   hex(value: string): void {
     this.#reserve(value.length / 2);
-    this.#length += this.#buffer.write(value, this.#length, "hex");
+    // These texts are short: a call of Buffer's own `write` takes longer than the whole loop.
+    for (let at = 0; at + 1 < value.length; at += 2) {
+      this.#buffer[this.#length++] = (digitAt(value, at) << 4) | digitAt(value, at + 1);
+    }
   }
 
   /** At most 255 ISO 8859-1 characters, length first. */
@@ -56,7 +59,7 @@ export class ByteWriter {
     assert(value.length <= 255, "a short text has at most 255 characters");
     this.u8(value.length);
     this.#reserve(value.length);
-    this.#length += this.#buffer.write(value, this.#length, "latin1");
+    for (let at = 0; at < value.length; at++) this.#buffer[this.#length++] = value.charCodeAt(at);
   }
 
   /** CRC-32 of what was written from `start` on, continuing from `seed`. */
@@ -96,6 +99,12 @@ export class ByteWriter {
     grown.set(this.written());
     this.#buffer = grown;
   }
+}
+
+/** Of a hexadecimal digit in either case. */
+function digitAt(text: string, at: number): number {
+  const code = text.charCodeAt(at);
+  return (code & 0xf) + (code >> 6) * 9;
 }
 
 /** The bytes end before the field does, or hold something that no writer produces. */

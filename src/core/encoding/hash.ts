@@ -6,6 +6,7 @@ import { hash as cryptoHash, crc32 as zlibCrc32, timingSafeEqual } from "./nativ
  * bytes, twice for 100 (Node 20). Most messages and keys are that short.
  */
 const TABLE_BYTES_MAX = 256;
+const ASCII_MAX = 0x7f;
 
 /** SHA-256 reads its input in blocks of this size. */
 const BLOCK_BYTES = 64;
@@ -37,7 +38,14 @@ export function crc32(bytes: Uint8Array, seed = 0, start = 0, end: number = byte
 
 /** CRC-32 of the text's UTF-8 bytes, without creating them. */
 export function crc32OfText(text: string): number {
-  return zlibCrc32(text);
+  if (text.length > TABLE_BYTES_MAX) return zlibCrc32(text);
+  let crc = ~0;
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code > ASCII_MAX) return zlibCrc32(text);
+    crc = tabled((crc ^ code) & 0xff) ^ (crc >>> 8);
+  }
+  return ~crc >>> 0;
 }
 
 function tabled(index: number): number {

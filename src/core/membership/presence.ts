@@ -13,17 +13,11 @@ import type { Standing } from "./suspicion.ts";
  */
 export type Presence = "away" | "connected" | "answered" | "met" | "late" | "prompt";
 
-const STEPS: Readonly<Record<Presence, number>> = {
-  away: 0,
-  connected: 1,
-  answered: 2,
-  met: 3,
-  late: 4,
-  prompt: 5,
-};
+/** The highest first, because that is where peers are found as a rule. */
+const STEPS: readonly Presence[] = ["prompt", "late", "met", "answered", "connected", "away"];
 
 export function isAtLeast(presence: Presence, step: Presence): boolean {
-  return STEPS[presence] >= STEPS[step];
+  return STEPS.indexOf(presence) <= STEPS.indexOf(step);
 }
 
 /** What a node has noticed of another member. */

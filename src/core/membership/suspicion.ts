@@ -72,6 +72,11 @@ export class Suspicion {
     return this.#silent;
   }
 
+  /** The peer is prompt, whatever time it is. */
+  get isSpotless(): boolean {
+    return !this.#silent && this.#lateUntil === Number.NEGATIVE_INFINITY;
+  }
+
   /** @returns the id by which the caller reports what becomes of this request. */
   sent(now: number, waitsFor?: Patience): number {
     this.#silentSince ??= now;
@@ -130,6 +135,7 @@ export class Suspicion {
 
   /** Must be called often, because a peer is found silent only here. */
   judge(now: number): void {
+    if (now >= this.#lateUntil) this.#lateUntil = Number.NEGATIVE_INFINITY;
     if (this.#silentSince !== undefined && now - this.#silentSince > this.patienceMs()) {
       this.#silent = true;
     }

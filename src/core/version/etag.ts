@@ -3,6 +3,10 @@ import { crc32OfText, hash32 } from "../encoding/hash.ts";
 import type { Stamp } from "../hlc.ts";
 import type { VersionIdentity } from "./version.ts";
 
+/** What is left of a safe integer above so many digits fits into 31 bits, and so do they. */
+const HALF_DIGITS = 5;
+const HALF = 36 ** HALF_DIGITS;
+
 /** A strong ETag: the same for one version on every node, and different for any two versions of a key. */
 export function etagOf({ stamp, writeId }: VersionIdentity): string {
   return `"${base36(stamp)}-${base36(hash32(EMPTY_BYTES, crc32OfText(writeId)))}"`;
@@ -15,7 +19,10 @@ export function stampOfEtag(etag: string): Stamp | undefined {
   return Number.isSafeInteger(stamp) ? (stamp as Stamp) : undefined;
 }
 
-/** `toString(36)` is slow for a number beyond 31 bits; for a BigInt it takes less than half the time. */
+/** `toString(36)` is slow for a number beyond 31 bits, so it gets two halves. */
 function base36(whole: number): string {
-  return BigInt(whole).toString(36);
+  const low = whole % HALF;
+  const high = (whole - low) / HALF;
+  const lowText = (low | 0).toString(36);
+  return high === 0 ? lowText : (high | 0).toString(36) + lowText.padStart(HALF_DIGITS, "0");
 }

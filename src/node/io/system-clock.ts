@@ -1,3 +1,4 @@
+import { performance } from "node:perf_hooks";
 import type { Clock } from "../../ports/clock.ts";
 
 /** The machine's clocks and this process's event loop. */

@@ -3,7 +3,7 @@ import type { Signs } from "../../core/membership/presence.ts";
 import { Suspicion } from "../../core/membership/suspicion.ts";
 import type { Standing, SuspicionOptions } from "../../core/membership/suspicion.ts";
 import type { DirectoryState, HeartbeatAnswer } from "../../core/messages/heartbeat.ts";
-import type { Instant } from "../../ports/clock.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
 
 /** The weight of the newest round trip in the smoothed one. */
 const ROUND_TRIP_WEIGHT = 0.25;
@@ -68,12 +68,14 @@ export class KnownMember {
     this.#hasAsked = true;
   }
 
-  signs(isConnected: boolean, now: number): Signs {
+  signs(isConnected: boolean, clock: Pick<Clock, "now">): Signs {
+    const { suspicion } = this;
     return {
       isConnected,
       hasAnswered: this.#hasAnswered,
       hasAsked: this.#hasAsked,
-      standing: this.suspicion.standing(now),
+      // Every round asks this of each replica, and reading the clock would be most of it.
+      standing: suspicion.isSpotless ? "prompt" : suspicion.standing(clock.now()),
     };
   }
 

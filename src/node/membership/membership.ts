@@ -291,7 +291,7 @@ export class Membership {
 
   #signs(peer: NodeId): Signs {
     const isConnected = this.transport.peerState(peer).kind === "connected";
-    return this.#members.get(peer)?.signs(isConnected, this.#modules.clock.now()) ?? STRANGER;
+    return this.#members.get(peer)?.signs(isConnected, this.#modules.clock) ?? STRANGER;
   }
 
   /** The peer is prompt and, as far as it says, has everything that it acknowledged. */

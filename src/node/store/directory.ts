@@ -94,6 +94,8 @@ export class Directory {
   /** For use while nobody else writes to the storage. */
   readonly #storeAlone: Store = (writes) => this.#modules.storage.batch(writes, { sync: true });
   #identity: Identity;
+  /** That of the identity. Every write asks for it. */
+  #actor: ActorId;
   #format: number;
   #position: number;
   #becoming: Promise<void> = Promise.resolve();
@@ -105,6 +107,7 @@ export class Directory {
   ) {
     this.#modules = modules;
     this.#identity = found.identity;
+    this.#actor = actorOf(found.identity);
     this.#format = found.identity.format;
     this.#position = found.position;
     this.lease = found.lease;
@@ -190,8 +193,7 @@ export class Directory {
   }
 
   get actor(): ActorId {
-    const { directoryId } = this.#identity;
-    return parseActorId(directoryId + actorEpochOf(this.#identity).toString(16).padStart(8, "0"));
+    return this.#actor;
   }
 
   /** What this node announces. Its peers remember it, and so find out when a later directory of this node has less. */
@@ -287,6 +289,7 @@ export class Directory {
       const identity = { ...next(this.#identity), format: this.#format };
       await store([identityWrite(identity), ...entries]);
       this.#identity = identity;
+      this.#actor = actorOf(identity);
     };
     const turn = this.#becoming.then(become);
     this.#becoming = turn.catch(() => {});
@@ -326,6 +329,10 @@ function sinceOf(found: Identity | undefined, nowMs: number): number {
 function nextEpoch(now: Identity, rng: Rng): number {
   const step = 1 + Math.floor(rng.fraction() * EPOCH_STEP_MAX);
   return Math.max(now.startEpoch, actorEpochOf(now)) + step;
+}
+
+function actorOf(identity: Identity): ActorId {
+  return parseActorId(identity.directoryId + actorEpochOf(identity).toString(16).padStart(8, "0"));
 }
 
 function actorEpochOf({ actorEpoch, startEpoch }: Identity): number {

@@ -268,7 +268,14 @@ export class HttpApi {
     const fail = (error: unknown): void => exchange.fail(error, this.#modules.telemetry);
     try {
       const handled = this.#dispatch(exchange);
-      if (handled instanceof Promise) void handled.catch(fail).then(() => exchange.releaseBody());
+      if (!(handled instanceof Promise)) return;
+      void handled.then(
+        () => exchange.releaseBody(),
+        (error: unknown) => {
+          fail(error);
+          exchange.releaseBody();
+        },
+      );
     } catch (error) {
       fail(error);
     }

@@ -2,7 +2,7 @@ import { createHmac } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { crc32, equalMacs, hash32, Mac } from "../../../../src/core/encoding/hash.ts";
+import { crc32, crc32OfText, equalMacs, hash32, Mac } from "../../../../src/core/encoding/hash.ts";
 import { bytes, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
@@ -127,5 +127,12 @@ describe("a MAC", () => {
         mac.map((byte, at) => (at === 31 ? byte ^ 1 : byte)),
       ),
     ).toBe(false);
+  });
+});
+
+test("the CRC-32 of a text is that of its UTF-8 bytes", () => {
+  const texts = fc.oneof(fc.string({ maxLength: 300, size: "max" }), fc.string({ unit: "binary" }));
+  forAll([texts], (text) => {
+    expect(crc32OfText(text)).toBe(naiveCrc32(utf8(text)));
   });
 });

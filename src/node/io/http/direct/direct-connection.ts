@@ -1,6 +1,7 @@
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import { concatBytes } from "../../../../core/encoding/bytes.ts";
+import { AnswerHeads } from "./answer-heads.ts";
 import { WholeAnswer } from "./whole-answer.ts";
 import { RequestReader } from "./whole-request.ts";
 import type { WholeRequest } from "./whole-request.ts";
@@ -18,6 +19,7 @@ interface DirectModules {
 }
 
 interface ConnectionModules extends DirectModules {
+  readonly heads: AnswerHeads;
   readonly socket: Socket;
   readonly toNodeHttp: (socket: Socket) => void;
 }
@@ -41,8 +43,9 @@ export function readDirectly(opts: DirectOptions, { server, serve }: DirectModul
   if (listener === undefined) throw new Error("node:http takes connections by an event");
   server.removeAllListeners("connection");
   const toNodeHttp = (socket: Socket): void => void listener.call(server, socket);
+  const heads = new AnswerHeads();
   server.on("connection", (socket) => {
-    new DirectConnection(opts, { server, serve, socket, toNodeHttp }).open();
+    new DirectConnection(opts, { heads, server, serve, socket, toNodeHttp }).open();
   });
 }
 
@@ -71,12 +74,13 @@ class DirectConnection {
   constructor(opts: DirectOptions, modules: ConnectionModules) {
     this.#opts = opts;
     this.#modules = modules;
-    const { socket } = modules;
+    const { heads, socket } = modules;
     this.#reader = new RequestReader(socket);
     const seconds = Math.floor(opts.clientIdleTimeoutMs / 1_000);
     this.#answers = {
+      heads,
       socket,
-      keepAlive: `Connection: keep-alive\r\nKeep-Alive: timeout=${seconds}\r\n`,
+      keepAlive: `\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${seconds}\r\n\r\n`,
       left: (isLast) => this.#left(isLast),
     };
   }

@@ -1,13 +1,11 @@
-import { STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import type { Answer } from "../answer/answer.ts";
-
-/** What may not stand in a header: node:http refuses the same. */
-const NO_HEADER_TEXT = /[^\t\x20-\x7e\x80-\xff]/;
+import type { AnswerHeads } from "./answer-heads.ts";
 
 interface AnswerModules {
   readonly socket: Socket;
-  /** The header `Keep-Alive` of connections that stay open. */
+  readonly heads: AnswerHeads;
+  /** How the head ends on connections that stay open. */
   readonly keepAlive: string;
   /** The whole answer has left. */
   readonly left: (isLast: boolean) => void;
@@ -38,16 +36,11 @@ export class WholeAnswer implements Answer {
   }
 
   writeHead(status: number, headers: readonly string[]): void {
-    let text = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
+    const { heads, keepAlive } = this.#modules;
     for (let at = 0; at < headers.length; at += 2) {
-      const name = headers[at] ?? "";
-      const value = headers[at + 1] ?? "";
-      if (NO_HEADER_TEXT.test(value))
-        throw new Error(`'${name}' has a character that no header has`);
-      if (name === "Connection") this.#isLast = value === "close";
-      text += `${name}: ${value}\r\n`;
+      if (headers[at] === "Connection") this.#isLast = headers[at + 1] === "close";
     }
-    this.#text = `${text}${this.#isLast ? "" : this.#modules.keepAlive}\r\n`;
+    this.#text = heads.text(status, headers) + (this.#isLast ? "\r\n\r\n" : keepAlive);
     this.headersSent = true;
   }
 

@@ -1,3 +1,4 @@
+import { performance } from "node:perf_hooks";
 import type { RequestHead } from "./request-head.ts";
 
 /** Version, trace, parent and flags; a version after 00 may say more (W3C Trace Context, 3.2). */
