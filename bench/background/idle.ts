@@ -4,9 +4,8 @@ import { usageOf } from "../processes.ts";
 import { programOf } from "./options.ts";
 import type { BackgroundOptions } from "./options.ts";
 
-/** By then nodes have compared what little they hold, and V8 has compiled what runs again and again. */
-const SETTLE_MS = 20_000;
-const SECONDS = 15;
+/** By then nodes have compared what little they hold, and have begun to rest. */
+const SETTLE_MS = 50_000;
 
 /** Nobody asks the cluster for anything. */
 export async function idle(options: BackgroundOptions): Promise<string> {
@@ -25,8 +24,8 @@ export async function idle(options: BackgroundOptions): Promise<string> {
   await sleep(SETTLE_MS);
   const pids = Object.values(cluster.nodes).map(({ pid }) => pid);
   const before = usageOf(pids).cpuSeconds;
-  await sleep(1_000 * SECONDS);
-  const share = (usageOf(pids).cpuSeconds - before) / SECONDS / pids.length;
+  await sleep(1_000 * options.seconds);
+  const share = (usageOf(pids).cpuSeconds - before) / options.seconds / pids.length;
   return (
     `idle: ${options.nodes} nodes with ${options.buckets} buckets, ` +
     `each takes ${(100 * share).toFixed(2)} % of a core`

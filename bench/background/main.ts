@@ -21,6 +21,7 @@ try {
       missed: { type: "string", default: "20000" },
       nodes: { type: "string", default: "3" },
       buckets: { type: "string", default: "1" },
+      seconds: { type: "string", default: "15" },
       rate: { type: "string", default: "0" },
       profile: { type: "string" },
     },
@@ -30,6 +31,7 @@ try {
     missed: atLeastOne("missed", values.missed),
     nodes: atLeastOne("nodes", values.nodes),
     buckets: atLeastOne("buckets", values.buckets),
+    seconds: atLeastOne("seconds", values.seconds),
     rate: Number(values.rate),
     profile: values.profile,
   };

@@ -9,6 +9,8 @@ export interface BackgroundOptions {
   /** Of the idle cluster, like the buckets. */
   readonly nodes: number;
   readonly buckets: number;
+  /** For how long an idle cluster is measured. */
+  readonly seconds: number;
   /** Requests a second that clients send meanwhile; 0: none. */
   readonly rate: number;
   /** A folder for a profile of each process. */

@@ -1,4 +1,3 @@
-import type { NodeId } from "../core/ids.ts";
 import type { ClusterDocument } from "../core/layout/cluster-document.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Minter } from "../ports/minter.ts";
@@ -16,15 +15,14 @@ import { FreshStamps } from "./membership/fresh-stamps.ts";
 import { Heartbeats } from "./membership/heartbeats.ts";
 import type { Introductions } from "./peers/introductions.ts";
 import type { Membership } from "./membership/membership.ts";
+import type { RestOptions } from "./membership/rest.ts";
 import type { Store } from "./store/store.ts";
 import type { Upkeep } from "./upkeep.ts";
 import { PeerServer } from "./peers/peer-server.ts";
 import type { Reports } from "./peers/reports.ts";
 
-export interface PeeringOptions {
-  readonly id: NodeId;
+export interface PeeringOptions extends RestOptions {
   readonly clockOffsetMaxMs: number;
-  readonly heartbeatEveryMs: number;
 }
 
 interface PeeringModules {

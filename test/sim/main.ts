@@ -35,7 +35,7 @@ Runs whole clusters on virtual time, and checks whether they keep their promises
   --seeds 1000 [--from N]     run this many seeds: fresh ones, or those from N on
       --mode lww | siblings | strong   all runs with buckets of this mode
       --workload register | set | counter | churn | sessions | forgetting | members |
-                          buckets | coordinators | followers | lone-faults | upgrade
+                          buckets | coordinators | followers | lone-faults | rests | upgrade
       --traces                print what identifies each run: equal lines, equal behaviour
   --seed 42 [--trace]         run one seed; --trace prints every event
   --config FILE.json          run one scenario, in the form that a failure prints

@@ -137,6 +137,7 @@ export const OPTIONS = {
   peerConnectTimeoutMs: milliseconds(1_000, { min: 10, max: 60_000 }),
   peerSilenceMs: milliseconds(1_000, { min: 50, max: 60_000 }),
   heartbeatEveryMs: internal(milliseconds(200, { min: 10, max: 10_000 })),
+  restAfterMs: internal(milliseconds(30_000, { min: 10, max: 86_400_000 })),
   peerSuspectAfterMinMs: internal(milliseconds(300, { min: 10, max: 60_000 })),
   peerSuspectAfterMaxMs: internal(milliseconds(600, { min: 10, max: 60_000 })),
   peerSuspectInFlightMax: internal(count(16, { min: 1, max: 10_000_000 })),

@@ -72,6 +72,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   peerSilenceMs:
     "how long a peer may be silent with requests unanswered before its connection is closed",
   heartbeatEveryMs: "pause between two heartbeats to a peer, with jitter",
+  restAfterMs: "time without requests or news after which a member sends heartbeats more rarely",
   peerSuspectAfterMinMs:
     "shortest silence, with requests unanswered, after which a peer becomes suspect and is asked last",
   peerSuspectAfterMaxMs:

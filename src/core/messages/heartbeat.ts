@@ -132,18 +132,37 @@ export function encodeHeartbeatAnswer(writer: ByteWriter, answer: HeartbeatAnswe
   encodeDirectory(writer, answer.directory);
   writer.u32(answer.documentVersion);
   writer.u64(answer.wallMs);
-  writer.u8(
-    (answer.resynchronising ? FLAG_RESYNCHRONISING : 0) |
-      (answer.readOnly ? FLAG_READ_ONLY : 0) |
-      (answer.transferring ? FLAG_TRANSFERRING : 0) |
-      (answer.claims === true ? FLAG_CLAIMS : 0) |
-      (answer.listening === true ? FLAG_LISTENING : 0) |
-      (answer.counts === true ? FLAG_COUNTS : 0) |
-      (answer.lagging === true ? FLAG_LAGGING : 0) |
-      (answer.wantsReport === true ? FLAG_WANTS_REPORT : 0),
-  );
+  writer.u8(flagsOf(answer));
   const { fence, compared, floor, highestFence } = answer.floor;
   for (const stamp of [fence, compared, floor, highestFence]) writer.u64(stamp);
+}
+
+function flagsOf(answer: HeartbeatAnswer): number {
+  return (
+    (answer.resynchronising ? FLAG_RESYNCHRONISING : 0) |
+    (answer.readOnly ? FLAG_READ_ONLY : 0) |
+    (answer.transferring ? FLAG_TRANSFERRING : 0) |
+    (answer.claims === true ? FLAG_CLAIMS : 0) |
+    (answer.listening === true ? FLAG_LISTENING : 0) |
+    (answer.counts === true ? FLAG_COUNTS : 0) |
+    (answer.lagging === true ? FLAG_LAGGING : 0) |
+    (answer.wantsReport === true ? FLAG_WANTS_REPORT : 0)
+  );
+}
+
+/** Whether the answers differ in nothing but the time. */
+export function saysTheSame(a: HeartbeatAnswer, b: HeartbeatAnswer): boolean {
+  return (
+    a.directory.position === b.directory.position &&
+    a.directory.startEpoch === b.directory.startEpoch &&
+    a.directory.directoryId === b.directory.directoryId &&
+    a.documentVersion === b.documentVersion &&
+    flagsOf(a) === flagsOf(b) &&
+    a.floor.fence === b.floor.fence &&
+    a.floor.compared === b.floor.compared &&
+    a.floor.floor === b.floor.floor &&
+    a.floor.highestFence === b.floor.highestFence
+  );
 }
 
 /** @throws DecodeError; the answer then counts as none. */

@@ -5,7 +5,7 @@ import { decodeHeartbeatAnswer } from "../../core/messages/heartbeat.ts";
 import type { HeartbeatAnswer } from "../../core/messages/heartbeat.ts";
 import { encodeRequest, envelopeOf } from "../../core/messages/request.ts";
 import type { PeerRequest } from "../../core/messages/request.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Reply } from "../../ports/transport.ts";
 import type { Heard } from "./known-member.ts";
@@ -27,17 +27,31 @@ export interface BeatsModules {
   readonly onTold: () => void;
 }
 
+interface Asking {
+  /** What the peer is asked, called when it is sent. */
+  readonly question: (peer: NodeId) => PeerRequest;
+  /** What stands in for `heartbeatEveryMs` while the node rests. */
+  readonly restPauseMs?: () => number | undefined;
+}
+
+/** The newest heartbeat to a peer. */
+interface Beat {
+  readonly at: Instant;
+  readonly next: Timer;
+  /** The next one is put off, because the node rested. */
+  readonly isRare: boolean;
+}
+
 /** Asks every peer how it is, on a new connection at once, then every `heartbeatEveryMs`. */
 export class Beats {
   readonly #everyMs: number;
-  readonly #modules: BeatsModules & { readonly question: (peer: NodeId) => PeerRequest };
-  readonly #timers = new Map<NodeId, Timer>();
+  readonly #modules: BeatsModules & Asking;
+  readonly #beats = new Map<NodeId, Beat>();
   #closed = false;
 
-  /** @param modules `question`: what the peer is asked, called when it is sent */
   constructor(
     { heartbeatEveryMs }: { readonly heartbeatEveryMs: number },
-    modules: BeatsModules & { readonly question: (peer: NodeId) => PeerRequest },
+    modules: BeatsModules & Asking,
   ) {
     this.#everyMs = heartbeatEveryMs;
     this.#modules = modules;
@@ -46,26 +60,41 @@ export class Beats {
   /** A peer that is connected by now has been asked already. */
   start(): void {
     const { peers } = this.#modules.membership;
-    for (const peer of peers) if (!this.#timers.has(peer)) this.beat(peer);
+    for (const peer of peers) if (!this.#beats.has(peer)) this.beat(peer);
   }
 
   /** Asks the peer now, then periodically for as long as it is a member. Without a connection nothing is sent. */
   beat(peer: NodeId): void {
-    const { clock, membership, rng } = this.#modules;
+    const { clock, membership, restPauseMs, rng } = this.#modules;
     if (this.#closed) return;
-    if (!membership.has(peer)) return void this.#timers.delete(peer);
+    if (!membership.has(peer)) return void this.#beats.delete(peer);
     this.#ask(peer);
-    const delayMs = Math.round(this.#everyMs * (1 - JITTER + 2 * JITTER * rng.fraction()));
-    this.#timers.get(peer)?.cancel();
-    this.#timers.set(
-      peer,
-      clock.after(delayMs, () => this.beat(peer)),
-    );
+    const rareMs = restPauseMs?.();
+    const everyMs = rareMs ?? this.#everyMs;
+    const delayMs = Math.round(everyMs * (1 - JITTER + 2 * JITTER * rng.fraction()));
+    this.#beats.get(peer)?.next.cancel();
+    const next = clock.after(delayMs, () => this.beat(peer));
+    this.#beats.set(peer, { at: clock.now(), next, isRare: rareMs !== undefined });
+  }
+
+  /**
+   * A node at rest asks back whoever asks it, unless that is the peer's own asking back. So a peer that has news, or never
+   * rests, is asked as often as ever, and between two nodes at rest question and answer travel together.
+   */
+  askBack(peer: NodeId): void {
+    const beat = this.#beats.get(peer);
+    if (beat?.isRare !== true) return;
+    if (this.#modules.clock.now() - beat.at >= this.#everyMs / 2) this.beat(peer);
+  }
+
+  /** Asks at once all whose next heartbeat was put off. */
+  wake(): void {
+    for (const [peer, { isRare }] of this.#beats) if (isRare) this.beat(peer);
   }
 
   close(): void {
     this.#closed = true;
-    for (const timer of this.#timers.values()) timer.cancel();
+    for (const { next } of this.#beats.values()) next.cancel();
   }
 
   #ask(peer: NodeId): void {

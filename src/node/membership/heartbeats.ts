@@ -7,8 +7,11 @@ import type {
   RememberedDirectory,
 } from "../../core/messages/heartbeat.ts";
 import { sleep } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
 import { Beats } from "./beats.ts";
 import type { BeatsModules } from "./beats.ts";
+import { Rest } from "./rest.ts";
+import type { RestOptions } from "./rest.ts";
 
 /** Longest wait of a node that stops until its peers know. */
 const STOP_MS_MAX = 1_000;
@@ -32,6 +35,7 @@ interface SelfReport {
 
 interface HeartbeatsModules extends BeatsModules {
   readonly report: () => SelfReport;
+  readonly telemetry: Telemetry;
   /** The greatest directory state that the peer ever announced to this node. */
   readonly remembered: (peer: NodeId) => RememberedDirectory | undefined;
   /** Called before this node answers a heartbeat. */
@@ -46,19 +50,29 @@ interface Stopping {
 
 /** Asks every other member how it is, and answers the same question. */
 export class Heartbeats {
+  readonly #self: NodeId;
   readonly #modules: HeartbeatsModules;
   readonly #beats: Beats;
+  readonly #rest: Rest;
   /** Undefined unless this node is about to stop. */
   #stopping: Stopping | undefined;
 
-  constructor(
-    options: { readonly id: NodeId; readonly heartbeatEveryMs: number },
-    modules: HeartbeatsModules,
-  ) {
-    const { remembered, report } = modules;
+  constructor(options: RestOptions, modules: HeartbeatsModules) {
+    const { onHeard, remembered, report } = modules;
+    this.#self = options.id;
     this.#modules = modules;
+    this.#rest = new Rest(options, {
+      ...modules,
+      told: () => this.told(),
+      onEnd: () => this.#beats.wake(),
+    });
     this.#beats = new Beats(options, {
       ...modules,
+      onHeard: (peer, answer) => {
+        onHeard(peer, answer);
+        this.#rest.said(peer, answer);
+      },
+      restPauseMs: () => this.#rest.pauseMs,
       question: (peer) => {
         const { directory } = report();
         const heartbeat = { from: options.id, directory, remembered: remembered(peer) };
@@ -91,11 +105,13 @@ export class Heartbeats {
         resolve,
       };
     });
+    this.#rest.close();
     await Promise.race([known, sleep(clock, STOP_MS_MAX)]);
   }
 
   close(): void {
     this.#beats.close();
+    this.#rest.close();
   }
 
   answer(heartbeat: Heartbeat): HeartbeatAnswer {
@@ -105,6 +121,8 @@ export class Heartbeats {
     if (this.#stopping !== undefined) awaitLess(heartbeat.from, this.#stopping);
     const told = this.told();
     if (told.documentVersion > 0) membership.told(heartbeat.from);
+    this.#rest.said(this.#self, told);
+    this.#beats.askBack(heartbeat.from);
     return told;
   }
 

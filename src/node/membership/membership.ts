@@ -72,6 +72,8 @@ export class Membership {
   readonly reachGuard: ReachGuard;
   /** All requests to peers go through it, because a peer is judged by those that it leaves unanswered. */
   readonly transport: WatchedTransport;
+  /** No request but a heartbeat has been sent for long, so peers are judged less often. */
+  isResting = false;
   readonly #options: MembershipOptions;
   readonly #modules: MembershipModules;
   readonly #members: Map<NodeId, KnownMember>;
@@ -371,7 +373,8 @@ export class Membership {
 
   #judgeLater(): void {
     const { clock } = this.#modules;
-    const everyMs = this.#options.heartbeatEveryMs / JUDGEMENTS_PER_HEARTBEAT;
+    const { heartbeatEveryMs } = this.#options;
+    const everyMs = this.isResting ? heartbeatEveryMs : heartbeatEveryMs / JUDGEMENTS_PER_HEARTBEAT;
     const dueAt = clock.now() + everyMs;
     this.#judgeTimer = clock.after(everyMs, () => {
       const lateMs = clock.now() - dueAt;

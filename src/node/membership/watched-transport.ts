@@ -21,6 +21,7 @@ interface WatchedTransportModules {
 export class WatchedTransport implements Omit<Transport, "close" | "open"> {
   readonly #inFlightMax: number;
   readonly #modules: WatchedTransportModules;
+  #requests = 0;
 
   constructor(
     { peerSuspectInFlightMax }: { peerSuspectInFlightMax: number },
@@ -30,7 +31,13 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
     this.#modules = modules;
   }
 
+  /** How many it was asked to send, heartbeats left out. */
+  get requests(): number {
+    return this.#requests;
+  }
+
   send(to: NodeId, request: OutgoingRequest): void {
+    this.#requests += 1;
     const { members, telemetry } = this.#modules;
     const suspicion = members.get(to)?.suspicion;
     if (suspicion?.isSilent === true && suspicion.inFlight >= this.#inFlightMax) {

@@ -25,7 +25,7 @@ const SMALL = {
   resyncBytesPerSecond: [4_096, 65_536],
 } as const satisfies Partial<Record<keyof MachineOptions, readonly [number, number]>>;
 
-export type Knobs = Partial<Record<keyof typeof SMALL, number>>;
+export type Knobs = Partial<Record<keyof typeof SMALL | "restAfterMs", number>>;
 
 const NAMES = Object.keys(SMALL) as readonly (keyof typeof SMALL)[];
 

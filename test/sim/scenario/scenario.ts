@@ -196,6 +196,7 @@ export interface Wanted {
 }
 
 export function drawScenario(seed: string, rng: SeededRng, wanted: Wanted = {}): Scenario {
+  if (wanted.workload === "rests") return withRests(drawPlayed(seed, rng, { mode: wanted.mode }));
   const scenario = drawPlayed(seed, rng, wanted);
   const isUpgrade =
     wanted.workload === "upgrade" ||
@@ -221,6 +222,19 @@ function drawPlayed(seed: string, rng: SeededRng, wanted: Wanted): Scenario {
     wanted.workload === "coordinators" ||
     (wanted.workload !== "upgrade" && stateless.fraction() < coordinatorsShare(wanted.workload));
   return hasCoordinators ? { ...drawn, coordinators: 1 + stateless.below(2) } : drawn;
+}
+
+/** Clients pause for longer than nodes need to begin a rest. */
+function withRests(scenario: Scenario): Scenario {
+  return {
+    ...scenario,
+    clients: Math.min(scenario.clients, 2),
+    operations: Math.min(scenario.operations, 60),
+    thinkMsMax: 2_000,
+    faultEveryMs: 2_000,
+    heartbeatEveryMs: 200,
+    knobs: { ...scenario.knobs, restAfterMs: 100 },
+  };
 }
 
 /** Makes the run short enough for many such runs. */

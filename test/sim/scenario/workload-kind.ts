@@ -22,6 +22,7 @@ export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
  * - members: any workload, while nodes join and leave.
  * - buckets: any workload, while buckets change.
  * - lone-faults: a register, while one node at a time is struck.
+ * - rests: any workload, in which so little happens at a time that nodes rest in between.
  * - upgrade: any workload, while machines change between the former release and the present one.
  */
 export type WantedWorkload = WorkloadKind | (typeof WANTED_KINDS)[number];
@@ -33,6 +34,7 @@ const WANTED_KINDS = [
   "members",
   "buckets",
   "lone-faults",
+  "rests",
   "upgrade",
 ] as const;
 

@@ -65,6 +65,7 @@ export function countStates(
   }
   for (const { message } of telemetry.lines) {
     if (message === "the directory is whole again") sometimes.note("a node was whole again");
+    if (message.startsWith("nothing happens")) sometimes.note("a node rested");
     if (message.startsWith("the disk is ")) sometimes.note("a disk was full");
   }
   for (const op of ["read", "learn"]) {

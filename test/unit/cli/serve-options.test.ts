@@ -23,6 +23,7 @@ const INTERNAL: readonly OptionName[] = [
   "diskPollMs",
   "peerInFlightMax",
   "heartbeatEveryMs",
+  "restAfterMs",
   "peerSuspectAfterMinMs",
   "peerSuspectAfterMaxMs",
   "peerSuspectInFlightMax",

@@ -77,6 +77,7 @@ function bench() {
     id: N1,
     role: "member" as const,
     heartbeatEveryMs: EVERY_MS,
+    restAfterMs: 86_400_000,
     peerSuspectAfterMinMs: 300,
     peerSuspectAfterMaxMs: 600,
     peerSuspectInFlightMax: 2,
@@ -94,6 +95,7 @@ function bench() {
   const heartbeats = new Heartbeats(options, {
     clock,
     rng: new SeededRng("membership"),
+    telemetry: new RecordingTelemetry(),
     document,
     membership,
     report: () => ({
