@@ -84,7 +84,9 @@ export class Beats {
   askBack(peer: NodeId): void {
     const beat = this.#beats.get(peer);
     if (beat?.isRare !== true) return;
-    if (this.#modules.clock.now() - beat.at >= this.#everyMs / 2) this.beat(peer);
+    const { clock, membership } = this.#modules;
+    const echoMs = (membership.roundTripMs(peer) ?? 0) + this.#everyMs / 2;
+    if (clock.now() - beat.at >= echoMs) this.beat(peer);
   }
 
   /** Asks at once all whose next heartbeat was put off. */

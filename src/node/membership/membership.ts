@@ -271,6 +271,11 @@ export class Membership {
     this.clockGuard.judge();
   }
 
+  /** Smoothed; undefined: it has answered no heartbeat on the present connection. */
+  roundTripMs(peer: NodeId): number | undefined {
+    return this.#members.get(peer)?.roundTripMs;
+  }
+
   /** What the peer said of itself when this node connected to it. */
   introductionOf(peer: NodeId): Introduction | undefined {
     return this.transport.introductionOf(peer);
@@ -374,11 +379,12 @@ export class Membership {
   #judgeLater(): void {
     const { clock } = this.#modules;
     const { heartbeatEveryMs } = this.#options;
-    const everyMs = this.isResting ? heartbeatEveryMs : heartbeatEveryMs / JUDGEMENTS_PER_HEARTBEAT;
+    const usualMs = heartbeatEveryMs / JUDGEMENTS_PER_HEARTBEAT;
+    const everyMs = this.isResting ? heartbeatEveryMs : usualMs;
     const dueAt = clock.now() + everyMs;
     this.#judgeTimer = clock.after(everyMs, () => {
       const lateMs = clock.now() - dueAt;
-      this.#judge(lateMs > everyMs ? lateMs : 0);
+      this.#judge(lateMs > usualMs ? lateMs : 0);
       this.#judgeLater();
     });
   }

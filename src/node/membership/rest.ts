@@ -49,7 +49,7 @@ export class Rest {
     const now = clock.now();
     this.#calm.said(node, answer, now);
     this.#calm.sent(membership.transport.requests, now);
-    const rests = !this.#isClosed && this.#calm.isLong(now);
+    const rests = !this.#isClosed && this.#calm.isLong(now) && this.#couldServe;
     if (rests && this.#look === undefined) this.#begin();
     if (!rests && this.#look !== undefined) this.#end();
   }
@@ -58,6 +58,12 @@ export class Rest {
   close(): void {
     this.#isClosed = true;
     if (this.#look !== undefined) this.#end();
+  }
+
+  /** After a clock was set, or the machine was suspended, it takes heartbeats until the node serves again. */
+  get #couldServe(): boolean {
+    const { actingRight, clockGuard } = this.#modules.membership;
+    return actingRight.holds && clockGuard.isRight();
   }
 
   #begin(): void {

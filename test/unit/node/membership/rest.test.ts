@@ -6,7 +6,7 @@ import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/vi
 const REST_AFTER_MS = 3_000;
 const USUAL_MS = 200;
 const USUAL_MS_MAX = 1.25 * USUAL_MS;
-const OPTIONS = { restAfterMs: REST_AFTER_MS, antiEntropyKeysPerSecond: 0 };
+const OPTIONS = { restAfterMs: REST_AFTER_MS, clockOffsetMaxMs: 500 };
 
 interface Beat {
   readonly from: NodeId;
@@ -21,13 +21,15 @@ async function resting(nodes: number): Promise<VirtualCluster> {
 
 async function beatsIn(cluster: VirtualCluster, ms: number): Promise<readonly Beat[]> {
   const beats: Beat[] = [];
-  cluster.fate = ({ from, leg, payload, to }) => {
+  const { fate } = cluster;
+  cluster.fate = (message) => {
+    const { from, leg, payload, to } = message;
     const isBeat = leg === "request" && decodeRequest(payload).request.kind === "heartbeat";
     if (isBeat) beats.push({ from, to });
-    return [LATENCY_MS];
+    return fate(message);
   };
   await cluster.time.advance(ms);
-  cluster.fate = () => [LATENCY_MS];
+  cluster.fate = fate;
   return beats;
 }
 
@@ -47,6 +49,26 @@ describe("members that have had nothing to do for long", () => {
     expect(ms).toBeGreaterThan(least);
     expect(ms).toBeLessThan(most);
   });
+
+  test("do so on links of 80 ms, too, where asking back comes late", async () => {
+    const cluster = await resting(3);
+    cluster.fate = () => [80];
+    await cluster.time.advance(10_000);
+    expect(await pauseMs(cluster, 20_000)).toBeGreaterThan(650);
+  });
+
+  test.each([2_000, 60_000])(
+    "serve again within half a second when all clocks jump by %i ms",
+    async (ms) => {
+      const cluster = await resting(6);
+      for (const node of cluster.nodes) node.wallOffsetMs = ms;
+      await cluster.time.advance(500);
+      expect(cluster.nodes.flatMap((node) => node.clockProblem ?? [])).toEqual([]);
+      const begun = cluster.time.now();
+      await cluster.run(cluster.node(1).get("k"));
+      expect(cluster.time.now() - begun).toBe(2 * LATENCY_MS);
+    },
+  );
 
   test("keep their right to act, and serve a request in the time of its round", async () => {
     const cluster = await resting(6);
