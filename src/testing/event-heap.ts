@@ -66,8 +66,7 @@ export class EventHeap {
   }
 
   #isBefore(a: number, b: number): boolean {
-    const difference = this.#at(a) - this.#at(b);
-    if (difference < 0 || difference > 0) return difference < 0;
+    if (this.#at(a) !== this.#at(b)) return this.#at(a) < this.#at(b);
     return (this.#events[a]?.sequence ?? 0) < (this.#events[b]?.sequence ?? 0);
   }
 
