@@ -12,6 +12,7 @@ export async function idle(options: BackgroundOptions): Promise<string> {
   await using cluster = await startCluster({
     nodes: options.nodes,
     ...programOf(options),
+    ...(options.awake && { nodeEnv: () => ({ KV_REST_AFTER_MS: "86400000" }) }),
   });
   for (let nth = 1; nth < options.buckets; nth += 1) {
     const response = await fetch(`${cluster.urls[0]}/v1/buckets/b${nth}`, {

@@ -22,6 +22,7 @@ try {
       nodes: { type: "string", default: "3" },
       buckets: { type: "string", default: "1" },
       seconds: { type: "string", default: "15" },
+      awake: { type: "boolean", default: false },
       rate: { type: "string", default: "0" },
       profile: { type: "string" },
     },
@@ -32,6 +33,7 @@ try {
     nodes: atLeastOne("nodes", values.nodes),
     buckets: atLeastOne("buckets", values.buckets),
     seconds: atLeastOne("seconds", values.seconds),
+    awake: values.awake,
     rate: Number(values.rate),
     profile: values.profile,
   };

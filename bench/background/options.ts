@@ -11,6 +11,8 @@ export interface BackgroundOptions {
   readonly buckets: number;
   /** For how long an idle cluster is measured. */
   readonly seconds: number;
+  /** Its nodes never rest, so that they talk as much as busy ones do. */
+  readonly awake: boolean;
   /** Requests a second that clients send meanwhile; 0: none. */
   readonly rate: number;
   /** A folder for a profile of each process. */
