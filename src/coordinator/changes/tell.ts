@@ -6,9 +6,9 @@ import type { Stamp } from "../../core/hlc.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { keyOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { outlineOf } from "../../core/version/outline.ts";
+import { withoutValue } from "../../core/version/outline.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { viewOf } from "../../core/version/view.ts";
+import { needsValues, viewOf } from "../../core/version/view.ts";
 import type { Change } from "../../ports/operations.ts";
 
 /** Keys read at a time because their replicas differ. */
@@ -42,11 +42,18 @@ export async function tell(
   const due: (Held & { readonly holders: number })[] = [];
   const changeOf = ({ key }: Held, record: KvRecord | undefined): Change => {
     const { version, expired, siblings } = viewOf(record, now);
-    return { key: keyOfRecordKey(key), version, expired, siblings };
+    return {
+      key: keyOfRecordKey(key),
+      version: version && withoutValue(version),
+      expired,
+      siblings: siblings.map(withoutValue),
+    };
   };
   for (const held of helds) {
     const holders = holdersNeeded(replicasOf(partitionOfRecordKey(held.key)));
-    if (isSettled(held, holders, now)) changes.set(held.key, changeOf(held, mergedOf(held)));
+    const merged = mergedOf(held);
+    const isKnown = isSettled(held, holders, now) && !needsValues(merged, now);
+    if (isKnown) changes.set(held.key, changeOf(held, merged));
     else due.push({ ...held, holders });
   }
   const read = async (held: (typeof due)[number]): Promise<void> => {
@@ -57,7 +64,7 @@ export async function tell(
       if (!covers(found, held)) {
         throw new KvError("read-unconfirmed", "a replica that cannot be read has a newer version");
       }
-      changes.set(key, changeOf(held, found && outlineOf(key, found)));
+      changes.set(key, changeOf(held, found));
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       open.set(key, error);

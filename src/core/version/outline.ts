@@ -28,7 +28,7 @@ export function outlineOf(key: RecordKey, record: KvRecord, withRecent = false):
   return encodeSiblings(key, entries, recent);
 }
 
-function withoutValue(version: Version): Version {
+export function withoutValue(version: Version): Version {
   const { content } = version;
   if (content === undefined) return version;
   return { ...version, content: { ...content, value: EMPTY_BYTES } };

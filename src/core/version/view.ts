@@ -55,6 +55,13 @@ export function isLive({ versions }: KvRecord, clock: Stamp): boolean {
   return versions.some((version) => isAlive(version, clock));
 }
 
+/** Whether the outline is not enough to say what a reader is shown: only values tell two versions of one write id apart. */
+export function needsValues(outline: KvRecord | undefined, clock: Stamp): boolean {
+  if (outline?.mode !== "siblings") return false;
+  const alive = outline.versions.filter((version) => isAlive(version, clock));
+  return new Set(alive.map(({ writeId }) => writeId)).size < alive.length;
+}
+
 function isAlive(version: Version, clock: Stamp): boolean {
   return version.content !== undefined && !isExpired(version, clock);
 }

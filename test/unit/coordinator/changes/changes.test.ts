@@ -3,6 +3,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
+import { withoutValue } from "../../../../src/core/version/outline.ts";
 import type { ChangesResult } from "../../../../src/ports/operations.ts";
 import { Copy } from "../../../support/virtual/copy.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -241,3 +242,24 @@ describe("a cursor", () => {
     expect(old.code).toBe("cursor-too-old");
   });
 });
+
+test.each([
+  { second: "milk", shown: 1 },
+  { second: "eggs", shown: 2 },
+])(
+  "milk and $second under one write id are told as the $shown siblings that a reader finds",
+  async ({ second, shown }) => {
+    const { cluster } = await open({ bucket: { mode: "siblings", r: 1, w: 1 } });
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const writeId = parseWriteId("twice");
+    cluster.cut([n1], [n2, n3]);
+    await cluster.run(n1.put("cart", "milk", { writeId }));
+    await cluster.run(n2.put("cart", second, { writeId }));
+    cluster.heal([n1], [n2, n3]);
+    await cluster.connected();
+    const { siblings } = await cluster.run(n3.get("cart", { r: 3 }));
+    expect(siblings).toHaveLength(shown);
+    const { changes } = await cluster.run(n3.changes());
+    expect(changes.map((change) => change.siblings)).toEqual([siblings.map(withoutValue)]);
+  },
+);
