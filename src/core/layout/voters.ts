@@ -74,17 +74,24 @@ export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number)
 /**
  * Changes one vote at most: a majority of the voters before and one of those after it then always share a member. So a
  * member with another directory loses its vote by one change, and gets it back by the next.
+ *
+ * @throws KvError as {@link checkVotesWithout}
  */
 export function changedVoters(document: ClusterDocument, change: VoterChange): ClusterDocument {
   const { layout, version, voters } = document;
   if (voters === undefined) return document;
   const next = new Map(voters);
+  const takeVote = (id: NodeId): void => {
+    next.delete(id);
+    if (!layout.isDead(id)) checkVotesWithout(layout.transfer?.dead ?? [], { voters: next });
+  };
   if (change.kind === "settle") {
     const isSettled = document.votedSince === undefined;
     return isSettled ? document : { ...document, version: version + 1, votedSince: undefined };
   }
   if (change.kind === "retire") {
-    if (stays(layout, change.id) || voters.size === 1 || !next.delete(change.id)) return document;
+    if (stays(layout, change.id) || voters.size === 1 || !voters.has(change.id)) return document;
+    takeVote(change.id);
     return { ...document, version: version + 1, voters: next };
   }
   const { claims, directory, id } = change;
@@ -92,7 +99,7 @@ export function changedVoters(document: ClusterDocument, change: VoterChange): C
   const isNews = known !== directory && layout.isFullMember(id) && stays(layout, id);
   if (isNews && (known === undefined || claims === true || voters.size === 1)) {
     next.set(id, directory);
-  } else if (isNews) next.delete(id);
+  } else if (isNews) takeVote(id);
   const moved = movedTo(layout, change);
   if (!isNews && moved === layout) return document;
   return { ...document, version: version + 1, layout: moved, voters: next };
@@ -119,7 +126,7 @@ export function stays({ fullMembers, transfer }: Layout, id: NodeId): boolean {
 }
 
 /**
- * Which of the members that leave loses its vote next: first one that is away. The others help to decide until those that
+ * Which of the members that leave loses its vote next: first the dead, then those that are away. The others help to decide until those that
  * stay are enough without them.
  */
 export function nextToRetire(
@@ -127,7 +134,7 @@ export function nextToRetire(
   isThere: (id: NodeId) => boolean,
 ): NodeId | undefined {
   const leaving = [...voters.keys()].filter((id) => !stays(layout, id));
-  const away = leaving.find((id) => !isThere(id));
+  const away = leaving.find((id) => layout.isDead(id)) ?? leaving.find((id) => !isThere(id));
   const areEnough = [...voters.keys()].filter(isThere).length > majority(voters.size - 1);
   return away ?? (areEnough ? leaving[0] : undefined);
 }

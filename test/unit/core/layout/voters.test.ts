@@ -47,3 +47,22 @@ test("a member is not taken for dead while its vote is needed", () => {
   expect(() => checkVotesWithout([parseNodeId("n3")], { voters: three })).not.toThrow();
   expect(() => checkVotesWithout([], { voters: two })).not.toThrow();
 });
+
+test("no living member loses its vote so that a dead one would be needed", () => {
+  const ids = [N1, N2, N3];
+  const voters = new Map(ids.map((id) => [id, id.slice(1).repeat(16)]));
+  const before: ClusterDocument = { ...documentOf(ids, { n: 1, r: 1, w: 1 }), voters };
+  const plan = { ...NO_PLAN, leave: [N2], dead: [N3], acceptsLoss: true };
+  const document = changedDocument(before, plan);
+  // The dead one may seem to be there for a moment, and the other one away.
+  expect(nextToRetire(document, (id) => id !== N2)).toBe(N3);
+  const lostDisk = { id: N1, directory: "f".repeat(16), address: undefined };
+  for (const change of [
+    { kind: "retire", id: N2 },
+    { kind: "introduce", ...lostDisk },
+  ] as const) {
+    expect(() => changedDocument(document, change)).toThrow("without n3 too few members");
+  }
+  const without = changedDocument(document, { kind: "retire", id: N3 });
+  expect(changedDocument(without, { kind: "retire", id: N2 }).voters?.size).toBe(1);
+});
