@@ -58,7 +58,9 @@ function withBucket(
     throw new KvError("too-many-buckets", detail);
   }
   const isNew = before === undefined || expect === "absent";
-  const properties = isNew ? newBucket(given, members) : changedBucket(before, given, members);
+  // A bucket may have more replicas than there will be members: the same plan lowers its N.
+  const properties = isNew ? newBucket(given, members) : changedBucket(before, given, before.n);
+  if (!isNew) checkSizesKept(name, before, properties);
   const after = followable(document, before, properties);
   if (before !== undefined && sameProperties(before, after)) return document;
   if (before !== undefined && expect === "absent") {
@@ -68,6 +70,14 @@ function withBucket(
   const alike = [...document.buckets.values()].find((one) => sameProperties(one, after));
   const buckets = new Map(document.buckets).set(name, alike ?? after);
   return { ...document, version: document.version + 1, buckets };
+}
+
+/** R and W change with N when its transfer ends, and would replace whatever was set meanwhile. */
+function checkSizesKept(name: BucketName, before: Bucket, after: BucketProperties): void {
+  const changed = (["r", "w"] as const).find((size) => after[size] !== before[size]);
+  if (before.next === undefined || changed === undefined) return;
+  const detail = `${changed}: n of '${name}' is going from ${before.n} to ${before.next.n}; change ${changed} when that plan has ended`;
+  throw new KvError("bucket-property-invalid", detail);
 }
 
 /**

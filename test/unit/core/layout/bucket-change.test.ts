@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
-import { parseBucketName } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import { BUCKETS_MAX } from "../../../../src/core/layout/bucket-change.ts";
 import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
 import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
@@ -10,6 +11,7 @@ import {
   parseChange,
 } from "../../../../src/core/layout/document-change.ts";
 import { documentJson, parseDocument } from "../../../../src/core/layout/document-json.ts";
+import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 
 const FIRST = firstClusterDocument(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 const NAME = parseBucketName("carts");
@@ -139,3 +141,16 @@ test.each([null, {}, { kind: "put", name: "b" }, { kind: "drop", name: "b" }, { 
     expect(parseChange(json)).toBeUndefined();
   },
 );
+
+test("while a plan lowers N below the members that stay, all but R and W can be changed", () => {
+  const voters = new Map(FIRST.layout.members.map(({ id }) => [id, id.slice(1).repeat(16)]));
+  const sizes = new Map([[DEFAULT_BUCKET, { n: 2 }]]);
+  const plan = { ...NO_PLAN, leave: [parseNodeId("n3")], sizes };
+  const shrinking = changedDocument({ ...FIRST, voters }, plan);
+  const put = { kind: "put", name: DEFAULT_BUCKET, expect: "present" } as const;
+  const changed = changedDocument(shrinking, { ...put, given: { valueBytesMax: 100 } });
+  expect(changed.buckets.get(DEFAULT_BUCKET)).toMatchObject({ valueBytesMax: 100, next: { n: 2 } });
+  expect(() => changedDocument(shrinking, { ...put, given: { r: 1 } })).toThrow(
+    "r: n of 'default' is going from 3 to 2; change r when that plan has ended",
+  );
+});
