@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { Agent, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Authority } from "../support/processes/authority.ts";
-import { startCluster } from "../support/processes/cluster.ts";
+import { startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { kv } from "../support/processes/shell.ts";
@@ -50,6 +50,8 @@ describe.skipIf(!needs("openssl"))("three members with TLS, and a node without d
     });
     expect(String(elsewhere.stdout)).toBe("apple");
     await cluster.mend();
+    // No member dials it, so it finds the one that is back only when it tries again by itself.
+    await waitConnected(cluster.node("c1"));
   });
 
   test("kv status counts it, and shows what it reaches", async () => {
