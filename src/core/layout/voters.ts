@@ -126,8 +126,8 @@ export function stays({ fullMembers, transfer }: Layout, id: NodeId): boolean {
 }
 
 /**
- * Which of the members that leave loses its vote next: first the dead, then those that are away. The others help to decide until those that
- * stay are enough without them.
+ * Which of the members that leave loses its vote next: first the dead, then those that are away. The others help to
+ * decide until those that stay are enough without them.
  */
 export function nextToRetire(
   { layout, voters = new Map() }: Pick<ClusterDocument, "layout" | "voters">,

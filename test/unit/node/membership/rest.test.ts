@@ -70,6 +70,20 @@ describe("members that have had nothing to do for long", () => {
     },
   );
 
+  test("stay awake while a clock is an hour ahead, and rest again when it is set right", async () => {
+    const cluster = await resting(3);
+    const wrong = cluster.node(2);
+    wrong.wallOffsetMs = 3_600_000;
+    await cluster.time.advance(3 * REST_AFTER_MS);
+    expect((await cluster.errorOf(wrong.get("k"))).code).toBe("clock-unsafe");
+    const beats = await beatsIn(cluster, 2_000);
+    expect(beats.filter(({ from }) => from === wrong.id).length).toBeGreaterThanOrEqual(16);
+    wrong.wallOffsetMs = 0;
+    await cluster.run(wrong.put("k", "v"));
+    await cluster.time.advance(3 * REST_AFTER_MS);
+    expect(await pauseMs(cluster, 10_000)).toBeGreaterThan(650);
+  });
+
   test("keep their right to act, and serve a request in the time of its round", async () => {
     const cluster = await resting(6);
     await cluster.time.advance(20_000);
