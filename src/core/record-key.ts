@@ -1,7 +1,7 @@
 import { assert } from "./assert.ts";
 import { allocateBytes, EMPTY_BYTES, latin1, latin1Text } from "./encoding/bytes.ts";
 import { hash32 } from "./encoding/hash.ts";
-import { isBucketName, KEY_BYTES_MAX } from "./ids.ts";
+import { BUCKET_NAME_LENGTH_MAX, isBucketName, KEY_BYTES_MAX } from "./ids.ts";
 import type { BucketName, Key } from "./ids.ts";
 import { partitionOf } from "./partition.ts";
 
@@ -18,6 +18,8 @@ export type RecordKey = Uint8Array & { readonly __brand: "RecordKey" };
 const KIND_RECORD = 0x72;
 const PARTITION_OFFSET = 1;
 const BUCKET_OFFSET = 3;
+const BEGINS_NAME = mayFollow("");
+const CONTINUES_NAME = mayFollow("a");
 
 export function recordKey(bucket: BucketName, key: Key): RecordKey {
   const bytes = allocateBytes(BUCKET_OFFSET + bucket.length + 1 + key.length);
@@ -74,10 +76,25 @@ export function parseRecordKey(bytes: Uint8Array): RecordKey | undefined {
   if (end <= BUCKET_OFFSET) return undefined;
   const keyBytes = bytes.length - 1 - end;
   if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX) return undefined;
-  if (!isBucketName(latin1Text(bytes.subarray(BUCKET_OFFSET, end)))) return undefined;
+  if (!namesBucket(bytes, end)) return undefined;
   const partition = partitionOf(hash32(bytes, 0, BUCKET_OFFSET));
   const stated = partitionOfRecordKey(bytes as RecordKey);
   return stated === partition ? (bytes as RecordKey) : undefined;
+}
+
+/** Judges the bytes where they stand: a view and a text of them would cost more than all else that is checked. */
+function namesBucket(bytes: Uint8Array, end: number): boolean {
+  if (end - BUCKET_OFFSET > BUCKET_NAME_LENGTH_MAX) return false;
+  for (let at = BUCKET_OFFSET; at < end; at++) {
+    const allowed = at === BUCKET_OFFSET ? BEGINS_NAME : CONTINUES_NAME;
+    if (allowed[bytes[at] ?? 0] !== true) return false;
+  }
+  return true;
+}
+
+/** For each byte, whether it may follow this text in the name of a bucket. */
+function mayFollow(text: string): readonly boolean[] {
+  return Array.from({ length: 256 }, (_, byte) => isBucketName(text + String.fromCharCode(byte)));
 }
 
 export function partitionOfRecordKey(address: RecordKey): number {

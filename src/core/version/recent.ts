@@ -1,4 +1,4 @@
-import { allocateBytes, compareBytes, EMPTY_BYTES, equalBytes, hex } from "../encoding/bytes.ts";
+import { allocateBytes, EMPTY_BYTES, equalBytes, hex } from "../encoding/bytes.ts";
 import { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import { STAMPS_PER_MS } from "../hlc.ts";
 import type { Stamp } from "../hlc.ts";
@@ -40,8 +40,8 @@ export function recentOf(stamp: Stamp, { idHash, contentHash }: WriteIdentity): 
 export function mergeRecent(a: Recent, b: Recent): Recent {
   if (follows(a, b)) return a;
   const merged = trimmed(union(a, b));
-  if (compareBytes(merged, a) === 0) return a;
-  return compareBytes(merged, b) === 0 ? b : merged;
+  if (isSame(merged, a)) return a;
+  return isSame(merged, b) ? b : merged;
 }
 
 /** The newest entry of this write id. */
@@ -93,6 +93,11 @@ function follows(a: Recent, b: Recent): boolean {
   return b.length >= older && equalBytes(a.subarray(RECENT_ENTRY_BYTES), b.subarray(0, older));
 }
 
+/** Lists that differ mostly do so in their newest entry, which is told without a call into Node. */
+function isSame(a: Recent, b: Recent): boolean {
+  return a.length === b.length && compareEntries(a, 0, b, 0) === 0 && equalBytes(a, b);
+}
+
 /** Merges two lists in descending order into one. */
 function union(a: Recent, b: Recent): Recent {
   if (a.length === 0) return b;
@@ -109,9 +114,9 @@ function union(a: Recent, b: Recent): Recent {
     if (order >= 0) i += RECENT_ENTRY_BYTES;
     if (order <= 0) j += RECENT_ENTRY_BYTES;
   }
-  const rest = i < a.length ? a.subarray(i) : b.subarray(j);
+  const rest = i < a.length ? part(a, i, a.length) : part(b, j, b.length);
   out.set(rest, length);
-  return out.subarray(0, length + rest.length);
+  return part(out, 0, length + rest.length);
 }
 
 /** Compares the entries in place: a view of each would cost more than the comparison. */
@@ -124,12 +129,16 @@ function compareEntries(a: Recent, i: number, b: Recent, j: number): number {
 }
 
 function trimmed(sorted: Recent): Recent {
-  const most = sorted.subarray(0, RECENT_MAX * RECENT_ENTRY_BYTES);
-  if (most.length === 0) return EMPTY_BYTES;
-  const oldest = oldestKept(most);
-  let end = most.length;
-  while (stampAt(most, end - RECENT_ENTRY_BYTES) < oldest) end -= RECENT_ENTRY_BYTES;
-  return most.subarray(0, end);
+  if (sorted.length === 0) return EMPTY_BYTES;
+  const oldest = oldestKept(sorted);
+  let end = Math.min(sorted.length, RECENT_MAX * RECENT_ENTRY_BYTES);
+  while (stampAt(sorted, end - RECENT_ENTRY_BYTES) < oldest) end -= RECENT_ENTRY_BYTES;
+  return part(sorted, 0, end);
+}
+
+/** Makes no view where the part is the whole. */
+function part(recent: Recent, start: number, end: number): Recent {
+  return end - start === recent.length ? recent : recent.subarray(start, end);
 }
 
 /** The oldest stamp that is kept, counted from the newest entry. */
