@@ -338,12 +338,12 @@ export class CommitQueue {
     const { changeLog, clock, journal, space, storage, telemetry } = this.#modules;
     const takenAt = clock.now();
     const commits = await this.#merge(KeyCommit.group(writers));
-    const expired = puts.flatMap((put) => put.expired ?? []);
-    const copied = puts.flatMap((put) => put.copied ?? []);
+    const expired = joined(puts.map((put) => put.expired));
+    const copied = joined(puts.map((put) => put.copied));
     const announced = changeLog.announce(copied.length > 0 ? copied : commits, expired);
     const sync =
       announced.sync || puts.length > 0 || writers.some(({ durability }) => durability === "sync");
-    const entries = puts.flatMap((put) => put.writes);
+    const entries = joined(puts.map((put) => put.writes));
     const writes = [...entries];
     for (const { changes, write } of commits) {
       // An unchanged record may never have been fsynced, so a synced batch writes it again.
@@ -482,6 +482,13 @@ export class CommitQueue {
     for (const { onDone } of waitingPuts) onDone(error);
     if (!isFull) this.#modules.onStorageError(error);
   }
+}
+
+/** A copied page has a thousand entries, for each of which `flatMap` takes half a microsecond. */
+function joined<T>(lists: readonly (readonly T[] | undefined)[]): readonly T[] {
+  const all: T[] = [];
+  for (const list of lists) for (const item of list ?? []) all.push(item);
+  return all;
 }
 
 /** Whether the keys ascend from `after` on, and nothing is stored up to the last of them. */
