@@ -1,0 +1,28 @@
+import { expect, test } from "vitest";
+import { utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { parseWriteId } from "../../../../src/core/ids.ts";
+import type { Content } from "../../../../src/core/version/version.ts";
+import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
+
+const BARE: Content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };
+const TYPED = { ...BARE, contentType: "text/plain" };
+const ENCODED = { ...TYPED, contentEncoding: "gzip" };
+
+/** Records store these hashes, and nodes of all releases compare them. */
+const WRITES = [
+  { content: BARE, ttlSeconds: undefined, hash: 2571611730 },
+  { content: TYPED, ttlSeconds: undefined, hash: 1469381859 },
+  { content: ENCODED, ttlSeconds: undefined, hash: 3033292369 },
+  { content: ENCODED, ttlSeconds: 60, hash: 4023903118 },
+  { content: undefined, ttlSeconds: undefined, hash: 3288304257 },
+];
+
+test("the hash of what a write stores never changes, whichever write came before it", () => {
+  const writeId = parseWriteId("w");
+  for (const before of WRITES) {
+    for (const write of WRITES) {
+      writeIdentity({ writeId, ...before });
+      expect(writeIdentity({ writeId, ...write }).contentHash).toBe(write.hash);
+    }
+  }
+});
