@@ -11,6 +11,11 @@ import { ELEMENTS_PER_SET, keepsCollectionsWhole } from "../scenario/workload-ki
 /** Most additions to a collection that is stored as a single value, because that value only grows. */
 const ADDITIONS_MAX = 60;
 const AMOUNT_MAX = 3;
+/**
+ * Without its last read nothing is proven of a collection. When peers have just started, a node may have to wait a
+ * heartbeat for its right to act.
+ */
+const LAST_READ_MS = 3_000;
 
 interface CollectionModules {
   readonly now: () => number;
@@ -47,7 +52,7 @@ export class Collections {
   }
 
   async readAll(client: Client): Promise<void> {
-    for (const name of this.#names()) await this.#read(client, name);
+    for (const name of this.#names()) await this.#read(client, name, LAST_READ_MS);
   }
 
   /** Each element of a set has a key of its own. */
@@ -107,12 +112,16 @@ export class Collections {
     this.#note(client, { name, call, outcome: result, added });
   }
 
-  async #read(client: Client, name: string): Promise<void> {
+  async #read(client: Client, name: string, patienceMs = 0): Promise<void> {
     const call = this.#modules.now();
     const values: string[] = [];
     let outcome: Operation["outcome"] = "ok";
     for (const key of this.#keysOf(name)) {
-      const got = await this.#modules.get(client, this.#plan(client, "get", key));
+      const plan = this.#plan(client, "get", key);
+      const got = await this.#modules.get(client, {
+        ...plan,
+        timeoutMs: Math.max(plan.timeoutMs, patienceMs),
+      });
       if (got.outcome !== "ok") {
         outcome = "not-applied";
         break;
