@@ -40,6 +40,8 @@ export interface Deployment extends AsyncDisposable {
   readonly asked: readonly Endpoint[];
   /** Adds the node that runs beside the members. Resolves when they have taken it, whether or not it has its keys. */
   readonly join: () => Promise<void>;
+  /** Nodes that the members have not taken yet. They are not ready before. */
+  readonly outsiders: ReadonlySet<ClusterNode>;
   /** From now on the nodes without data stay. Resolves when they are ready. */
   readonly settle: () => Promise<void>;
   /** What restarts have run; undefined: the present release. */
@@ -110,7 +112,9 @@ async function open(
   ];
   const joiners = nodes.slice(members.length);
   for (const node of joiners) node.start();
+  const outsiders = new Set(joiners);
   const own = {
+    outsiders,
     releases,
     cluster,
     nodes,
@@ -120,7 +124,10 @@ async function open(
     endpoints,
     settle: () => passing.settle(),
     async join() {
-      for (const node of joiners) await addMember(node, endpoints.slice(0, members.length));
+      for (const node of joiners) {
+        await addMember(node, endpoints.slice(0, members.length));
+        outsiders.delete(node);
+      }
       if (options.through === "nodes") asked.push(...endpoints.slice(members.length));
     },
     isWhole: (opts?: { withinMs?: number }) => isWhole(nodes, endpoints, opts),

@@ -98,7 +98,7 @@ export async function runOnce(
     endpoints: deployment.asked,
     rng: rng.fork("load"),
   });
-  const follower =
+  using follower =
     options.follow === true
       ? new Follower({ bucket, endpoints: deployment.asked, rng: rng.fork("follower") })
       : undefined;

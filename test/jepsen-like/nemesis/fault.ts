@@ -11,6 +11,8 @@ import type { WallClocks } from "./wall-clocks.ts";
 export interface FaultContext {
   readonly cluster: Cluster;
   readonly nodes: readonly ClusterNode[];
+  /** Those of them that are no members yet, and not ready before they are. */
+  readonly outsiders: ReadonlySet<ClusterNode>;
   readonly rng: SeededRng;
   readonly links: Links | undefined;
   readonly clocks: WallClocks;

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import type { FaultSpan, Recorder } from "../harness/recorder.ts";
 import { shuffled } from "./grudges.ts";
 import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
@@ -79,11 +80,17 @@ export class Nemesis {
     const down = new Set(faults.flatMap(({ active }) => active.down ?? []));
     // Whatever damaged a database starts its node itself.
     const sound = [...down].filter(({ mayEnd }) => !mayEnd);
-    await Promise.all(sound.map((node) => node.restart()));
+    await Promise.all(sound.map((node) => this.#restart(node)));
     for (const { active, span } of faults) {
       await active.recovered?.();
       span.end = this.#recorder.now();
     }
+  }
+
+  async #restart(node: ClusterNode): Promise<void> {
+    if (!this.#context.outsiders.has(node)) return node.restart();
+    await node.stop();
+    node.start();
   }
 
   async #pause(ms: number): Promise<void> {

@@ -36,7 +36,7 @@ interface FollowerModules {
  * Keeps a copy of the bucket of a run by what it is told to have changed, at one node after the other. Meanwhile it writes
  * values that expire, which the workloads do not.
  */
-export class Follower {
+export class Follower implements Disposable {
   readonly #modules: FollowerModules;
   readonly #ended = new AbortController();
   readonly #working: Promise<unknown>;
@@ -66,6 +66,11 @@ export class Follower {
       await sleep(REFUSED_PAUSE_MS);
     }
     return { moves: this.#moves, told: this.#told, brief: this.#brief, wrong };
+  }
+
+  /** It would go on for ever after a run that has failed, and keep the process from ending. */
+  [Symbol.dispose](): void {
+    this.#ended.abort();
   }
 
   async #follow(): Promise<void> {

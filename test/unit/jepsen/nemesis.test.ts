@@ -1,0 +1,34 @@
+import { expect, test } from "vitest";
+import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { Recorder } from "../../jepsen-like/harness/recorder.ts";
+import type { Fault, FaultContext } from "../../jepsen-like/nemesis/fault.ts";
+import { Nemesis } from "../../jepsen-like/nemesis/nemesis.ts";
+import type { ClusterNode } from "../../support/processes/cluster-node.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+test("a node that has yet to join is started again, and nobody waits for it to be ready", async () => {
+  const done: string[] = [];
+  const nodeOf = (id: string): ClusterNode =>
+    ({
+      stop: () => Promise.resolve(),
+      start: () => done.push(`${id} was started`),
+      restart: () => Promise.resolve(done.push(`${id} was waited for`)),
+    }) as unknown as ClusterNode;
+  const [member, outsider] = [nodeOf("n1"), nodeOf("n4")];
+  const context = { rng: new SeededRng("1"), outsiders: new Set([outsider]) };
+  const nemesis = await new Promise<Nemesis>((resolve) => {
+    const kill: Fault = {
+      name: "kill",
+      doc: "",
+      needs: [],
+      begin() {
+        resolve(begun);
+        return { what: "both", down: [member, outsider], end() {} };
+      },
+    };
+    const recorder = new Recorder(temporaryFolder());
+    const begun: Nemesis = new Nemesis([kill], context as unknown as FaultContext, recorder);
+  });
+  await nemesis.stop();
+  expect(done).toEqual(["n1 was waited for", "n4 was started"]);
+});
