@@ -6,6 +6,7 @@ import { hasCode, KvError } from "../../../src/core/errors.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import type { Change, ChangesResult, ReadResult } from "../../../src/ports/operations.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { whenThereIsRoom } from "../recovery/few-places.ts";
 import { HEAL_MS_MAX } from "../recovery/heal.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
@@ -222,7 +223,9 @@ export class Followers {
     const operations = now.members.find((it) => it.isServing)?.operations;
     if (operations === undefined) throw new Error("a healed machine takes requests");
     const asked = { bucket: DEFAULT_BUCKET, key: parseKey(utf8(key)) };
-    const read = operations.read({ ...asked, r: undefined, timeoutMs: undefined });
+    const read = whenThereIsRoom(this.#world, () =>
+      operations.read({ ...asked, r: undefined, timeoutMs: undefined }),
+    );
     return time.settled(read, { withinMs: HEAL_MS_MAX });
   }
 

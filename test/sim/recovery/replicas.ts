@@ -19,12 +19,11 @@ import { isStrong, keysOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 import { untilAlike } from "./caught-up.ts";
-import { HEAL_MS_MAX, READ_PAUSE_MS } from "./heal.ts";
+import { whenThereIsRoom } from "./few-places.ts";
+import { HEAL_MS_MAX } from "./heal.ts";
 
 /** Pause before each proposal that brings the replicas of a register together. */
 const PROPOSAL_PAUSE_MS = 50;
-/** How often a key is read through a node whose queues take only a few. */
-const TRIES_MAX = 10;
 
 /**
  * Reads each key at r=n through every node, so that all replicas are merged, and dumps them. In a strong bucket a
@@ -34,9 +33,6 @@ export async function readEverywhere(world: World): Promise<readonly ReplicaStat
   const { time, scenario, liveness } = world;
   const machines = world.now.members;
   const keys = keysOf(scenario);
-  const { commitQueueMax, readQueueMax } = scenario.knobs ?? {};
-  // Such a queue may be full of what the nodes do by themselves, and clients try again.
-  const hasQueueOfFew = commitQueueMax !== undefined || readQueueMax !== undefined;
   for (const key of keys) {
     for (const { id, operations } of machines) {
       if (operations === undefined) throw new Error("a healed machine takes requests");
@@ -54,18 +50,8 @@ export async function readEverywhere(world: World): Promise<readonly ReplicaStat
         await world.pause(PROPOSAL_PAUSE_MS);
         return propose(operations, it);
       };
-      const asked = async (): Promise<unknown> => {
-        for (let triesLeft = hasQueueOfFew ? TRIES_MAX : 1; ; triesLeft -= 1) {
-          try {
-            return await bringTogether(request);
-          } catch (error) {
-            if (!(error instanceof KvError) || triesLeft === 1) throw error;
-          }
-          await world.pause(READ_PAUSE_MS);
-        }
-      };
       await time.settled(
-        asked().catch((error: unknown) => {
+        whenThereIsRoom(world, () => bringTogether(request)).catch((error: unknown) => {
           if (!(error instanceof KvError)) throw error;
           liveness.violation(
             key,
