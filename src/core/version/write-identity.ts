@@ -24,33 +24,17 @@ export function writeIdentity(write: {
   readonly ttlSeconds: number | undefined;
 }): WriteIdentity {
   const { writeId, content, ttlSeconds } = write;
-  const seed = hashOfAbout([
+  const { contentType, contentEncoding } = content ?? {};
+  const about = [
     content === undefined ? "delete" : "put",
-    content?.contentType,
-    content?.contentEncoding,
+    contentType,
+    contentEncoding,
     ttlSeconds,
-  ]);
+  ];
+  const seed = hash32(latin1(JSON.stringify(about)));
   return {
     writeId,
     idHash: hash64(writeId) as WriteIdHash,
     contentHash: content === undefined ? seed : hash32(content.value, seed),
   };
-}
-
-/** All that a client asks to be stored beside the value. */
-type About = readonly [
-  kind: "put" | "delete",
-  contentType: string | undefined,
-  contentEncoding: string | undefined,
-  ttlSeconds: number | undefined,
-];
-
-/** Most writes say the same as the one before them. */
-let last: { readonly about: About; readonly hash: number } | undefined;
-
-function hashOfAbout(about: About): number {
-  if (last === undefined || last.about.some((part, at) => part !== about[at])) {
-    last = { about, hash: hash32(latin1(JSON.stringify(about))) };
-  }
-  return last.hash;
 }

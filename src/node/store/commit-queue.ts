@@ -484,7 +484,7 @@ export class CommitQueue {
   }
 }
 
-/** A copied page has a thousand entries, for each of which `flatMap` takes half a microsecond. */
+/** A copied page has a thousand entries, and `flatMap` is slow for each of them. */
 function joined<T>(lists: readonly (readonly T[] | undefined)[]): readonly T[] {
   const all: T[] = [];
   for (const list of lists) for (const item of list ?? []) all.push(item);
