@@ -22,7 +22,7 @@ export const WRITE_ID_LENGTH_MAX = 64;
 const NODE_ID = /^[a-z0-9][a-z0-9-]{0,30}$/;
 const CLUSTER_ID = /^[a-z0-9][a-z0-9-]{0,62}$/;
 const ZONE = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/;
-const BUCKET_NAME = /^[a-z0-9][a-z0-9._-]*$/;
+const BUCKET_NAME = /^[a-z0-9][a-z0-9._-]{0,62}$/;
 const ACTOR_ID = /^[0-9a-f]{24}$/;
 const WRITE_ID = /^[A-Za-z0-9._:-]{1,64}$/;
 
@@ -55,7 +55,7 @@ export function parseZone(text: string): Zone {
 }
 
 export function isBucketName(text: string): text is BucketName {
-  return text.length <= BUCKET_NAME_LENGTH_MAX && BUCKET_NAME.test(text);
+  return BUCKET_NAME.test(text);
 }
 
 export function parseBucketName(text: string): BucketName {
