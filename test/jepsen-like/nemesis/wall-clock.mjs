@@ -18,4 +18,8 @@ function look() {
 
 look();
 setInterval(look, LOOK_MS).unref();
-Date.now = () => now() + offsetMs;
+Date.now = () => {
+  // A run takes the fault for ended as soon as the file is written.
+  if (offsetMs !== 0) look();
+  return now() + offsetMs;
+};

@@ -20,7 +20,7 @@ export class WallClocks implements Disposable {
     return { QUORATE_TEST_CLOCK: this.#file(id) };
   }
 
-  /** A moment later the node's wall clock is off by this much. */
+  /** A moment later the node's wall clock is off by this much. One that is set right is right at once. */
   set(id: string, offsetMs: number): void {
     writeFileSync(this.#file(id), String(offsetMs));
   }
