@@ -3,7 +3,7 @@ import type { Mode } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { Outcome } from "../../core/errors.ts";
 import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
-import type { Bucket } from "../../core/layout/replica-set.ts";
+import type { Bucket, ReplicaSet } from "../../core/layout/replica-set.ts";
 import { USUAL_W } from "../../core/messages/mint.ts";
 import type { MintAnswer, MintRequest } from "../../core/messages/mint.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
@@ -188,7 +188,7 @@ function planOf(
     attempt: 1,
     durability,
     r: replicas.r,
-    w: w === USUAL_W ? replicas.w : w,
+    w: wOf({ w, intent }, replicas),
     context,
     condition,
     identity,
@@ -198,6 +198,12 @@ function planOf(
     properties,
     documentVersion: version,
   };
+}
+
+/** Whoever asks for a repair has counted the replicas by its own document, in which N may be another. */
+function wOf({ w, intent }: Pick<MintRequest, "w" | "intent">, replicas: ReplicaSet): number {
+  if (w === USUAL_W) return replicas.w;
+  return intent === "repair" ? Math.min(replicas.n, Math.max(w, replicas.w)) : w;
 }
 
 /**

@@ -13,6 +13,11 @@ export interface RegisterReadModules extends WriteModules, ForwardModules {
   readonly mintWriteId: () => WriteId;
 }
 
+interface ConfirmPlan extends RegisterPlan {
+  /** false: more replicas than the bucket's W have to agree. */
+  readonly isUsualW?: boolean;
+}
+
 export interface RegisterRead {
   readonly record: KvRecord | undefined;
   readonly needed: number;
@@ -28,7 +33,7 @@ export interface RegisterRead {
  * @throws KvError `read-unconfirmed`
  */
 export async function confirmRegister(
-  { key, preferenceList, extra, w, deadline }: RegisterPlan,
+  { key, preferenceList, extra, w, deadline, isUsualW = true }: ConfirmPlan,
   modules: RegisterReadModules,
   intent: Exclude<Intent, "write"> = "read",
 ): Promise<RegisterRead> {
@@ -46,7 +51,7 @@ export async function confirmRegister(
     extra,
     r: w,
     w,
-    isUsualW: true,
+    isUsualW,
     intent,
     context: undefined,
     condition: undefined,

@@ -8,7 +8,9 @@ export async function repair(
   { key, preferenceList, extra, r, w, deadline }: WriteBackPlan,
   modules: RegisterReadModules,
 ): Promise<KvRecord | undefined> {
-  const plan = { key, preferenceList, extra, w: Math.max(r, w), deadline };
+  // Between two stages of a change of N only the proposer knows what a majority is.
+  const isUsualW = r <= w || extra > 0;
+  const plan = { key, preferenceList, extra, w: Math.max(r, w), isUsualW, deadline };
   const { record } = await confirmRegister(plan, modules, "repair");
   return record;
 }

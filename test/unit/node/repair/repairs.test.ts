@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { KvError } from "../../../../src/core/errors.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { Repairs } from "../../../../src/node/repair/repairs.ts";
@@ -31,4 +32,31 @@ test.for([
   expect(seen).toHaveLength(100);
   // The first ones begin before any size is known.
   expect(Math.max(...seen.slice(10))).toBe(atOnceMax);
+});
+
+test("where repairs crowd each other out, fewer run at once, and as many as before once there is room", async () => {
+  const repairs = new Repairs({ telemetry: new RecordingTelemetry() });
+  const keys = Array.from({ length: 300 }, (_, i) =>
+    recordKey(DEFAULT_BUCKET, parseKey(utf8(`${i}`))),
+  );
+  const runWith = async (room: number): Promise<{ failed: number; atOnce: number }> => {
+    const seen = { failed: 0, atOnce: 0 };
+    let running = 0;
+    await repairs.run(keys, {
+      repair: async () => {
+        running += 1;
+        seen.atOnce = Math.max(seen.atOnce, running);
+        const isRefused = running > room;
+        for (let turns = 0; turns < 20; turns++) await Promise.resolve();
+        running -= 1;
+        if (isRefused) throw new KvError("overloaded", "no room");
+        return 100;
+      },
+      onFailure: () => (seen.failed += 1),
+      isEnded: () => false,
+    });
+    return seen;
+  };
+  expect((await runWith(4)).failed).toBeLessThan(keys.length / 4);
+  expect(await runWith(16)).toEqual({ failed: 0, atOnce: 16 });
 });
