@@ -23,10 +23,14 @@ const HOT: Mix = { name: "90/10 zipf", getShare: 0.9, keys: "zipf" };
 const VALUE_SIZES = [100, 1_024, 16_384] as const;
 const QUORUMS = ["one", "quorum", "all"] as const;
 
-export type MatrixName = "small" | "full";
+export type MatrixName = "basic" | "small" | "full";
 
-/** `small` has what most readers ask for; `full` is every mix at every size and quorum. */
+/**
+ * `basic` is small PUTs and GETs alone, so that no contender's disk is still busy with large values; `small` has what
+ * most readers ask for; `full` is every mix at every size and quorum.
+ */
 export function matrixOf(name: MatrixName): readonly Workload[] {
+  if (name === "basic") return OFFERED;
   if (name === "small") {
     return [
       ...[PUT, GET, MIXED, HOT].map((mix) => workload(mix, 100, "quorum")),

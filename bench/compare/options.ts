@@ -28,7 +28,9 @@ export function parseOptions(args: readonly string[]): CompareOptions {
     },
   });
   const { matrix } = values;
-  if (matrix !== "small" && matrix !== "full") throw new Error("--matrix must be small or full");
+  if (matrix !== "basic" && matrix !== "small" && matrix !== "full") {
+    throw new Error("--matrix must be basic, small or full");
+  }
   return {
     matrix,
     rounds: atLeastOne("rounds", values.rounds),

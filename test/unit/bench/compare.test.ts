@@ -64,6 +64,10 @@ const RESULTS: Results = {
 };
 
 test("the small matrix has 6 workloads, the full one every mix, size and quorum: 36", () => {
+  expect(matrixOf("basic").map(({ name }) => name)).toEqual([
+    "PUT 100 B quorum",
+    "GET 100 B quorum",
+  ]);
   expect(matrixOf("small")).toHaveLength(6);
   expect(matrixOf("full")).toHaveLength(4 * 3 * 3);
   expect(new Set(matrixOf("full").map(({ name }) => name)).size).toBe(36);
