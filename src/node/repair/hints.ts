@@ -138,7 +138,7 @@ export class Hints {
       // Clients get at least half of the time, however busy the nodes are or how large the values.
       const isQuiet = !isServing();
       atATime = isQuiet ? Math.min(2 * atATime, REPAIRED_AT_A_TIME_QUIET) : REPAIRED_AT_A_TIME;
-      await this.#pauses.pause(isQuiet ? paceMs : Math.max(tookMs, paceMs));
+      await this.#pauses.pause(isQuiet ? paceMs - tookMs : Math.max(tookMs, paceMs));
     }
   }
 
