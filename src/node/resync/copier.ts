@@ -25,6 +25,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { outlinePages } from "../replica/outline-pages.ts";
+import { OneAtATime } from "./one-at-a-time.ts";
 import { rangeOf } from "./scan-server.ts";
 import { StoredPages } from "./stored-pages.ts";
 import type { SourcePage } from "./stored-pages.ts";
@@ -34,6 +35,8 @@ import type { SourcePage } from "./stored-pages.ts";
  * always find the other nodes free.
  */
 const PAGE_MS_MAX = 10_000;
+/** So that a page of one is stored while a page of the other is on its way. */
+const PARTITIONS_AT_ONCE = 2;
 /** How often a page is requested when a busy node refuses it. The pause between the attempts doubles each time. */
 const PAGE_ATTEMPTS_MAX = 4;
 const PAGE_PAUSE_MS = 100;
@@ -143,6 +146,11 @@ export class Copier {
   readonly #obstacles = new Map<NodeId, string>();
   /** Partitions that were copied from what sources there were, with those that stand in the way, and since when. */
   readonly #incomplete = new Map<number, ReadonlyMap<NodeId, Instant>>();
+  readonly #fetching = new OneAtATime();
+  /** Each partition that ends rewrites the list of those that are left. */
+  readonly #ending = new OneAtATime();
+  /** No page is fetched before, which keeps the copy to `resyncBytesPerSecond`. */
+  #dueAt: Instant = Number.NEGATIVE_INFINITY;
   #running: Promise<void> | undefined;
 
   constructor(options: CopierOptions, modules: CopierModules) {
@@ -184,20 +192,9 @@ export class Copier {
       }
       this.#obstacles.clear();
       const before = lacking.toCopy.length;
-      for (const partition of lacking.toCopy) {
-        if (this.#pauses.ended) return;
-        // There is more to copy, perhaps from other replicas, and the wait before a copy begins anew.
-        if (waitedFor !== lacking.generation) break;
-        try {
-          await this.#copyPartition(partition);
-        } catch (error) {
-          if (!(error instanceof StorageError)) throw error;
-          telemetry.log.warn(
-            { err: error, partition },
-            "this node's own records could not be read for the copy",
-          );
-        }
-      }
+      const left = lacking.toCopy.values();
+      await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, () => this.#copyEach(left)));
+      if (this.#pauses.ended) return;
       const brought = lacking.toCopy.length < before;
       const waitsFor = [...this.#obstacles].map((obstacle) => obstacle.join(" "));
       if (!brought && waitsFor.join() !== told) {
@@ -209,6 +206,25 @@ export class Copier {
     }
     if (!lacking.isWholeEverywhere) return;
     await this.#modules.onCopied();
+  }
+
+  /** @param left shared with the others that copy meanwhile */
+  async #copyEach(left: Iterable<number>): Promise<void> {
+    const { lacking, telemetry } = this.#modules;
+    const { generation } = lacking;
+    for (const partition of left) {
+      // With more to copy, perhaps from other replicas, the wait before a copy begins anew.
+      if (this.#pauses.ended || generation !== lacking.generation) return;
+      try {
+        await this.#copyPartition(partition);
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error;
+        telemetry.log.warn(
+          { err: error, partition },
+          "this node's own records could not be read for the copy",
+        );
+      }
+    }
   }
 
   async #copyPartition(partition: number): Promise<void> {
@@ -251,8 +267,10 @@ export class Copier {
     }
     const isClean = await this.#forget(missed, copied);
     if (!isClean) return;
-    await this.#modules.beforeWhole(partition);
-    await lacking.copied(partition, generation);
+    await this.#ending.run(async () => {
+      await this.#modules.beforeWhole(partition);
+      await lacking.copied(partition, generation);
+    });
   }
 
   /** Those that have stood in the way for too long to be only restarting. */
@@ -296,13 +314,12 @@ export class Copier {
     let after: RecordKey | undefined;
     // The loop ends, because keys only grow, and a page holds at least one or ends the partition.
     for (;;) {
-      const begun = this.#modules.clock.now();
       const scan = { partition, after, bucket };
       // To tell which keys a page lacks takes its keys, also if they are stored.
       const known = missed === undefined ? stored : new StoredPages();
       const answer = await this.#persistently(peer, scan, known);
       if (answer.kind !== "ok") return answer.reason;
-      const { entries, ended, through, bytes } = answer.value;
+      const { entries, ended, through } = answer.value;
       if (missed !== undefined) {
         const own = this.#ownOf({ partition, bucket, after, through, entries });
         for await (const key of own) {
@@ -314,8 +331,6 @@ export class Copier {
       }
       if (ended || this.#pauses.ended) return ended ? undefined : "stopping";
       after = through;
-      const dueAt = begun + (1_000 * bytes) / this.#options.resyncBytesPerSecond;
-      await this.#pauses.pause(dueAt - this.#modules.clock.now());
     }
   }
 
@@ -419,9 +434,8 @@ export class Copier {
     request: ScanRequest,
     stored: StoredPages,
   ): Promise<Answer<SourcePage>> {
-    const { clock, commits, scan, telemetry } = this.#modules;
-    const deadline = clock.now() + PAGE_MS_MAX;
-    const answer = await scan(peer, request, deadline, stored);
+    const { clock, commits, telemetry } = this.#modules;
+    const { answer, deadline } = await this.#fetching.run(() => this.#fetch(peer, request, stored));
     if (answer.kind !== "ok") return answer;
     const page = answer.value;
     const entries = this.#entriesOfBoth(page, peer);
@@ -441,6 +455,23 @@ export class Copier {
     telemetry.metrics.resyncRecords.with().add(page.records);
     telemetry.metrics.resyncBytes.with().add(page.bytes);
     return answer;
+  }
+
+  async #fetch(
+    peer: NodeId,
+    request: ScanRequest,
+    stored: StoredPages,
+  ): Promise<{ readonly answer: Answer<SourcePage>; readonly deadline: Instant }> {
+    const { clock, scan } = this.#modules;
+    await this.#pauses.pause(this.#dueAt - clock.now());
+    const begun = clock.now();
+    const deadline = begun + PAGE_MS_MAX;
+    if (this.#pauses.ended) return { answer: { kind: "refused", reason: "stopping" }, deadline };
+    const answer = await scan(peer, request, deadline, stored);
+    if (answer.kind === "ok" && !answer.value.ended) {
+      this.#dueAt = begun + (1_000 * answer.value.bytes) / this.#options.resyncBytesPerSecond;
+    }
+    return { answer, deadline };
   }
 
   async #storeAll(entries: ScanPage["entries"], deadline: Instant): Promise<Failure | undefined> {

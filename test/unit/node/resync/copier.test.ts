@@ -32,6 +32,7 @@ test("when there is more to copy, what began before it is waited for anew, also 
     isWholeEverywhere: false,
     areArriving: false,
     copied: async (partition: number, generation: number) => {
+      if (generation !== lacking.generation) return;
       copied.push({ partition, generation, at: clock.now() });
       lacking.toCopy = lacking.toCopy.filter((other) => other !== partition);
       if (copied.length > 1) return;
