@@ -9,7 +9,7 @@ import type { NodeId } from "../core/ids.ts";
 import type { ClusterDocument } from "../core/layout/cluster-document.ts";
 import type { DocumentChange } from "../core/layout/document-change.ts";
 import type { MemberProgram } from "../core/layout/programs.ts";
-import { refusalOfPeer } from "../core/membership/refused-peer.ts";
+import { refusalOfPeer, removalOf } from "../core/membership/refused-peer.ts";
 import { VERSION } from "../core/releases/build.ts";
 import { FEATURES } from "../core/releases/features.ts";
 import type { Introduction } from "../core/releases/features.ts";
@@ -142,8 +142,7 @@ export class CoordinatorNode implements ServedNode {
       handler: () => {},
       layout: () => current.get().layout,
       introduction: () => introductionOf(current.get()),
-      refusalOfPeer: (peer, said) =>
-        refusalOfPeer({ id: self, finality: current.get().finality }, { peer, said }),
+      refusalOfPeer: (peer, said) => refusalOf(self, current.get(), { peer, said }),
       onConnected: (peer) => {
         membership.connected(peer);
         // No member has anything to tell it about a directory.
@@ -252,6 +251,16 @@ function passingStamps(
   const actor = parseActorId(hex(rng.bytes(ACTOR_BYTES)));
   const modules = { checkClock, clock, clockOffsetMaxMs, rng, persist: async () => {} };
   return StampLease.open({ actor, lease: NO_STAMP }, modules);
+}
+
+/** A member that is taken for dead may come back. No other member listens to it, so it could do nothing for this node. */
+function refusalOf(
+  id: NodeId,
+  document: ClusterDocument,
+  member: { readonly peer: NodeId; readonly said: Introduction | undefined },
+): string | undefined {
+  if (document.layout.isDead(member.peer)) return removalOf(document, member);
+  return refusalOfPeer({ id, finality: document.finality }, member);
 }
 
 function introductionOf({ finality }: ClusterDocument): Introduction {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { DocumentChange } from "../../../src/core/layout/document-change.ts";
+import { NO_PLAN } from "../../../src/core/layout/plan.ts";
 import { valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 
@@ -54,6 +55,21 @@ test("it leaves changes of buckets to a member, and goes by them", async () => {
     ({ document }) => document.buckets.get(DEFAULT_BUCKET)?.ttlSeconds,
   );
   expect(ttls).toEqual([60, 60]);
+});
+
+test("it leaves nothing to a member that is being removed as dead and has come back", async () => {
+  const cluster = await VirtualCluster.open({ nodes: 4 });
+  const d = await cluster.coordinator();
+  const [dead, other] = [cluster.node(1), cluster.node(2)];
+  dead.kill();
+  await cluster.time.advance(2_000);
+  await cluster.run(other.change({ ...NO_PLAN, dead: [dead.id] }));
+  await cluster.run(dead.start());
+  await cluster.time.advance(3_000);
+  expect(d.document.layout.isDead(dead.id)).toBe(true);
+  const changed = await cluster.run(d.change(withTtl(60)));
+  expect(changed.buckets.get(DEFAULT_BUCKET)?.ttlSeconds).toBe(60);
+  expect(d.sees(dead)).toBe(false);
 });
 
 test("without a majority it gives no answer that needs one", async () => {
