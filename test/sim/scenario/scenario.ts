@@ -419,7 +419,8 @@ function withSessionTokens(scenario: Scenario): Scenario {
   return {
     ...scenario,
     sessionTokens: true,
-    weakShare: 0.8,
+    // Where N changes, clients name no R or W, and the history must not say that they did.
+    weakShare: scenario.changesN === true ? 0 : 0.8,
     asyncShare: 0,
     faults: scenario.faults.filter((kind) => !DISK_LOSSES.includes(kind)),
   };
