@@ -128,7 +128,8 @@ export function attempt(
     };
     const giveUp = time.after(plan.timeoutMs + PATIENCE_MS, () => {
       sometimes.note("a client heard nothing");
-      if (machine.steadySince(begun)) {
+      // Release 0.4.0 may wait a whole timeout for the newest document, and another one for the rest.
+      if (machine.steadySince(begun) && !machine.isFormer) {
         world.liveness.violation(
           plan.key,
           [],
