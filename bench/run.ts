@@ -21,8 +21,8 @@ import { usageOf } from "./processes.ts";
 
 const { values } = parseArgs({
   options: {
-    seconds: { type: "string", default: "5" },
-    rounds: { type: "string", default: "3" },
+    seconds: { type: "string", default: "1" },
+    rounds: { type: "string", default: "15" },
     port: { type: "string", default: "17080" },
   },
 });
@@ -107,22 +107,24 @@ function print(samples: ReadonlyMap<string, readonly Sample[]>): void {
     `medians of ${rounds} rounds of ${values.seconds} s, 64 connections to one node, values of 100 bytes, 10,000 keys`,
   );
   row(["", "requests/s", "p50 ms", "p99 ms", "CPU µs/req", "errors"]);
-  const cost = new Map<string, number>();
   for (const [name, taken] of samples) {
     const middle = (of: (one: Sample) => number): number => median(taken.map(of));
-    const cpuMicros = middle((one) => one.cpuMicros);
-    cost.set(name, cpuMicros);
     row([
       name,
       middle((one) => one.perSecond).toFixed(0),
       middle((one) => one.p50Ms).toFixed(2),
       middle((one) => one.p99Ms).toFixed(2),
-      cpuMicros.toFixed(1),
+      middle((one) => one.cpuMicros).toFixed(1),
       String(taken.reduce((sum, one) => sum + one.errors, 0)),
     ]);
   }
-  const ratio = (over: string, under: string): string =>
-    ((cost.get(over) ?? Number.NaN) / (cost.get(under) ?? Number.NaN)).toFixed(2);
+  // Round by round: the speed of a shared machine drifts by more than some rows differ.
+  const ratio = (over: string, under: string): string => {
+    const ratios = (samples.get(over) ?? []).map(
+      ({ cpuMicros }, round) => cpuMicros / (samples.get(under)?.[round]?.cpuMicros ?? Number.NaN),
+    );
+    return median(ratios).toFixed(2);
+  };
   console.log(
     `CPU of a quorum GET, relative to a bare GET: ${ratio("quorum GET, R=2", "bare GET")}×`,
   );
