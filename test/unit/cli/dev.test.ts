@@ -147,9 +147,10 @@ describe("what an earlier run left", () => {
     expect(await leftoverOf(member)).toBeUndefined();
     await writeFile(member.pidFile, "not a number");
     expect(await leftoverOf(member)).toBeUndefined();
-    const script = "setInterval(() => {}, 1000)";
+    const script = "console.log(); setInterval(() => {}, 1000)";
     const child = spawn(process.execPath, ["-e", script, member.configFile]);
-    await once(child, "spawn");
+    // At "spawn" the kernel may not have given the process its command line yet.
+    await once(child.stdout, "data");
     await writePid(member, child.pid ?? 0);
     expect(await leftoverOf(member)).toBe(child.pid);
     // What another process of the node has left behind says nothing about this one.
