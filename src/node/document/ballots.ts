@@ -13,6 +13,7 @@ import type { Storage } from "../../ports/storage.ts";
 import type { ActingRight } from "../membership/acting-right.ts";
 import type { Coordinators } from "../membership/coordinators.ts";
 import type { Membership } from "../membership/membership.ts";
+import { OneAtATime } from "../one-at-a-time.ts";
 import type { Resync } from "../resync/resync.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { Store } from "../store/store.ts";
@@ -45,7 +46,7 @@ interface BallotsModules {
 export class Ballots {
   readonly #modules: BallotsModules;
   #entry: Entry | undefined;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #voting = new OneAtATime();
 
   private constructor(modules: BallotsModules, entry: Entry | undefined) {
     this.#modules = modules;
@@ -69,9 +70,7 @@ export class Ballots {
 
   /** Answers one request after the other. */
   answer(request: VoteRequest): Promise<DocumentVote> {
-    const vote = this.#last.then(() => this.#vote(request));
-    this.#last = vote.catch(() => {});
-    return vote;
+    return this.#voting.run(() => this.#vote(request));
   }
 
   async #vote(request: VoteRequest): Promise<DocumentVote> {

@@ -14,6 +14,7 @@ import { recordKeyPrefix } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
+import { OneAtATime } from "../one-at-a-time.ts";
 import { META_RANGE, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 
 const FORMAT = 1;
@@ -98,7 +99,7 @@ export class Directory {
   #actor: ActorId;
   #format: number;
   #position: number;
-  #becoming: Promise<void> = Promise.resolve();
+  readonly #becoming = new OneAtATime();
   #isForsaken = false;
 
   private constructor(
@@ -291,9 +292,7 @@ export class Directory {
       this.#identity = identity;
       this.#actor = actorOf(identity);
     };
-    const turn = this.#becoming.then(become);
-    this.#becoming = turn.catch(() => {});
-    return turn;
+    return this.#becoming.run(become);
   }
 
   /** Proves to the next start that nothing was forgotten. Call it after the last commit. */
