@@ -1,6 +1,9 @@
 import { othersThatHoldAll } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterDocument } from "../layout/cluster-document.ts";
+import type { Bucket } from "../layout/replica-set.ts";
+import { bucketOfRecordKey, partitionOfRecordKey } from "../record-key.ts";
+import type { RecordKey } from "../record-key.ts";
 
 /** The partitions that a node must hold for some bucket. */
 export function partitionsOf(
@@ -90,4 +93,26 @@ function sharers({
     const own = sources.includes(node) ? 1 : 0;
     return [{ others, needed: isArriving ? holdAll - own : Math.min(bucket.n - own, holdAll) }];
   });
+}
+
+/** A node that is only becoming a replica of the key may lack it, even if it holds the partition's other buckets. */
+export function isSourceOf(
+  { buckets, layout }: ClusterDocument,
+  key: RecordKey,
+  node: NodeId,
+): boolean {
+  const bucket = buckets.get(bucketOfRecordKey(key));
+  return bucket !== undefined && layout.sources(partitionOfRecordKey(key), bucket).includes(node);
+}
+
+/** @returns undefined unless both are replicas of the key: otherwise it says nothing that only one of them holds it. */
+export function bucketOfBoth(
+  { buckets, layout }: ClusterDocument,
+  key: RecordKey,
+  [one, other]: readonly [NodeId, NodeId],
+): Bucket | undefined {
+  const bucket = buckets.get(bucketOfRecordKey(key));
+  if (bucket === undefined) return undefined;
+  const { list } = layout.replicaSet(partitionOfRecordKey(key), bucket);
+  return list.includes(one) && list.includes(other) ? bucket : undefined;
 }

@@ -44,8 +44,8 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "copied-directory-keeps-the-forgotten": {
     breaks: "what a rolled-back directory holds of deleted keys is there again",
     checkers: OF_DELETES,
-    file: "src/node/resync/copier",
-    find: "if (this.#modules.highestFence() === NO_STAMP)",
+    file: "src/node/resync/missed-keys",
+    find: "if (highestFence() === NO_STAMP)",
     replace: "if (true)",
   },
   "copied-directory-without-floor": {

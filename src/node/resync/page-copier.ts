@@ -1,0 +1,168 @@
+import type { Answer, Failure } from "../../core/answer.ts";
+import { copyBytes } from "../../core/encoding/bytes.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
+import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
+import { bucketOfRecordKey, isInBucket } from "../../core/record-key.ts";
+import { bucketOfBoth } from "../../core/resync/sources.ts";
+import { recordOf } from "../../core/version/record.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { OneAtATime } from "../one-at-a-time.ts";
+import type { Pauses } from "../pauses.ts";
+import type { CommitQueue } from "../store/commit-queue.ts";
+import { rangeOf } from "./scan-server.ts";
+import type { SourcePage, StoredPages } from "./stored-pages.ts";
+
+/** A page must arrive and be stored within this time. */
+const PAGE_MS_MAX = 10_000;
+/** How often a page is requested when a busy node refuses it. The pause between the attempts doubles each time. */
+const PAGE_ATTEMPTS_MAX = 4;
+const PAGE_PAUSE_MS = 100;
+
+/** After these failures, asking the same peer for the same page again would bring the same answer. */
+const FINAL: ReadonlySet<string> = new Set([
+  "not-sent",
+  "connection-lost",
+  "epoch-mismatch",
+  "resynchronising",
+  "damaged-record",
+  "newer-record",
+  "stopping",
+]);
+
+export interface PageCopierOptions {
+  readonly id: NodeId;
+  readonly commitQueueMax: number;
+  readonly resyncBytesPerSecond: number;
+}
+
+export interface PageCopierModules {
+  readonly clock: Clock;
+  readonly document: () => ClusterDocument;
+  readonly commits: Pick<CommitQueue, "copy" | "write">;
+  /** @param stored decodes the page, unless the same one is stored already */
+  readonly scan: (
+    peer: NodeId,
+    scan: ScanRequest,
+    deadline: Instant,
+    stored: StoredPages,
+  ) => Promise<Answer<SourcePage>>;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Fetches pages from other replicas and merges them into this directory. Only one page of one source is on its way at a
+ * time, so that clients always find the other nodes free.
+ */
+export class PageCopier {
+  readonly #options: PageCopierOptions;
+  readonly #modules: PageCopierModules;
+  readonly #pauses: Pauses;
+  readonly #fetching = new OneAtATime();
+  /** No page is fetched before, which keeps the copy to `resyncBytesPerSecond`. */
+  #dueAt: Instant = Number.NEGATIVE_INFINITY;
+
+  /** @param pauses those of the copy: when they end, no more is fetched */
+  constructor(options: PageCopierOptions, modules: PageCopierModules, pauses: Pauses) {
+    this.#options = options;
+    this.#modules = modules;
+    this.#pauses = pauses;
+  }
+
+  /** Fetches and stores one page. If it is refused for lack of resources, it is requested again a few times. */
+  async copy(peer: NodeId, scan: ScanRequest, stored: StoredPages): Promise<Answer<SourcePage>> {
+    for (let attempt = 1; ; attempt++) {
+      const answer = await this.#page(peer, scan, stored);
+      const result = answer.kind === "ok" ? "ok" : answer.reason;
+      this.#modules.telemetry.metrics.resyncPages.with(peer, result).add();
+      const isFinal = answer.kind === "ok" || FINAL.has(answer.reason);
+      if (isFinal || attempt === PAGE_ATTEMPTS_MAX || this.#pauses.ended) return answer;
+      await this.#pauses.pause(PAGE_PAUSE_MS * 2 ** attempt);
+    }
+  }
+
+  async #page(
+    peer: NodeId,
+    request: ScanRequest,
+    stored: StoredPages,
+  ): Promise<Answer<SourcePage>> {
+    const { clock, commits, telemetry } = this.#modules;
+    const { answer, deadline } = await this.#fetching.run(() => this.#fetch(peer, request, stored));
+    if (answer.kind !== "ok") return answer;
+    const page = answer.value;
+    const entries = this.#entriesOfBoth(page, peer);
+    const { commitQueueMax } = this.#options;
+    const after = request.after ?? rangeOf(request.partition, request.bucket).after;
+    const isStored = entries.length === 0 || (await commits.copy({ after, entries }));
+    // Never stores more at once than the queue can hold: the rest of every page would be refused for ever.
+    for (let at = isStored ? entries.length : 0; at < entries.length;) {
+      const some = entries.slice(at, at + commitQueueMax);
+      const failure = await this.#storeAll(some, deadline);
+      if (failure === undefined) at += some.length;
+      else if (failure.reason !== "overloaded" || clock.now() >= deadline) return failure;
+      else if (this.#pauses.ended) return failure;
+      else await this.#pauses.pause(PAGE_PAUSE_MS);
+    }
+    if (entries.length === page.records) stored.add(page);
+    telemetry.metrics.resyncRecords.with().add(page.records);
+    telemetry.metrics.resyncBytes.with().add(page.bytes);
+    return answer;
+  }
+
+  async #fetch(
+    peer: NodeId,
+    request: ScanRequest,
+    stored: StoredPages,
+  ): Promise<{ readonly answer: Answer<SourcePage>; readonly deadline: Instant }> {
+    const { clock, scan } = this.#modules;
+    await this.#pauses.pause(this.#dueAt - clock.now());
+    const begun = clock.now();
+    const deadline = begun + PAGE_MS_MAX;
+    if (this.#pauses.ended) return { answer: { kind: "refused", reason: "stopping" }, deadline };
+    const answer = await scan(peer, request, deadline, stored);
+    if (answer.kind === "ok" && !answer.value.ended) {
+      this.#dueAt = begun + (1_000 * answer.value.bytes) / this.#options.resyncBytesPerSecond;
+    }
+    return { answer, deadline };
+  }
+
+  /** The entries of which both this node and the peer are replicas. Most neighbours are in one bucket. */
+  #entriesOfBoth({ entries }: SourcePage, peer: NodeId): SourcePage["entries"] {
+    const document = this.#modules.document();
+    let last: BucketName | undefined;
+    let isOfBoth = false;
+    return entries.filter(({ key }) => {
+      if (last !== undefined && isInBucket(key, last)) return isOfBoth;
+      last = bucketOfRecordKey(key);
+      isOfBoth = bucketOfBoth(document, key, [this.#options.id, peer]) !== undefined;
+      return isOfBoth;
+    });
+  }
+
+  async #storeAll(entries: ScanPage["entries"], deadline: Instant): Promise<Failure | undefined> {
+    const stored = await Promise.all(entries.map((entry) => this.#store(entry, deadline)));
+    return stored.find((failure) => failure !== undefined);
+  }
+
+  #store(
+    { key, record }: ScanPage["entries"][number],
+    deadline: Instant,
+  ): Promise<Failure | undefined> {
+    const { commits } = this.#modules;
+    // The record may be kept for long, and must not keep the page.
+    const own = recordOf(key, copyBytes(record.bytes));
+    return new Promise((resolve) => {
+      const write = {
+        key,
+        record: own,
+        durability: "sync",
+        purpose: "repair",
+        isCopy: true,
+      } as const;
+      commits.write(write, deadline, (answer) =>
+        resolve(answer.kind === "ok" ? undefined : answer),
+      );
+    });
+  }
+}
