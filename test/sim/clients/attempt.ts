@@ -11,9 +11,11 @@ import type { Operations, ReadResult } from "../../../src/ports/operations.ts";
 import type { SessionToken } from "./client.ts";
 import { identityOf } from "../../support/identity.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
-import { hasUsualExpiry, isGuarded, isStrong } from "../scenario/scenario.ts";
+import { changesSizes, hasUsualExpiry, isGuarded, isStrong } from "../scenario/scenario.ts";
+import type { Scenario } from "../scenario/scenario.ts";
 import { WALL_MS } from "../world/world.ts";
 import type { World } from "../world/world.ts";
+import { weakestR } from "./weakest-r.ts";
 
 /** A client that heard nothing for this long beyond the deadline gives up: the outcome is unknown. */
 export const PATIENCE_MS = 500;
@@ -114,7 +116,7 @@ export function attempt(
         expires: plan.ttlSeconds !== undefined || hasUsualExpiry(scenario) || undefined,
         expired: told?.expired ?? false,
         n: scenario.n,
-        ...sizesOf(plan, told),
+        ...sizesOf(scenario, plan, told),
         durability: plan.durability,
         inSession: token === undefined ? undefined : true,
         causality: causalityOf(world, plan, told),
@@ -175,10 +177,15 @@ export function seenSibling(version: Version): SeenSibling {
   };
 }
 
-/** The bucket's R is never below that of the scenario, which a write therefore learns from at least. */
-function sizesOf({ kind, r, w }: Plan, told: Told | undefined): Pick<Operation, "r" | "w"> {
+function sizesOf(
+  scenario: Scenario,
+  { kind, r, w }: Plan,
+  told: Told | undefined,
+): Pick<Operation, "r" | "w"> {
   const { needed } = told ?? {};
-  return kind === "get" ? { r: needed ?? r, w } : { r, w: needed ?? w };
+  if (kind === "get") return { r: needed ?? r, w };
+  const sizes = { n: scenario.n, r, w: needed ?? w };
+  return { r: changesSizes(scenario) ? weakestR(sizes) : r, w: sizes.w };
 }
 
 function causalityOf(

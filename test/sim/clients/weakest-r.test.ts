@@ -1,0 +1,21 @@
+import { expect, test } from "vitest";
+import type { Operation } from "../../../src/checker/history.ts";
+import { learnsFrom } from "../../../src/checker/indexed/version-history.ts";
+import { weakestR } from "./weakest-r.ts";
+
+const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
+const assumed = (n: number, r: number, w: number): number => learnsFrom({ n, r, w } as Operation);
+
+test.for(upTo(7))("of N = %i, checkers assume exactly what holds under every greater R", (n) => {
+  for (const r of upTo(n)) {
+    for (const w of upTo(n)) {
+      const possible = upTo(n).filter((other) => other >= r);
+      const weakest = Math.max(...possible.map((other) => assumed(n, other, w)));
+      expect({ r, w, least: assumed(n, weakestR({ n, r, w }), w) }).toEqual({
+        r,
+        w,
+        least: weakest,
+      });
+    }
+  }
+});
