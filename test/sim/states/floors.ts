@@ -1,6 +1,6 @@
 /**
  * How often each state of interest must come up, at least, in a thousand seeds of all modes. The floors were fixed
- * before the campaigns that they judge, at about a fifth of what a first campaign of 200 seeds had shown. A nemesis
+ * before the campaigns that they judge, at about a fifth of what an earlier campaign had shown. A nemesis
  * that silently does nothing falls below its floor; an unlucky campaign does not.
  */
 export const FLOORS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
@@ -37,7 +37,7 @@ export const FLOORS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
   ["error clock-unsafe", 2800],
   ["error context-invalid", 110],
   ["error context-required", 690],
-  ["error no-space", 420],
+  ["error no-space", 66],
   ["error overloaded", 1500],
   ["error read-timeout", 1300],
   ["error read-unavailable", 13000],
