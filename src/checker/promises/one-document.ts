@@ -3,7 +3,7 @@ import type { BucketChange } from "../../core/layout/bucket-change.ts";
 import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
 import { changedDocument } from "../../core/layout/document-change.ts";
 import type { DocumentChange } from "../../core/layout/document-change.ts";
-import { documentJson, propertiesJson } from "../../core/layout/document-json.ts";
+import { documentText, propertiesJson } from "../../core/layout/document-json.ts";
 import type { AskedChange, DocumentHistory, SeenDocument } from "../document-history.ts";
 import { Evidence } from "../evidence.ts";
 import type { Finding, History } from "../history.ts";
@@ -46,7 +46,7 @@ function versionsIn({ seen }: DocumentHistory, evidence: Evidence): Versions {
 
 function checkSame(one: SeenDocument, other: SeenDocument, evidence: Evidence): void {
   evidence.examine();
-  const [a, b] = [textOf(one.document), textOf(other.document)];
+  const [a, b] = [documentText(one.document), documentText(other.document)];
   if (a === b) return;
   evidence.violation(
     `version ${one.document.version}`,
@@ -149,8 +149,4 @@ function changed(document: ClusterDocument, change: BucketChange): ClusterDocume
 function bucketText(document: ClusterDocument | undefined, name: string): string {
   const found = [...(document?.buckets ?? [])].find(([bucket]) => bucket === name);
   return found === undefined ? "absent" : JSON.stringify(propertiesJson(found[1]));
-}
-
-function textOf(document: ClusterDocument): string {
-  return JSON.stringify(documentJson(document));
 }

@@ -54,6 +54,11 @@ export function documentJson({
   };
 }
 
+/** Two documents are the same if their texts are. */
+export function documentText(document: ClusterDocument): string {
+  return JSON.stringify(documentJson(document));
+}
+
 /** A bucket as documents have it. */
 function bucketJson({ changesSince, ...bucket }: Bucket): unknown {
   const entries = Object.entries(propertiesJson(bucket));

@@ -6,7 +6,7 @@ import type { NodeId } from "../../core/ids.ts";
 import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
 import { changedDocument } from "../../core/layout/document-change.ts";
 import type { DocumentChange } from "../../core/layout/document-change.ts";
-import { documentJson } from "../../core/layout/document-json.ts";
+import { documentText } from "../../core/layout/document-json.ts";
 import { canFollow } from "../../core/layout/finality.ts";
 import { adoptRequest } from "../../core/messages/document.ts";
 import type { DocumentQuestion } from "../../core/messages/document.ts";
@@ -184,7 +184,7 @@ export class DocumentChanges {
     // A member that has gone back meanwhile would take the document without what makes it final.
     this.#checkPrograms(change, "change-unknown");
     const taken = await this.#askOthers(adoptRequest(next), deadline, newest);
-    const text = textOf(next);
+    const text = documentText(next);
     const confirmed = new Map([...taken].map(([member, answer]) => [member, of(text, answer)]));
     throwIfFailed(confirmed, "change-unknown");
     return next;
@@ -251,7 +251,7 @@ function failedAnswer(error: unknown): Answer<ClusterDocument> {
 
 /** A member that has another document of this version has not taken this one. */
 function of(next: string, answer: Answer<ClusterDocument>): Answer<ClusterDocument> {
-  const isTaken = answer.kind !== "ok" || textOf(answer.value) === next;
+  const isTaken = answer.kind !== "ok" || documentText(answer.value) === next;
   return isTaken ? answer : { kind: "unknown", reason: "damaged-answer" };
 }
 
@@ -265,11 +265,7 @@ function isNewer(a: ClusterDocument, b: ClusterDocument): boolean {
 }
 
 function isSame(a: ClusterDocument, b: ClusterDocument): boolean {
-  return a === b || textOf(a) === textOf(b);
-}
-
-function textOf(document: ClusterDocument): string {
-  return JSON.stringify(documentJson(document));
+  return a === b || documentText(a) === documentText(b);
 }
 
 function throwIfFailed(

@@ -4,7 +4,7 @@ import type {
   SeenDocument,
 } from "../../../src/checker/document-history.ts";
 import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
-import { documentJson } from "../../../src/core/layout/document-json.ts";
+import { documentText } from "../../../src/core/layout/document-json.ts";
 import type { SupervisedMachine } from "./supervised-machine.ts";
 
 const FIRST_VERSION = 1;
@@ -54,7 +54,7 @@ export class SeenDocuments {
     for (const sighting of this.#all) {
       const { document } = sighting.seen;
       if (isVoted(document)) continue;
-      const text = JSON.stringify(documentJson(document));
+      const text = documentText(document);
       byText.set(text, [...(byText.get(text) ?? []), sighting]);
     }
     return new Set([...byText.values()].filter(isLostHalfway).flat());
