@@ -46,6 +46,8 @@ const SIM = {
 
 /** For tests that start real processes. */
 const E2E = {
+  // A run that cannot be repeated must show its values in full. Projects do not inherit this.
+  chaiConfig: { truncateThreshold: 0 },
   globalSetup: ["test/support/processes/leftovers.ts"],
   testTimeout: 300_000,
   hookTimeout: 120_000,
@@ -58,8 +60,6 @@ const E2E = {
  */
 export default defineConfig({
   test: {
-    // A run that cannot be repeated must show its values in full.
-    chaiConfig: { truncateThreshold: 0 },
     sequence: { sequencer: LongestFirst },
     projects: [
       {

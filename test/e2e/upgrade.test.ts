@@ -19,7 +19,9 @@ test.skipIf(!able)(
       command: process.execPath,
     });
     const { stages } = JSON.parse(await readFile(join(out, "upgrade.json"), "utf8")) as Upgrade;
-    expect(stages.map(({ name, failures, missing }) => [name, failures, missing])).toEqual([
+    const met = stages.map(({ name, failures, missing }) => [name, failures, missing]);
+    // What it printed tells how long answers took, and whether the machine held up the driver, too.
+    expect(met, ran.stderr).toEqual([
       ["upgraded", {}, 0],
       ["taken back", {}, 0],
       ["upgraded again", {}, 0],
