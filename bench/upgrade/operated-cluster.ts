@@ -1,6 +1,10 @@
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Agent, Pool, setGlobalDispatcher } from "undici";
+import { NGINX } from "../../test/support/front/front-programs.ts";
+import { applyEdit } from "../../test/support/front/front.ts";
+import { NODE_NAMES, tlsEdits } from "../../test/support/front/tls-edits.ts";
+import type { ProxyFiles } from "../../test/support/front/tls-edits.ts";
 import { Authority } from "../../test/support/processes/authority.ts";
 import type { Issued } from "../../test/support/processes/authority.ts";
 import { startCluster } from "../../test/support/processes/cluster.ts";
@@ -14,9 +18,6 @@ import type { Application } from "../steady/application.ts";
 import { ProxiedApplication } from "./proxied-application.ts";
 
 const CONNECTIONS = 64;
-/** By this name nginx asks for any node. */
-const SERVICE = "quorate";
-const LOOPBACK = `IP:127.0.0.1,DNS:${SERVICE}`;
 
 export interface OperatedClusterOptions {
   /** The command `kv` with which the operator makes users. */
@@ -80,7 +81,7 @@ async function open(
     execArgv: KV_FLAGS,
     main,
     nodeEnv: () => {
-      const { cert, key } = authority.issue(LOOPBACK, "node");
+      const { cert, key } = authority.issue(NODE_NAMES, "node");
       return {
         KV_TLS_CA: authority.ca,
         KV_TLS_CERT: cert,
@@ -97,7 +98,7 @@ async function open(
   const hosts = cluster.urls.map((node) => new URL(node).host);
   const plain = frontedConf(nginxConf, { port, hosts });
   const nginx = await startNginx(
-    withTls(plain, { ca: authority.ca, ...authority.issue(LOOPBACK, "nginx") }),
+    withTls(plain, { ca: authority.ca, ...authority.issue(NODE_NAMES, "nginx") }),
     url,
   );
   closeWith(() => nginx.stop());
@@ -120,14 +121,10 @@ async function actAs({ cert, key }: Issued, ca: string): Promise<void> {
 }
 
 /** The edits of the operations manual, and those by which nginx speaks TLS to clients. */
-function withTls(conf: string, { ca, cert, key }: Issued & { readonly ca: string }): string {
-  const towardsNodes = [
-    `proxy_ssl_verify on; proxy_ssl_trusted_certificate ${ca}; proxy_ssl_name ${SERVICE};`,
-    `proxy_ssl_certificate ${cert}; proxy_ssl_certificate_key ${key};`,
-  ];
-  return conf
-    .replaceAll("proxy_pass http://", "proxy_pass https://")
-    .replace("proxy_redirect off;", ["proxy_redirect off;", ...towardsNodes].join("\n"))
+function withTls(conf: string, files: ProxyFiles): string {
+  const { cert, key } = files;
+  return tlsEdits(NGINX, files)
+    .reduce(applyEdit, conf)
     .replace(
       /listen (\S+);/,
       `listen $1 ssl; ssl_certificate ${cert}; ssl_certificate_key ${key};`,

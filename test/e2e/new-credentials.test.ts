@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
 import { startFront } from "../support/front/front.ts";
 import { NGINX } from "../support/front/front-programs.ts";
+import { tlsEdits } from "../support/front/tls-edits.ts";
 import { needs } from "../support/needs.ts";
 import { Authority } from "../support/processes/authority.ts";
 import { startCluster } from "../support/processes/cluster.ts";
@@ -144,10 +145,8 @@ test.skipIf(!needs("openssl") || !needs("nginx"))(
     const tls = { KV_TLS_CERT: cert, KV_TLS_KEY: key, KV_TLS_CA: authority.ca };
     const plainly = { KV_ENDPOINTS: cluster.urls.join() };
     await restartAll(cluster, { ...tls, KV_TLS_OPTIONAL: "all" }, plainly);
-    const trust = `proxy_ssl_verify on; proxy_ssl_trusted_certificate ${authority.ca}; proxy_ssl_name quorate;`;
     await nginx.reload([
-      ["proxy_pass http://", 7, "proxy_pass https://"],
-      ["proxy_redirect off;", 1, `proxy_redirect off; ${trust}`],
+      ...tlsEdits(NGINX, { ca: authority.ca, ...authority.issue("DNS:nginx") }),
       ["nginx is up", 1, "nginx is up anew"],
     ]);
     await waitFor("nginx has reloaded", async () => {

@@ -21,6 +21,8 @@ export interface FrontOptions {
   readonly longReadTimeoutMs?: number;
   /** Instead of HAProxy's 10 s for the headers of a request. */
   readonly headersTimeoutMs?: number;
+  /** What an operator changes besides. */
+  readonly edits?: readonly Edit[];
 }
 
 /** A text that must occur exactly `times` times in the file, and what an operator would write instead. */
@@ -77,7 +79,7 @@ async function startOn(
   const log = createSocket("udp4", (line) => (lines += `${line.toString().trimEnd()}\n`));
   log.bind(0, "127.0.0.1");
   await once(log, "listening");
-  const edited = edits(port, options, log.address().port).reduce(
+  const edited = [...edits(port, options, log.address().port), ...(options.edits ?? [])].reduce(
     applyEdit,
     await readFile(join(PROJECT, conf), "utf8"),
   );
@@ -132,7 +134,7 @@ async function startOn(
   };
 }
 
-function applyEdit(conf: string, [text, times, replacement]: Edit): string {
+export function applyEdit(conf: string, [text, times, replacement]: Edit): string {
   const parts = conf.split(text);
   if (parts.length !== times + 1) {
     throw new Error(`the file has '${text}' ${parts.length - 1} times instead of ${times}`);

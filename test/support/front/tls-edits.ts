@@ -1,0 +1,46 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Issued } from "../processes/authority.ts";
+import { PROJECT } from "../project.ts";
+import type { Edit, FrontProgram } from "./front.ts";
+import { NGINX } from "./front-programs.ts";
+
+/** What the certificate of a node on loopback has to name, so that clients and proxies accept it. */
+export const NODE_NAMES = "IP:127.0.0.1,DNS:quorate";
+
+/** The paths of the proxy's own certificate and key, and of the authority of the nodes. */
+export interface ProxyFiles extends Issued {
+  readonly ca: string;
+}
+
+/** What the operations manual has an operator change so that the proxy speaks TLS to the nodes. */
+export function tlsEdits(program: FrontProgram, files: ProxyFiles): readonly Edit[] {
+  return program === NGINX ? nginxEdits(files) : haproxyEdits(files);
+}
+
+function nginxEdits({ ca, cert, key }: ProxyFiles): readonly Edit[] {
+  const lines = manualLines("nginx", { "ca.pem": ca, "proxy.pem": cert, "proxy.key": key });
+  return [
+    ["proxy_pass http://", 7, "proxy_pass https://"],
+    ["merge_slashes off;", 1, `${lines}merge_slashes off;`],
+  ];
+}
+
+function haproxyEdits({ ca, cert, key }: ProxyFiles): readonly Edit[] {
+  const both = `${cert}-and-key`;
+  writeFileSync(both, Buffer.concat([readFileSync(cert), readFileSync(key)]));
+  const lines = manualLines("haproxy", { "ca.pem": ca, "proxy-and-key.pem": both });
+  const heads = ["backend read from front\n", "backend tried from try\n"];
+  return heads.map((head) => [head, 1, `${head}${lines}`]);
+}
+
+/** Taken from the manual itself, so that tests try what operators copy. */
+function manualLines(language: string, paths: Readonly<Record<string, string>>): string {
+  const manual = readFileSync(join(PROJECT, "docs/OPERATIONS.md"), "utf8");
+  const lines = new RegExp(`^\`\`\`${language}\n([^\`]+)`, "m").exec(manual)?.[1];
+  if (lines === undefined) throw new Error(`the manual has no lines for ${language}`);
+  return lines.replaceAll(
+    /\/etc\/quorate\/([\w.-]+)/g,
+    (path, name: string) => paths[name] ?? path,
+  );
+}
