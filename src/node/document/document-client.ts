@@ -1,5 +1,6 @@
 import type { Answer } from "../../core/answer.ts";
 import { DecodeError } from "../../core/encoding/codec.ts";
+import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
 import { decodeDocumentReply } from "../../core/messages/answer.ts";
@@ -28,12 +29,15 @@ export class DocumentClient {
     question: DocumentQuestion,
     deadline: Instant,
   ): Promise<Answer<ClusterDocument>> {
+    const before = this.#modules.document();
     const answer = await this.#told(member, question, deadline);
     if (answer.kind !== "ok") return answer;
     try {
       if (answer.value.kind !== "document") throw new DecodeError("no document");
-      const { layout } = this.#modules.document();
-      return { kind: "ok", value: readDocument(answer.value.document, layout) };
+      const json = answer.value.document;
+      // A document that names no layout has the first one, which this node may have left behind while it waited.
+      const { layout } = fieldsOf(json)?.has("layout") === true ? this.#modules.document() : before;
+      return { kind: "ok", value: readDocument(json, layout) };
     } catch (error) {
       if (error instanceof DecodeError) return { kind: "unknown", reason: "damaged-answer" };
       throw error;
