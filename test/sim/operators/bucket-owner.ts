@@ -8,6 +8,7 @@ import type { ClusterDocument } from "../../../src/core/layout/cluster-document.
 import { CHANGE_MS_MAX } from "../../../src/node/document/document-changes.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { changesSizes, hasUsualExpiry, losesDisks, pickOf } from "../scenario/scenario.ts";
+import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
 /** Longest time between the end of a change and the next one. */
@@ -35,6 +36,8 @@ type Given = Partial<BucketProperties>;
 /** How one attempt at a change ended. */
 interface Told extends Pick<AskedChange, "outcome" | "document"> {
   readonly code?: string;
+  /** Who was asked. */
+  readonly by?: SupervisedMachine | undefined;
 }
 
 const NOTHING_TOLD: Told = { outcome: "unknown", document: undefined };
@@ -80,7 +83,7 @@ export class BucketOwner {
       ...(scenario.changesReadRepair === true && { readRepair: "blocking" }),
     });
     liveness.examine();
-    const { outcome, code } = await time.settled(this.#make(usual), { withinMs: LAST_MS_MAX });
+    const { outcome, code } = await time.settled(this.#makeLast(usual), { withinMs: LAST_MS_MAX });
     if (outcome === "ok") return;
     liveness.violation("", [], () => `No bucket can change although nothing is broken: ${code}.`);
   }
@@ -90,15 +93,24 @@ export class BucketOwner {
       await this.#world.pause(CHANGE_EVERY_MS * this.#rng.fraction());
       if (this.#over) return;
       const isInUse = this.#rng.fraction() < IN_USE_SHARE;
-      await this.#make(isInUse ? inUse(this.#drawGiven()) : this.#drawOther());
+      const change = isInUse ? inUse(this.#drawGiven()) : this.#drawOther();
+      await this.#make(change, this.#world.machines);
     }
   }
 
-  /** Asks again, through any node, until it is known whether the change was made. */
-  async #make(change: BucketChange): Promise<Told> {
+  /** Only nodes of the cluster have to make it: one that has missed that it joins no more still runs, and refuses. */
+  async #makeLast(change: BucketChange): Promise<Told> {
+    const told = await this.#make(change, this.#world.machines);
+    const { serving } = this.#world;
+    const isByStranger = told.by !== undefined && !serving.includes(told.by);
+    return told.outcome !== "ok" && isByStranger ? this.#make(change, serving) : told;
+  }
+
+  /** Asks again, through any of these, until it is known whether the change was made. */
+  async #make(change: BucketChange, machines: readonly SupervisedMachine[]): Promise<Told> {
     let isInDoubt = false;
     for (;;) {
-      const told = await this.#attempt(change);
+      const told = await this.#attempt(change, machines);
       const { outcome, code = "" } = told;
       if (outcome === "ok" || (outcome === "not-applied" && !(isInDoubt && PASSING.has(code)))) {
         return told;
@@ -109,10 +121,11 @@ export class BucketOwner {
     }
   }
 
-  async #attempt(change: BucketChange): Promise<Told> {
-    const { machines, time, trace } = this.#world;
+  async #attempt(change: BucketChange, machines: readonly SupervisedMachine[]): Promise<Told> {
+    const { time, trace } = this.#world;
     const ready = machines.filter((it) => it.isServing);
-    const node = ready[this.#rng.below(Math.max(1, ready.length))]?.node;
+    const by = ready[this.#rng.below(Math.max(1, ready.length))];
+    const node = by?.node;
     const call = time.now();
     trace.note(call, `bucket ${JSON.stringify(change)}`);
     if (node === undefined) return NOTHING_TOLD;
@@ -124,7 +137,7 @@ export class BucketOwner {
     this.#world.sometimes.note(`a change of a bucket: ${told.code ?? outcome}`);
     this.asked[at] = { change, call, outcome, document };
     if (isInUse(change)) this.#learn(change.given, told);
-    return told;
+    return { ...told, by };
   }
 
   #learn(given: Given, { outcome, document }: Told): void {
