@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
 import { startFront } from "../support/front/front.ts";
 import { NGINX } from "../support/front/front-programs.ts";
-import { tlsEdits } from "../support/front/tls-edits.ts";
+import { NODE_NAMES, tlsEdits } from "../support/front/tls-edits.ts";
 import { needs } from "../support/needs.ts";
 import { Authority } from "../support/processes/authority.ts";
 import { startCluster } from "../support/processes/cluster.ts";
@@ -132,7 +132,7 @@ test.skipIf(!needs("openssl") || !needs("nginx"))(
   "nginx in front goes to TLS with the nodes by one reload, and passes on every request",
   async () => {
     const authority = Authority.found(temporaryFolder(), "authority");
-    const { cert, key } = authority.issue("IP:127.0.0.1,DNS:quorate");
+    const { cert, key } = authority.issue(NODE_NAMES);
     await using cluster = await startCluster({ nodes: 3 });
     const [one = "", two = "", three = ""] = cluster.urls.map((url) => new URL(url).host);
     const nginx = await startFront(NGINX, { upstreams: [one, two, three] });
