@@ -1883,6 +1883,9 @@ components:
               deleted: { description: The key has no value any more., const: true }
               expired: { description: Its time to live is over., const: true }
         cursor: { description: For `since` of the next request., type: string }
+        startCursor:
+          description: Only for a request without `since`. The cursor before these changes, to resume from if only some of them were applied.
+          type: string
         current: { description: Nothing else had changed by then., type: boolean }
     Buckets:
       type: object

@@ -165,6 +165,11 @@ export interface ChangesResult {
   readonly changes: readonly Change[];
   /** Asks for what has changed since. */
   readonly cursor: string;
+  /**
+   * Only for a request without `since`: the cursor before these changes. A subscriber that has applied some of them
+   * resumes from it, because a second request without `since` would leave out the keys deleted in between.
+   */
+  readonly startCursor?: string | undefined;
   /** Nothing else had changed when the request began. */
   readonly isCurrent: boolean;
 }

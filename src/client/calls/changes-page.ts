@@ -41,6 +41,11 @@ export interface ChangesPage<Item extends Change = Change> {
   readonly changes: readonly Item[];
   /** Goes on behind these changes, at any node. */
   readonly cursor: string;
+  /**
+   * Only for a call without `since`: the cursor before these changes. Store it before you apply them one by one.
+   * Nodes before 0.6.0 send none.
+   */
+  readonly startCursor?: string | undefined;
   /** Nothing else had changed when the nodes were asked. */
   readonly isCurrent: boolean;
 }
@@ -110,5 +115,9 @@ function interpretPage(
   const known = changes.filter((change) => change !== undefined);
   // Leaving out what cannot be read would be a gap that nobody notices.
   if (known.length < changes.length) return refusalOf(answer);
-  return { value: { changes: known, cursor, isCurrent: page?.get("current") === true } };
+  const startCursor = page && textIn(page, "startCursor");
+  const isCurrent = page?.get("current") === true;
+  return {
+    value: { changes: known, cursor, ...(startCursor !== undefined && { startCursor }), isCurrent },
+  };
 }

@@ -9,7 +9,8 @@ const WAIT_MS = 25_000;
 export type Followed<Item extends Change> = Item & {
   /**
    * Store it with what you made of the change, and give it as `since` to go on later: nothing is missed, though some
-   * changes may come again. undefined: there is no such place yet, and all keys would come again.
+   * changes may come again. undefined only in the first page from a node before 0.6.0: to resume from there, discard
+   * your copy and start without `since`.
    */
   readonly cursor: string | undefined;
 };
@@ -25,6 +26,7 @@ export async function* follow<Item extends Change>(
     // `now` is another moment each time, so nobody could go on from it: the first cursor has to come at once.
     const about = cursor === "now" ? { pageLimit: 1 } : { waitMs: WAIT_MS };
     const page = await pageOf({ ...options, since: cursor, ...about });
+    cursor ??= page.startCursor;
     const changes = page.changes.filter((change) => told.add(nameOf(change), stateOf(change)));
     for (const [at, change] of changes.entries()) {
       // The cursor of the page stands behind all its changes.

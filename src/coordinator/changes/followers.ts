@@ -73,13 +73,16 @@ export class Followers {
     const until = clock.now() + waitMs;
     const heard = news.begin({ bucket, prefix });
     let { since } = request;
+    let startCursor: string | undefined;
     let gatherMs = 0;
     try {
       for (;;) {
         // Before the logs are read, which may not show what changes meanwhile.
         heard.reset();
         const asked = { ...request, since };
-        const result = await this.#answers.answer(asked, gatherMs, () => this.#page(asked));
+        const page = await this.#answers.answer(asked, gatherMs, () => this.#page(asked));
+        startCursor ??= page.startCursor;
+        const result = { ...page, startCursor };
         const leftMs = until - clock.now();
         if (result.changes.length > 0 || isEnding()) return result;
         if (result.isCurrent && leftMs <= 0) return result;
@@ -110,12 +113,13 @@ export class Followers {
       const followed = { bucket, prefix: request.prefix };
       const { version } = document();
       const plan = planOf(document(), { followed, limit: request.limit, deadline });
-      const { changes, cursor, isCurrent } = await (request.withValues
+      const { changes, cursor, start, isCurrent } = await (request.withValues
         ? this.#withValues(request, plan)
         : this.#next(request.since, plan));
       const outcome = "not-applied";
       await stillRight({ version, outcome, until: deadline.endsAt }, this.#modules);
-      return { changes, cursor: cursorText(followed, cursor), isCurrent };
+      const startCursor = start && cursorText(followed, start);
+      return { changes, cursor: cursorText(followed, cursor), startCursor, isCurrent };
     });
   }
 
@@ -123,7 +127,8 @@ export class Followers {
     const isNow = since === "now";
     if (since === undefined || isNow) {
       const cursor = await beginning({ plan, hasCopy: false, isNow }, this.#modules);
-      return isNow ? { changes: [], cursor, isCurrent: true } : this.#goOn(cursor, plan);
+      if (isNow) return { changes: [], cursor, isCurrent: true };
+      return { ...(await this.#goOn(cursor, plan)), start: cursor };
     }
     const cursor = parseCursor(plan.followed, since);
     if (cursor.since !== plan.since) throw tooOld("the changes could not be followed for a while");

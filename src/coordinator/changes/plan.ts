@@ -39,6 +39,8 @@ export interface ChangesModules extends TellModules {
 export interface ChangesPage {
   readonly changes: readonly Change[];
   readonly cursor: ChangeCursor;
+  /** The cursor before the changes, if the request had none. */
+  readonly start?: ChangeCursor | undefined;
   /** Nothing else had changed when the page was begun. */
   readonly isCurrent: boolean;
 }

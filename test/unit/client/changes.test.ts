@@ -125,6 +125,14 @@ test("changes come one after the other, each with a cursor behind which nothing 
   expect(node.requests.map(({ query }) => query.get("since"))).toEqual([null, "c1", "c2"]);
 });
 
+test("changes of the first page have the start cursor, so an interrupted subscriber can resume", async () => {
+  const body = { changes: [{ key: "a" }, { key: "b" }], cursor: "c1", startCursor: "c0" };
+  await using node = await FakeNode.open(() => ({ ...page([], ""), body: JSON.stringify(body) }));
+  await using client = new KvClient({ endpoints: [node.url] });
+  const changes = await some(client.changes("b"), 2);
+  expect(changes.map(({ cursor }) => cursor)).toEqual(["c0", "c1"]);
+});
+
 test("what was told last of a key is not told again, but its end is", async () => {
   const a1 = { key: "a", etag: "1" };
   await using node = await FakeNode.open(

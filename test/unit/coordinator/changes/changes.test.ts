@@ -58,6 +58,34 @@ describe("a follower (N=3 R=W=2)", () => {
     expect(copy.told).toEqual(["here"]);
   });
 
+  test.each(["lww", "siblings", "strong"] as const)(
+    "that is interrupted in its first page resumes from the start cursor and sees a delete (%s)",
+    async (mode) => {
+      const { cluster, copy } = await open({ bucket: { mode } });
+      const n1 = cluster.node(1);
+      const { context } = await cluster.run(n1.put("a", "v"));
+      await cluster.run(n1.put("b", "v"));
+      const first = await cluster.run(n1.changes({ withValues: true }));
+      copy.take({ ...first, changes: first.changes.slice(0, 1) });
+      copy.cursor = first.startCursor;
+      await cluster.run(n1.delete("a", { context }));
+      await copy.follow([cluster.node(2)]);
+      expect([...copy.values.keys()]).toEqual(["b"]);
+    },
+  );
+
+  test("gets a start cursor also if its first keys are all deleted, and none later", async () => {
+    const { cluster } = await open();
+    const n1 = cluster.node(1);
+    await cluster.run(n1.delete("a"));
+    await cluster.run(n1.put("b", "v"));
+    const first = await cluster.run(n1.changes({ limit: 1 }));
+    expect(keysOf(first)).toEqual(["b"]);
+    expect(first.startCursor).toBeTypeOf("string");
+    const again = await cluster.run(n1.changes({ since: first.startCursor }));
+    expect([keysOf(again), again.startCursor]).toEqual([["b"], undefined]);
+  });
+
   test("is told in pages of one, through other nodes each time, what one page would hold", async () => {
     const { cluster, copy } = await open();
     const keys = Array.from({ length: 20 }, (_, at) => `key-${at + 10}`);

@@ -41,9 +41,13 @@ export async function handleChanges(
   const times = asked.wait
     ? waiting(Math.min(asked.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
     : { waitMs: 0, timeoutMs: asked.timeoutMs };
-  const { changes, cursor, isCurrent } = await operations.changes({ ...about, ...times });
+  const { changes, cursor, startCursor, isCurrent } = await operations.changes({
+    ...about,
+    ...times,
+  });
   const body = await listBody("changes", changes, (change) => changeJson(change, withValues), {
     cursor,
+    startCursor,
     current: isCurrent,
   });
   exchange.answer(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);

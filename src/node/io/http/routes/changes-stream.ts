@@ -51,7 +51,9 @@ export async function streamChanges(
   if (request.method === "HEAD") return exchange.answer(200, headers);
   const stream = exchange.openStream(headers);
   const events = new ChangeEvents(asked.withValues);
-  await stream.send(`retry: ${RECONNECT_MS}\n`);
+  // The first event takes this id, so that a client that reconnects during the first page misses no delete.
+  const firstId = since === "now" ? page.cursor : (since ?? page.startCursor);
+  await stream.send(`retry: ${RECONNECT_MS}\n${firstId === undefined ? "" : `id: ${firstId}\n`}`);
   try {
     for (;;) {
       for (const piece of events.of(page)) {

@@ -71,9 +71,9 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     );
     api = await openApi({ operations });
     const follower = await follow("/v1/changes/b?prefix=x&since=c0");
-    await vi.waitFor(() => expect(linesOf(follower)).toHaveLength(15));
+    await vi.waitFor(() => expect(linesOf(follower)).toHaveLength(16));
     expect(linesOf(follower).join("|")).toBe(
-      'retry: 1000|a||id: c1|b||id: c2|c||id: c2|event: current|data: {"cursor":"c2"}||:|',
+      'retry: 1000|id: c0|a||id: c1|b||id: c2|c||id: c2|event: current|data: {"cursor":"c2"}||:|',
     );
     const { headers } = follower.answer;
     expect(headers).toMatchObject({
@@ -88,6 +88,13 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       ["c2", 15_000],
       ["c3", 15_000],
     ]);
+  });
+
+  test("gives the first event of a stream without a cursor the start cursor as its id", async () => {
+    const { operations } = tells({ ...page("c1", change("a"), change("b")), startCursor: "c0" });
+    api = await openApi({ operations });
+    const follower = await follow();
+    await vi.waitFor(() => expect(linesOf(follower).join("|")).toContain("id: c0|a||id: c1|b||"));
   });
 
   test("goes on behind the event that the client had last", async () => {
