@@ -1,3 +1,6 @@
+import { once } from "node:events";
+import { createServer } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
@@ -193,9 +196,16 @@ describe("the outcome of the whole write", () => {
   });
 
   test("an address from which nothing comes back is unreachable, too", async () => {
-    const client = new KvClient({ endpoints: ["http://192.0.2.1:7080"], attemptsMax: 1 });
-    expect((await errorOf(client.get("k", { timeoutMs: 100 }))).code).toBe("unreachable");
-    await client.close();
+    // The TLS handshake never ends, so the client never gets a usable connection.
+    const sockets: Socket[] = [];
+    const silent = createServer((socket) => sockets.push(socket)).listen(0, "127.0.0.1");
+    await once(silent, "listening");
+    const endpoints = [`https://127.0.0.1:${(silent.address() as AddressInfo).port}`];
+    await using client = new KvClient({ endpoints, attemptsMax: 1 });
+    const error = await errorOf(client.get("k", { timeoutMs: 100 }));
+    silent.close();
+    for (const socket of sockets) socket.destroy();
+    expect(error.code).toBe("unreachable");
   });
 
   test("an answer is told rather than the refused connection that followed it", async () => {
