@@ -31,7 +31,7 @@ x-hardened: &hardened
 
 x-node: &node
   <<: *hardened
-  image: quorate:0.5.0
+  image: quorate:0.6.0
   pull_policy: never # kv1 builds it, and no registry has it
   command: ["serve"]
   expose:

@@ -43,7 +43,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: quorate
-          image: quorate:0.5.0
+          image: quorate:0.6.0
           args: ["serve"]
           env:
             - name: KV_ROLE

@@ -1,6 +1,6 @@
 # Three nodes, each on a machine and a volume of its own; clients ask http://quorate:7080.
 #
-#   docker build -t REGISTRY/quorate:0.5.0 . && docker push REGISTRY/quorate:0.5.0    # and name it below
+#   docker build -t REGISTRY/quorate:0.6.0 . && docker push REGISTRY/quorate:0.6.0    # and name it below
 #   kubectl create secret generic quorate --from-literal=secret="$(openssl rand -hex 32)"
 #   kubectl apply -f deploy/kubernetes/quorate.yaml
 #   kubectl exec quorate-0 -- kv status
@@ -87,7 +87,7 @@ spec:
             matchLabels: *labels
       containers:
         - name: quorate
-          image: quorate:0.5.0
+          image: quorate:0.6.0
           args: ["serve"]
           env:
             - name: KV_ID

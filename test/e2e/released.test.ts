@@ -52,8 +52,9 @@ const CLUSTER_HELD = {
   single: { one: ["application/octet-stream MQ=="], two: ["application/octet-stream Mg=="] },
 };
 
+const RELEASE_0_4 = { commit: "072a6122", version: "0.4.0" };
+const RELEASE_0_5 = { commit: "78f7fd13", version: "0.5.0" };
 /** From 0.4.0 on it also has a bucket whose changes can be followed. */
-const FOLLOWED = "072a6122";
 const FOLLOWED_HELD = {
   ...CLUSTER_HELD,
   news: {
@@ -101,7 +102,8 @@ test.each([
   { commit: "c877369", final: null },
   { commit: "9ea633b7", final: "0.2.0" },
   { commit: "ff792800", final: "0.3.0", single: 2 },
-  { commit: FOLLOWED, final: "0.4.0", single: 2, wanted: FOLLOWED_HELD },
+  { commit: RELEASE_0_4.commit, final: "0.4.0", single: 2, wanted: FOLLOWED_HELD },
+  { commit: RELEASE_0_5.commit, final: "0.5.0", single: 2, wanted: FOLLOWED_HELD },
 ])(
   "a cluster that $commit stored is whole, also once it is final: after changes of its members, a crash, and writes that one of them missed",
   async ({ commit, final, single = 1, wanted = CLUSTER_HELD }) => {
@@ -126,26 +128,45 @@ test.each([
   },
 );
 
-test("a backup that 0.4.0 made, and one of what had changed since, are restored whole", async () => {
-  const stored = await storedFiles(FOLLOWED);
-  await using cluster = await startCluster({ nodes: 3 });
+test.each([RELEASE_0_4, RELEASE_0_5])(
+  "a full and an incremental backup of $version are restored completely",
+  async ({ commit }) => {
+    const stored = await storedFiles(commit);
+    await using cluster = await startCluster({ nodes: 3 });
+    await using client = new KvClient({ endpoints: cluster.urls });
+    await untilFinal(cluster, client);
+    const restore = ["backup", "restore", join(stored, "increment"), "-e", cluster.urls.join()];
+    expect(await kv(restore)).toMatchObject({ exitCode: 0 });
+    expect(await held(client, FOLLOWED_HELD)).toEqual(FOLLOWED_HELD);
+  },
+);
+
+test("an export of 0.5.0 is imported completely", async () => {
+  const stored = await storedFiles(RELEASE_0_5.commit);
+  await using cluster = await startCluster({ nodes: 1 });
   await using client = new KvClient({ endpoints: cluster.urls });
-  await untilFinal(cluster, client);
-  const restore = ["backup", "restore", join(stored, "increment"), "-e", cluster.urls.join()];
-  expect(await kv(restore)).toMatchObject({ exitCode: 0 });
+  await client.putBucket("carts", { mode: "siblings" });
+  await client.putBucket("jobs", { mode: "strong" });
+  for (const bucket of ["single", "news"]) await client.putBucket(bucket, {});
+  const imported = await kv(["import", join(stored, "export.jsonl"), "-e", cluster.urls.join()]);
+  expect(imported).toMatchObject({ exitCode: 0 });
   expect(await held(client, FOLLOWED_HELD)).toEqual(FOLLOWED_HELD);
 });
 
-test.skipIf(!needs("faketime"))(
-  "who followed a bucket of 0.4.0 goes on where that ended, and hears of a delete",
-  async () => {
+test.skipIf(!needs("faketime")).each([
+  { ...RELEASE_0_4, cursor: "cursor", unread: {} },
+  { ...RELEASE_0_5, cursor: "cursor", unread: {} },
+  { ...RELEASE_0_5, cursor: "cursor-in-snapshot", unread: { kept: "before" } },
+])(
+  "a subscriber resumes from a $cursor of $version, and receives a later delete",
+  async ({ commit, cursor, unread }) => {
     const behindSeconds = Math.ceil((Date.now() - FOLLOWED_AT) / 1_000);
-    const stored = await storedFiles(FOLLOWED);
+    const stored = await storedFiles(commit);
     await using cluster = await clusterUpon(stored, {
       wrap: () => ["faketime", "-f", `-${behindSeconds}s`],
     });
     await using client = new KvClient({ endpoints: cluster.urls });
-    let since = (await readFile(join(stored, "cursor"), "utf8")).trim();
+    let since = (await readFile(join(stored, cursor), "utf8")).trim();
     const told = new Map<unknown, string>();
     for (let isCurrent = false; !isCurrent;) {
       const page = await client.changesPage("news", { since, values: true });
@@ -154,16 +175,16 @@ test.skipIf(!needs("faketime"))(
       }
       ({ isCurrent, cursor: since } = page);
     }
-    expect(Object.fromEntries(told)).toEqual({ changed: "after", deleted: "absent" });
+    expect(Object.fromEntries(told)).toEqual({ changed: "after", deleted: "absent", ...unread });
   },
 );
 
 test.skipIf(!needsFormer())(
-  "a cluster that 0.3.0 stored is upgraded through 0.4.0, which refuses it once it is final",
+  "a cluster that 0.4.0 stored is upgraded through 0.5.0, which refuses it once it is final",
   async () => {
     const { main } = formerRelease();
     const upgraded = new Set<string>();
-    await using cluster = await storedCluster("ff792800", (id) =>
+    await using cluster = await storedCluster(RELEASE_0_4.commit, (id) =>
       upgraded.has(id) ? kvMain(undefined) : main,
     );
     await using client = new KvClient({ endpoints: cluster.urls });

@@ -1,7 +1,9 @@
 #!/bin/sh
 # Makes cluster-COMMIT.tar.gz by the program of a commit: the directories of n1, n2 and n3, of whom n3 joined later,
 # while n4 left. All clocks are three years behind. From 0.4.0 on there are also a cursor of somebody who follows the
-# bucket news, and two backups, of which the second has only what changed there. From this folder:
+# bucket news, and two backups, of which the second has only what changed there. From 0.5.0 on there
+# are also an export of all buckets, and the cursor of a subscriber that has read one key of its initial snapshot.
+# From this folder:
 #   git worktree add /tmp/released COMMIT && (cd /tmp/released && npm run setup)
 #   sh make-cluster.sh COMMIT /tmp/released/kv
 set -e
@@ -27,6 +29,8 @@ end() {
 }
 # large LETTER BYTES
 large() { yes "$1" | tr -d '\n' | head -c "$2"; }
+# cursor QUERY
+cursor() { curl -fs "http://127.0.0.1:24801/v1/changes/news$1" | sed 's/.*"cursor":"\([^"]*\)".*/\1/'; }
 
 # None is ready before it has heard the others.
 for number in 1 2 4; do start $number $peers; done
@@ -58,9 +62,11 @@ kv put merged right -b carts
 kv put job 1 -b jobs --if-absent
 large e 20000 | kv put large - -b jobs
 kv put done 1 -b jobs
+extras=
 case $(kv --version) in
   0.1.0 | 0.2.0 | 0.3.0) news= ;;
-  *) news=yes ;;
+  0.4.0) news=yes ;;
+  *) news=yes extras="export.jsonl cursor-in-snapshot" ;;
 esac
 if [ $news ]; then
   # Ten years, so that the cursor is not too old for whoever opens this.
@@ -87,7 +93,8 @@ context=$(kv get merged -b carts -o json | sed -n 's/.*"context": "\(.*\)".*/\1/
 kv put merged whole -b carts --causal-context "$context"
 if [ $news ]; then
   kv backup create whole
-  curl -fs http://127.0.0.1:24801/v1/changes/news | sed 's/.*"cursor":"\([^"]*\)".*/\1/' >cursor
+  cursor '' >cursor
+  [ -z "$extras" ] || cursor '?limit=1' >cursor-in-snapshot
 fi
 # n2 misses the last writes, and n3 has no time to close its directory.
 end TERM 2
@@ -109,7 +116,11 @@ if [ $news ]; then
   for number in 1 2 3; do start $number $peers,n3=127.0.0.1:24813; done
   for number in 1 2 3; do ready $number; done
   kv backup create increment --since whole
+  if [ "$extras" ]; then
+    for bucket in default carts jobs single news; do kv ls -b $bucket -o jsonl; done >keys.jsonl
+    kv export export.jsonl --keys keys.jsonl
+  fi
   for number in 1 2 3; do end TERM $number; done
-  pack -r cursor whole increment
+  pack -r cursor whole increment $extras
 fi
 gzip -9n <packed >"$here/$name"

@@ -130,8 +130,7 @@ export function attempt(
     };
     const giveUp = time.after(plan.timeoutMs + PATIENCE_MS, () => {
       sometimes.note("a client heard nothing");
-      // Release 0.4.0 may wait a whole timeout for the newest document, and another one for the rest.
-      if (machine.steadySince(begun) && !machine.isFormer) {
+      if (machine.steadySince(begun)) {
         world.liveness.violation(
           plan.key,
           [],

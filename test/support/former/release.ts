@@ -7,10 +7,10 @@ import type { BuildOptions } from "esbuild";
 import { needsCommit } from "../needs.ts";
 import { PROJECT } from "../project.ts";
 
-/** The commit of release 0.4.0: its nodes run beside those of the present program in one cluster. */
-export const FORMER = "072a6122";
+/** The commit of release 0.5.0: its nodes run beside those of the present program in one cluster. */
+export const FORMER = "78f7fd13";
 /** What it says of itself. */
-export const FORMER_VERSION = "0.4.0";
+export const FORMER_VERSION = "0.5.0";
 
 /** `npm run build` empties `dist`. Here the programs find the packages of this project. */
 const CACHE = join(PROJECT, "node_modules/.cache/former-releases");

@@ -43,7 +43,7 @@ const HAPROXY_CFG = read("deploy/haproxy/haproxy.cfg");
 const DOCKERFILE = read("Dockerfile");
 
 const NODES = Object.entries(COMPOSE.services).filter(
-  ([, service]) => service.image === "quorate:0.5.0",
+  ([, service]) => service.image === "quorate:0.6.0",
 );
 
 function serviceNamed(name: string): Service {
