@@ -68,6 +68,7 @@ export default defineConfig({
           include: ["test/unit/**/*.test.ts"],
           // These tests use pure functions and fakes of their own, so all files can share modules that are loaded once.
           isolate: false,
+          setupFiles: ["test/support/seed.ts"],
           maxWorkers: CORES,
           // Some tests run whole clusters on virtual time, which takes seconds on a busy machine.
           testTimeout: 30_000,
@@ -77,6 +78,7 @@ export default defineConfig({
         test: {
           name: "conformance",
           include: ["test/conformance/**/*.test.ts"],
+          setupFiles: ["test/support/seed.ts"],
           maxWorkers: CORES,
           testTimeout: 20_000,
         },

@@ -1,10 +1,9 @@
-import { execFileSync } from "node:child_process";
 import { readdirSync, readlinkSync } from "node:fs";
 import { connect } from "node:net";
-import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import { ERRORS, isErrorCode } from "../../../src/core/errors.ts";
+import { SEED } from "../seed.ts";
 
 const TRICKLE_MS = 20;
 const POLL_MS = 100;
@@ -26,13 +25,9 @@ export interface Struck extends Strike {
   readonly answer: string;
 }
 
-/** Draws the cases; a failure names the seed, which draws the same again. */
+/** Generates test cases from the seed of the run. */
 export function draw<T>(arbitrary: fc.Arbitrary<T>, count: number): readonly T[] {
-  const { FC_SEED } = process.env;
-  const seed = FC_SEED === undefined ? Math.trunc(Math.random() * 2 ** 31) : Number(FC_SEED);
-  const commit = execFileSync("git", ["rev-parse", "--short", "HEAD"], { encoding: "utf8" }).trim();
-  console.info(`${count} cases drawn by FC_SEED=${seed} at commit ${commit}`);
-  return fc.sample(arbitrary, { numRuns: count, seed });
+  return fc.sample(arbitrary, { numRuns: count, seed: SEED });
 }
 
 /** Sends each strike on a connection of its own, many at a time. Resolves when the other side has ended them all. */

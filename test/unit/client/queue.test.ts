@@ -5,6 +5,8 @@ import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../support/fakes/fake-node.ts";
 import { errorOf, instant } from "./support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { manualClock } from "../../support/manual-clock.ts";
 
 const LARGE = new Uint8Array(100 * 1024);
 
@@ -22,7 +24,8 @@ function counting(answer: () => Promise<unknown>): { behave: Behaviour; most: ()
 }
 
 test("calls of a burst wait for each other longer than one may take, and all succeed", async () => {
-  const { behave, most } = counting(() => sleep(25));
+  const clock = await manualClock();
+  const { behave, most } = counting(() => clock.advance(25));
   await using node = await FakeNode.open(behave);
   const options = { endpoints: [node.url], connectionsMax: 1, timeoutMs: 1_000, attemptsMax: 1 };
   await using client = new KvClient(options);
@@ -73,6 +76,7 @@ test("large values on their way have a bound of bytes, small calls go beside the
   await using client = new KvClient({ endpoints: [node.url], bytesInFlightMax });
   const puts = Array.from({ length: 6 }, () => client.put("k", LARGE));
   expect((await client.get("k")).kind).toBe("value");
+  await eventually(() => expect(most()).toBe(2));
   const opening = setInterval(() => gate.emit("open"), 50);
   await Promise.all(puts);
   clearInterval(opening);
@@ -120,12 +124,14 @@ test("a large value gets its turn beside small ones that never pause", async () 
 });
 
 test("small calls go beside a large value that is more than may be on its way", async () => {
+  const clock = await manualClock();
   await using node = await FakeNode.open(({ body }) => (body.length > 1 ? "hang" : WRITTEN));
   const options = { endpoints: [node.url], bytesInFlightMax: LARGE.length / 2, timeoutMs: 1_000 };
   await using client = new KvClient({ ...options, attemptsMax: 1 });
   const ended: string[] = [];
   const large = errorOf(client.put("k", LARGE)).then(() => ended.push("large"));
   await client.put("k", "v").then(() => ended.push("small"));
+  await clock.advance(1_000);
   await large;
   expect(ended).toEqual(["small", "large"]);
 });

@@ -2,12 +2,15 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import type { AddressInfo, Socket } from "node:net";
 import process from "node:process";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { KvClient, Session } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../support/fakes/fake-node.ts";
 import { errorOf, instant } from "./support.ts";
+import { MODULES } from "../../../src/client/options.ts";
+import { eventually } from "../../support/eventually.ts";
+import { manualClock } from "../../support/manual-clock.ts";
 
 function writeIdsOf(...nodes: FakeNode[]): Set<string | string[] | undefined> {
   return new Set(
@@ -229,19 +232,25 @@ describe("failover", () => {
   });
 
   test("an endpoint that hung rests: later calls do not wait for it", async () => {
+    const clock = await manualClock();
     await using hung = await FakeNode.open(() => "hang");
     await using node = await FakeNode.open(() => found("v"));
     const client = new KvClient(
       { endpoints: [hung.url, node.url], attemptTimeoutMs: 500, endpointRestMs: 60_000 },
       instant().modules,
     );
-    for (let call = 0; call < 5; call += 1) expect(await client.get("k")).toBeDefined();
+    const first = client.get("k");
+    await eventually(() => expect(hung.requests).toHaveLength(1));
+    await clock.advance(500);
+    await first;
+    for (let call = 0; call < 4; call += 1) expect(await client.get("k")).toBeDefined();
     expect(hung.requests).toHaveLength(1);
     expect(node.requests).toHaveLength(5);
     await client.close();
   });
 
   test("one call at a time finds out whether an endpoint that hung is back", async () => {
+    const clock = await manualClock();
     let isBack = false;
     await using hung = await FakeNode.open(() => (isBack ? found("v") : "hang"));
     await using node = await FakeNode.open(() => found("v"));
@@ -250,13 +259,26 @@ describe("failover", () => {
       { endpoints: [hung.url, node.url], attemptTimeoutMs: 200, endpointRestMs: 1_000 },
       { ...instant().modules, now: () => now },
     );
-    const asked: number[] = [];
-    await client.get("k");
-    for (now of [1_000, 2_000, 3_000, 6_000]) {
-      await Promise.all(Array.from({ length: 10 }, () => client.get("k")));
-      asked.push(hung.requests.length);
+    /** Makes `count` calls at once. `probes` of them go to the hung endpoint, time out there, and fail over. */
+    const burst = async (count: number, probes: number): Promise<void> => {
+      const expected = hung.requests.length + probes;
+      let pending = count;
+      for (let call = 0; call < count; call += 1) void client.get("k").then(() => (pending -= 1));
+      await eventually(() => expect([pending, hung.requests.length]).toEqual([probes, expected]));
+      await clock.advance(200);
+      await eventually(() => expect(pending).toBe(0));
+    };
+    await burst(1, 1);
+    const probesAt = [
+      [1_000, 1],
+      [2_000, 0],
+      [3_000, 1],
+      [6_000, 0],
+    ] as const;
+    for (const [at, probes] of probesAt) {
+      now = at;
+      await burst(10, probes);
     }
-    expect(asked).toEqual([2, 2, 3, 3]);
     isBack = true;
     now = 7_000;
     for (let call = 0; call < 10; call += 1) await client.get("k");
@@ -362,20 +384,22 @@ describe("bounds", () => {
   });
 
   test("a call ends at its own deadline, below a second too, and says what is known", async () => {
+    const clock = await manualClock();
     await using node = await FakeNode.open(() => "hang");
     const client = new KvClient({ endpoints: [node.url] });
-    const begun = performance.now();
-    const read = await errorOf(client.get("k", { timeoutMs: 150 }));
-    const write = await errorOf(client.put("k", "v", { timeoutMs: 150 }));
-    const tookMs = performance.now() - begun;
-    expect(tookMs).toBeGreaterThan(290);
-    expect(tookMs).toBeLessThan(900);
-    expect(read.code).toBe("read-timeout");
-    expect(write).toMatchObject({ code: "write-unknown", outcome: "unknown" });
+    const read = errorOf(client.get("k", { timeoutMs: 150 }));
+    const write = errorOf(client.put("k", "v", { timeoutMs: 150 }));
+    await eventually(() => expect(node.requests).toHaveLength(2));
+    await clock.advance(149);
+    expect(await Promise.race([read, write, nextTurn("waiting")])).toBe("waiting");
+    await clock.advance(1);
+    expect((await read).code).toBe("read-timeout");
+    expect(await write).toMatchObject({ code: "write-unknown", outcome: "unknown" });
     await client.close();
   });
 
   test("a call that never got a connection within its time was not sent, and says so", async () => {
+    const clock = await manualClock();
     await using node = await FakeNode.open(
       () => "hang",
       () => found("v"),
@@ -383,13 +407,17 @@ describe("bounds", () => {
     const client = new KvClient({ endpoints: [node.url], connectionsMax: 1, attemptsMax: 1 });
     const blocker = errorOf(client.get("k", { timeoutMs: 400 }));
     const waited = { timeoutMs: 100 };
-    const [write, read] = await Promise.all([
+    const queued = Promise.all([
       errorOf(client.put("k", "v", waited)),
       errorOf(client.get("k", waited)),
     ]);
+    await eventually(() => expect(node.requests).toHaveLength(1));
+    await clock.advance(100);
+    const [write, read] = await queued;
     expect(write).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     expect(read.code).toBe("read-timeout");
     for (const { message } of [write, read]) expect(message).toContain("no connection was free");
+    await clock.advance(300);
     await blocker;
     // Both stood before this read in the queue for the connection, and are not sent even now.
     await client.get("k");
@@ -408,16 +436,23 @@ describe("bounds", () => {
   });
 
   test("a signal ends a call under way and one in its pause, with the signal's reason", async () => {
+    // No timer fires, so only the signal can end the call.
+    await manualClock();
     await using hung = await FakeNode.open(() => "hang");
     await using busy = await FakeNode.open(() => problem("overloaded", { retryAfterMs: 4_000 }));
+    const pauses: number[] = [];
+    const recordedSleep: typeof MODULES.sleep = (ms, signal) => {
+      pauses.push(ms);
+      return MODULES.sleep(ms, signal);
+    };
     for (const node of [hung, busy]) {
-      const client = new KvClient({ endpoints: [node.url] });
+      const client = new KvClient({ endpoints: [node.url] }, { sleep: recordedSleep });
       const control = new AbortController();
-      const begun = performance.now();
       const read = client.get("k", { signal: control.signal });
-      setTimeout(() => control.abort(new Error("enough")), 50);
+      await eventually(() => expect(node.requests).toHaveLength(1));
+      if (node === busy) await eventually(() => expect(pauses).toHaveLength(1));
+      control.abort(new Error("enough"));
       await expect(read).rejects.toThrow("enough");
-      expect(performance.now() - begun).toBeLessThan(1_000);
       await expect(client.get("k", { signal: control.signal })).rejects.toThrow("enough");
       await client.close();
       expect(node.requests).toHaveLength(1);
@@ -457,13 +492,19 @@ test.for([Infinity, 100_000_000_000])("a call of %d ms waits for its answer", as
 
 describe("a change of a bucket whose answer is lost", () => {
   test.each(["reset", "hang"] as const)("may have been made: %s", async (reply) => {
+    const clock = await manualClock();
     await using node = await FakeNode.open(() => reply);
     const client = new KvClient({ endpoints: [node.url], timeoutMs: 100 }, instant().modules);
+    const put = errorOf(client.putBucket("b", { r: 1 }));
+    const remove = errorOf(client.removeBucket("b"));
+    const read = errorOf(client.bucket("b"));
+    if (reply === "hang") {
+      await eventually(() => expect(node.requests).toHaveLength(3));
+      await clock.advance(100);
+    }
     const unknown = { code: "change-unknown", outcome: "unknown" };
-    expect(await errorOf(client.putBucket("b", { r: 1 }))).toMatchObject(unknown);
-    expect(await errorOf(client.removeBucket("b"))).toMatchObject(unknown);
-    const asked = await errorOf(client.bucket("b"));
-    expect(asked.outcome).toBe("not-applied");
+    expect([await put, await remove]).toMatchObject([unknown, unknown]);
+    expect((await read).outcome).toBe("not-applied");
     await client.close();
   });
 

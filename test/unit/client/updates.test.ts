@@ -5,6 +5,8 @@ import { Pace } from "../../../src/client/sending/pace.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../support/fakes/fake-node.ts";
 import { errorOf } from "./support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { manualClock } from "../../support/manual-clock.ts";
 
 /** A counter that is written only by those who have seen its present value. */
 function counter(): { readonly behave: Behaviour; readonly value: () => number } {
@@ -63,6 +65,7 @@ test("an update whose merge hangs keeps the next one waiting for its own time on
 });
 
 test("a signal ends an update that waits for its turn", async () => {
+  const clock = await manualClock();
   await using node = await FakeNode.open(() => "hang");
   await using client = new KvClient({ endpoints: node.url, timeoutMs: 500, attemptsMax: 1 });
   const first = errorOf(client.update("hits", plusOne));
@@ -72,11 +75,12 @@ test("a signal ends an update that waits for its turn", async () => {
   control.abort(new Error("enough"));
   await expect(second).rejects.toThrow("enough");
   // Nor do those that wait for a key that cannot be written fail one by one, each after its own time.
-  const begun = performance.now();
   const others = Array.from({ length: 20 }, () => errorOf(client.update("hits", plusOne)));
+  await eventually(() => expect(node.requests).toHaveLength(1));
+  // One by one they would take 21 timeouts.
+  for (let timeouts = 0; timeouts < 3; timeouts += 1) await clock.advance(500);
   await first;
   for (const { outcome } of await Promise.all(others)) expect(outcome).toBe("not-applied");
-  expect(performance.now() - begun).toBeLessThan(5_000);
 });
 
 test("the gap between updates grows with lost rounds and shrinks with others", () => {

@@ -1,8 +1,10 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import type { Reading } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, siblings } from "../../support/fakes/fake-node.ts";
 import { errorOf, instant } from "./support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { manualClock } from "../../support/manual-clock.ts";
 
 const SIBLINGS = [1, 2].map((n) => ({
   version: `v${n}`,
@@ -114,6 +116,8 @@ test("watch ends with its signal, and with an error that lasts", async () => {
 });
 
 test("close ends a watch that waits for news", async () => {
+  // No timer fires, so only `close` can end the request.
+  await manualClock();
   await using node = await FakeNode.open(
     () => found("a"),
     () => "hang",
@@ -122,9 +126,7 @@ test("close ends a watch that waits for news", async () => {
   const watching = client.watch("k");
   await watching.next();
   const ended = errorOf(watching.next());
-  await vi.waitFor(() => expect(node.requests).toHaveLength(2));
-  const begun = performance.now();
+  await eventually(() => expect(node.requests).toHaveLength(2));
   await client.close();
   expect((await ended).code).toBe("unreachable");
-  expect(performance.now() - begun).toBeLessThan(2_000);
 });

@@ -207,10 +207,9 @@ describe("kv import", () => {
 
   test("nobody is there: exit code 8 at once, not after the patience of a row", async () => {
     await writeFile(file, rows(10));
-    const begun = performance.now();
-    const ran = await kv(["import", file, "-e", await FakeNode.closedUrl()]);
-    expect(ran.exitCode).toBe(8);
-    expect(performance.now() - begun).toBeLessThan(2_000);
+    // A row that waited for this timeout would outlast the test.
+    const argv = ["import", file, "--timeout", "3600000", "-e", await FakeNode.closedUrl()];
+    expect((await kv(argv)).exitCode).toBe(8);
   });
 
   test("when the last endpoint goes, the import stops and says that rows were not tried", async () => {

@@ -7,6 +7,8 @@ import { refusalOfPeer } from "../../../../src/core/membership/refused-peer.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 import { FakeNode, problem } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { manualClock } from "../../../support/manual-clock.ts";
 
 function report(node: string, fields: Partial<ClusterStatus> = {}): EndpointReport {
   const status = statusOf(node, fields);
@@ -488,10 +490,12 @@ describe("kv status", () => {
   });
 
   test("a hung node costs --timeout, not the default of a request", async () => {
+    const clock = await manualClock();
     await using hung = await FakeNode.open(() => "hang");
-    const begun = performance.now();
-    expect((await kv(["status", "-e", hung.url, "--timeout", "100"])).exitCode).toBe(8);
-    expect(performance.now() - begun).toBeLessThan(1_000);
+    const status = kv(["status", "-e", hung.url, "--timeout", "100"]);
+    await eventually(() => expect(hung.requests).toHaveLength(2));
+    await clock.advance(100);
+    expect((await status).exitCode).toBe(8);
   });
 
   test("a node is asked both questions at once: --timeout counts for them together", async () => {

@@ -7,7 +7,7 @@ import { expect } from "vitest";
 const RUNS = 200;
 
 /**
- * Checks that a statement holds for random inputs. A failure prints the smallest counterexample, the
+ * Checks that a statement holds for generated inputs (test/support/seed.ts has the seed). A failure prints the smallest counterexample, the
  * commit, and the command that replays it.
  */
 export function forAll<T extends unknown[]>(
@@ -15,14 +15,10 @@ export function forAll<T extends unknown[]>(
   check: (...values: T) => unknown,
   runs = RUNS,
 ): void {
-  const { FC_SEED: seed } = process.env;
   const property = fc.property(fc.tuple<T>(...inputs), (values) => {
     check(...values);
   });
-  const details = fc.check(property, {
-    numRuns: runs,
-    ...(seed === undefined ? {} : { seed: Number(seed) }),
-  });
+  const details = fc.check(property, { numRuns: runs });
   if (!details.failed) return;
   const report = [
     fc.defaultReportMessage(details),

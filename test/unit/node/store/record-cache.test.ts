@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { copyBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { stampOfMs } from "../../../../src/core/hlc.ts";
@@ -45,25 +45,17 @@ test("a record that outlives its neighbours in the cache does not keep their mem
   expect(kept?.bytes.buffer.byteLength).toBe(first.bytes.length);
 });
 
-test("a full cache takes a record about as quickly as an empty one", () => {
-  const count = 100_000;
+// A new Map iterator skips over every deleted entry, which makes each insert into a full cache ten times as expensive.
+test("eviction resumes where it stopped instead of starting a new iterator", () => {
   const cache = new RecordCache(
-    { recordCacheBytes: 500 * count },
+    { recordCacheBytes: 5_000 },
     { telemetry: new RecordingTelemetry() },
   );
-  const records = Array.from({ length: 2 * count }, (_, i) => {
-    const key = keyOf(`key ${i}`);
-    return { key, record: i === 0 ? received(key, "v") : undefined };
-  });
-  const record = records[0]?.record;
-  if (record === undefined) throw new Error("there is one");
-  const cpuMsOf = (some: typeof records): number => {
-    const before = process.cpuUsage();
-    for (const { key } of some) cache.enterCommit(key, record);
-    const { user, system } = process.cpuUsage(before);
-    return (user + system) / 1_000;
-  };
-  const whileEmpty = cpuMsOf(records.slice(0, count));
-  // It takes ten times as long to look for the oldest entry from the beginning of the Map each time.
-  expect(cpuMsOf(records.slice(count))).toBeLessThan(4 * whileEmpty);
+  const keys = Array.from({ length: 1_000 }, (_, i) => keyOf(`key ${i}`));
+  const record = received(keyOf("key"), "v");
+  const entries = vi.spyOn(Map.prototype, "entries");
+  for (const key of keys) cache.enterCommit(key, record);
+  const iterators = entries.mock.calls.length;
+  entries.mockRestore();
+  expect(iterators).toBe(1);
 });
