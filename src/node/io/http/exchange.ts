@@ -58,7 +58,7 @@ export class Exchange {
   #leaveRoom: (() => void) | undefined;
   #waitedMs = 0;
   #refused = false;
-  #closes = false;
+  #closes: boolean;
   #needsRoom = true;
   /** The request has no body, or all of it was taken. */
   #bodyTaken: boolean;
@@ -79,6 +79,9 @@ export class Exchange {
     this.request = request;
     this.#incoming = request instanceof WholeRequest ? undefined : request;
     this.#bodyTaken = this.#incoming === undefined;
+    // After a request that offers an upgrade, node:http drops the bytes that arrived with it and reports no parse error
+    // in the next request. The client would wait for a response that never comes.
+    this.#closes = this.#incoming?.headers.upgrade !== undefined;
     this.requestId = opts.requestId;
     this.traceparent = traceparentOf(request);
     this.#response = opts.response;

@@ -14,15 +14,13 @@ const PLAIN = /^(?:[A-Za-z0-9-]+: [\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?\r\n)+\
 /** They change how the bytes of a connection are read, or who answers them. */
 const FOR_NODE_HTTP = new Set([
   "expect",
-  "http2-settings",
   "keep-alive",
   "proxy-connection",
   "te",
   "trailer",
   "transfer-encoding",
-  "upgrade",
 ]);
-const LENGTH = /^[1-9]\d{0,8}$/;
+const LENGTH = /^(?:0|[1-9]\d{0,8})$/;
 
 /**
  * @param text from the first header to the empty line behind the last one
@@ -43,8 +41,7 @@ export function knownHeaders(text: string): KnownHeaders | undefined {
   // A name came twice: node:http knows which may, and how their values are joined.
   if (headers.size < lines.length) return undefined;
   if ([...headers.keys()].some((name) => FOR_NODE_HTTP.has(name))) return undefined;
-  const connection = headers.get("connection");
-  if (connection !== undefined && connection.toLowerCase() !== "keep-alive") return undefined;
+  if (!keepsConnection(headers)) return undefined;
   const length = headers.get("content-length");
   if (length !== undefined && !LENGTH.test(length)) return undefined;
   return {
@@ -52,4 +49,15 @@ export function knownHeaders(text: string): KnownHeaders | undefined {
     rawHeaders,
     bodyBytes: length === undefined ? 0 : Number(length),
   };
+}
+
+/**
+ * Java's HttpClient offers an upgrade to HTTP/2 with every request. Ignoring the offer here keeps its connection open,
+ * which is not safe with node:http.
+ */
+function keepsConnection(headers: ReadonlyMap<string, string>): boolean {
+  const connection = headers.get("connection")?.toLowerCase() ?? "keep-alive";
+  const upgrade = headers.get("upgrade");
+  if (upgrade === undefined) return connection === "keep-alive";
+  return upgrade === "h2c" && connection === "upgrade, http2-settings";
 }

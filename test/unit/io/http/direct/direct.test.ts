@@ -225,6 +225,12 @@ const sequence = fc.array(
   { minLength: 1, maxLength: 5 },
 );
 
+/** node:http reports no parse error in the request that follows an upgrade offer. */
+const AFTER_UPGRADE: Sent[] = [
+  `GET /v1/kv/default/a HTTP/1.1\r\n${HOST}Connection: upgrade\r\nUpgrade: h2c\r\n\r\n`,
+  `get /livez HTTP/1.1\r\n${HOST}\r\n`,
+].map((bytes) => ({ bytes, cut: undefined }));
+
 test("whatever a client sends is answered with the same bytes as by node:http", async () => {
   await fc.assert(
     fc.asyncProperty(sequence, async (sent) => {
@@ -238,7 +244,10 @@ test("whatever a client sends is answered with the same bytes as by node:http", 
         await node.drain();
       }
       expect(answers[0]).toBe(answers[1]);
+      // Every request is sent in full, so a 408 means that the node ignored one.
+      expect(answers[0]).not.toContain("HTTP/1.1 408");
     }),
-    { numRuns: 150 },
+    // An input that hangs is printed before the test times out, which shrinking it would prevent.
+    { numRuns: 150, examples: [[AFTER_UPGRADE]], timeout: 15_000, endOnFailure: true },
   );
 });

@@ -25,6 +25,13 @@ test("whole, plain requests for keys are read", () => {
   expect(read(`DELETE /v1/kv64/b/YQ?w=1 HTTP/1.1\r\n${HOST}\r\n`)?.url).toBe("/v1/kv64/b/YQ?w=1");
 });
 
+test("a request of Java's HttpClient is read, and its offer of HTTP/2 is ignored", () => {
+  const offer =
+    "Connection: Upgrade, HTTP2-Settings\r\nHTTP2-Settings: AAEAAEAA\r\nUpgrade: h2c\r\n";
+  expect(read(`${GET}${HOST}Content-Length: 0\r\n${offer}\r\n`)?.method).toBe("GET");
+  expect(read(`${PUT}${HOST}Content-Length: 1\r\n${offer}\r\nv`)?.method).toBe("PUT");
+});
+
 test("headers that come again are read anew when they differ", () => {
   const reader = new RequestReader(new Socket());
   const ask = (more: string) => {
@@ -48,6 +55,7 @@ test.each([
   ["a length and chunks", `${PUT}${HOST}Content-Length: 1\r\nTransfer-Encoding: x\r\n\r\nv`],
   ["Expect", `${PUT}${HOST}Content-Length: 1\r\nExpect: 100-continue\r\n\r\nv`],
   ["Connection: close", `${GET}${HOST}Connection: close\r\n\r\n`],
+  ["another upgrade", `${GET}${HOST}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`],
   ["a line folded into the one before", `${GET}${HOST}X: a\r\n b\r\n\r\n`],
   ["a space before the colon", `${GET}${HOST}X : a\r\n\r\n`],
   ["a line that ends with LF", `${GET}Host: n1\nX: a\r\n\r\n`],
