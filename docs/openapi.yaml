@@ -1118,14 +1118,14 @@ components:
     Prefix:
       name: prefix
       in: query
-      description: Only keys that begin with these bytes, percent-encoded.
+      description: Only keys that begin with these bytes, percent-encoded; `+` is a space, `%2B` a plus sign.
       schema: { type: string }
       example: user/
     From:
       name: from
       in: query
       description: |
-        The first page begins with this key, percent-encoded, or the next one after it. It begins with the prefix.
+        The first page begins with this key, encoded like `prefix`, or the next one after it. It begins with the prefix.
       schema: { type: string, minLength: 1 }
       example: user/m
     Limit:

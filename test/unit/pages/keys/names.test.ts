@@ -40,6 +40,10 @@ describe("the bytes of a key", () => {
     ]);
   });
 
+  test("have a plus sign escaped, which a query would turn into a space", () => {
+    expect(percentOf("c++ /")).toBe("c%2B%2B%20/");
+  });
+
   test("are read from addresses that people have typed or cut off", () => {
     expect(textOf(fromPercent("Köln%"))).toBe("Köln%");
     expect(fromPercent("a%2")).toBe("a%2");

@@ -5,7 +5,7 @@ import type { Key, WriteId } from "../../../../core/ids.ts";
 import { CONTENT_HEADER_LENGTH_MAX, TTL_SECONDS_MAX } from "../../../../core/version/version.ts";
 import { LIST_LIMIT_MAX } from "../../../../ports/operations.ts";
 import type { QuorumChoice } from "../../../../ports/operations.ts";
-import { percentBytes } from "./percent.ts";
+import { queryBytes } from "./percent.ts";
 import type { RequestHead } from "./request-head.ts";
 
 export interface Parameters {
@@ -180,10 +180,10 @@ function parseValues(text: string | undefined): boolean {
   throw new KvError("parameter-invalid", "values takes no value: it asks for those of the keys");
 }
 
-/** Percent-encoded like a key. A prefix that is longer than any key is a mistake. */
+/** A prefix that is longer than any key is a mistake. */
 function parsePrefix(text: string | undefined): Uint8Array | undefined {
   if (text === undefined) return undefined;
-  const bytes = percentBytes(text);
+  const bytes = queryBytes(text);
   if (bytes !== undefined && bytes.length <= KEY_BYTES_MAX) return bytes;
   throw new KvError(
     "parameter-invalid",
@@ -193,7 +193,7 @@ function parsePrefix(text: string | undefined): Uint8Array | undefined {
 
 function parseFrom(text: string | undefined): Key | undefined {
   if (text === undefined) return undefined;
-  const bytes = percentBytes(text);
+  const bytes = queryBytes(text);
   if (bytes !== undefined && bytes.length >= 1 && bytes.length <= KEY_BYTES_MAX)
     return bytes as Key;
   throw new KvError(

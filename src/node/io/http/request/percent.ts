@@ -1,6 +1,14 @@
 import { EMPTY_BYTES, latin1 } from "../../../../core/encoding/bytes.ts";
 
 /**
+ * Decodes a query value as `application/x-www-form-urlencoded`, which standard encoders produce: `+` is a space.
+ * @returns undefined for a `%` without two digits
+ */
+export function queryBytes(text: string): Uint8Array | undefined {
+  return percentBytes(text.replaceAll("+", " "));
+}
+
+/**
  * Undoes percent-encoding byte by byte; what the bytes mean is the client's affair.
  * @returns undefined for a `%` without two digits
  */

@@ -17,8 +17,8 @@ export type ByteText = string;
 export type NamedKey = { readonly key: string } | { readonly key64: string };
 
 const ASCII = /^[\0-\x7f]*$/;
-/** What addresses may have as it is. */
-const PLAIN = /[^A-Za-z0-9\-._~!$'()*+,;:@/]/g;
+/** What a URL cannot carry unescaped. That includes "+", which is a space in a query. */
+const PLAIN = /[^A-Za-z0-9\-._~!$'()*,;:@/]/g;
 
 export function byteText(text: string): ByteText {
   return ASCII.test(text) ? text : latin1Text(utf8(text));

@@ -111,12 +111,23 @@ describe("GET /v1/kv/{bucket}/", () => {
     expect(asked).toMatchObject([
       {
         bucket: "b-1",
-        prefix: Uint8Array.from([0x61, 0x2f, 0x62, 0, 0xff, 0x2b, 0x63]),
+        prefix: Uint8Array.from([0x61, 0x2f, 0x62, 0, 0xff, 0x20, 0x63]),
         cursor: "x-y_z",
         limit: 7,
         r: "all",
         timeoutMs: 500,
       },
+    ]);
+  });
+
+  test.each([
+    [new URLSearchParams({ prefix: "New York/+", from: "New York/+1 =" }).toString()],
+    ["prefix=New%20York/%2b&from=New%20York/%2b1%20%3d"],
+  ])("decodes %s as standard encoders mean it", async (query) => {
+    await ask(`/v1/kv/default/?${query}`);
+    const bytes = new TextEncoder();
+    expect(asked).toMatchObject([
+      { prefix: bytes.encode("New York/+"), from: bytes.encode("New York/+1 =") },
     ]);
   });
 
