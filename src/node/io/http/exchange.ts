@@ -14,6 +14,7 @@ import type { HttpDates } from "./answer/http-dates.ts";
 import { PROBLEM_TYPE, problemBody, problemHeaders } from "./answer/problem.ts";
 import { Timing, traceparentOf } from "./request/trace.ts";
 import { AnswerStream } from "./answer/answer-stream.ts";
+import { closeLingering } from "./lingering-close.ts";
 import type { RequestHead } from "./request/request-head.ts";
 import { WholeRequest } from "./direct/whole-request.ts";
 
@@ -27,12 +28,6 @@ export const FOR_BROWSERS: readonly string[] = Object.entries({
   "Content-Security-Policy": "sandbox; default-src 'none'",
   "Cross-Origin-Resource-Policy": "same-origin",
 }).flat();
-/**
- * How long, and up to how many bytes, a refused body is still read. Without this the connection's
- * reset would overtake the answer.
- */
-export const LINGER_MS = 1_000;
-const LINGER_BYTES_MAX = 2 * 1024 * 1024;
 
 /** One request and its one answer. */
 export class Exchange {
@@ -125,6 +120,15 @@ export class Exchange {
   get #isRead(): boolean {
     const { method } = this.request;
     return method === "GET" || method === "HEAD";
+  }
+
+  /**
+   * The client has closed its side of the connection. It may still read (a half-close) or be gone, and TCP does not say
+   * which. So it gets its response, but the node does not wait for changes on its behalf.
+   */
+  get hasClientClosed(): boolean {
+    const { socket } = this.request;
+    return socket.readableEnded || socket.destroyed;
   }
 
   onceLeft(then: () => void): void {
@@ -233,6 +237,7 @@ export class Exchange {
     if (this.#refused) return;
     const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
     if (counts && this.#needsRoom && this.request.method === "GET") this.checkRoom();
+    if (!this.#isWhole) this.#discardBody();
     this.#writeHead(status, headers, body);
     if (body === undefined || this.request.method === "HEAD") this.#response.end();
     else this.#end(body);
@@ -333,34 +338,18 @@ export class Exchange {
     const error = this.#isRepeated ? inDoubt(raised) : raised;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
     const body = problemBody(error, this.requestId);
-    if (this.#isWhole) return this.answer(error.status, headers, body);
     // The rest of this request is not served, so nothing more can come on this connection.
-    this.#closes = true;
-    this.#writeHead(error.status, headers, body);
-    if (this.request.method !== "HEAD") this.#response.write(body);
-    this.#linger();
+    if (!this.#isWhole) this.#closes = true;
+    this.answer(error.status, headers, body);
   }
 
-  /**
-   * The whole answer is sent. The connection ends when the client has sent the rest of its request,
-   * and at the latest when {@link LINGER_MS} or {@link LINGER_BYTES_MAX} is reached.
-   */
-  #linger(): void {
-    const request = this.incoming;
-    const end = (): void => {
-      clearTimeout(timer);
-      this.#response.end();
-    };
-    const timer = setTimeout(end, LINGER_MS);
-    let length = 0;
-    request.removeAllListeners("data");
-    request.on("data", (chunk: Uint8Array) => {
-      length += chunk.length;
-      if (length > LINGER_BYTES_MAX) end();
-    });
-    request.on("end", end);
-    request.on("error", end);
-    request.on("close", end);
-    request.resume();
+  /** For a response that is sent while the client may still be sending the body. */
+  #discardBody(): void {
+    const { incoming } = this;
+    incoming.removeAllListeners("data");
+    incoming.resume();
+    // node:http calls this after the last response of a connection, and has no option for a lingering close.
+    const { socket } = incoming;
+    socket.destroySoon = (): void => closeLingering(socket);
   }
 }

@@ -1,8 +1,7 @@
 import { once } from "node:events";
-import { createServer } from "node:http";
-import type { IncomingMessage, Server } from "node:http";
-import { Server as NetServer } from "node:net";
-import type { Socket } from "node:net";
+import { createServer, IncomingMessage } from "node:http";
+import type { Server } from "node:http";
+import { Server as NetServer, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
@@ -116,6 +115,8 @@ export class HttpApi {
     this.#server.maxConnections = options.clientConnectionsMax;
     // By default node:http silently drops headers beyond a certain number. Here only their total size is bounded.
     this.#server.maxHeadersCount = 0;
+    // Otherwise node:http drops the responses in progress when a client half-closes. It has no option for this.
+    Object.assign(this.#server, { httpAllowHalfOpen: true });
     this.#boundLate(options);
     this.#server.on("connect", (_, socket) => {
       // From here on node:http no longer listens to the socket, and an error without a listener ends the process.
@@ -152,6 +153,9 @@ export class HttpApi {
   #connected(socket: Socket): void {
     this.#connections.set(socket, undefined);
     this.#showConnections();
+    // TLS sockets do not allow it by default.
+    socket.allowHalfOpen = true;
+    socket.once("end", () => this.#connections.get(socket)?.endStream());
     socket.once("close", () => {
       this.#connections.delete(socket);
       this.#clientBytes.connectionClosed(socket);
@@ -177,7 +181,7 @@ export class HttpApi {
     const heard = this.#connections.has(socket)
       ? socket
       : this.#handshakes?.plainSocket(error, socket);
-    if (heard === undefined) {
+    if (!(heard instanceof Socket)) {
       socket.destroy();
       return;
     }
@@ -240,7 +244,8 @@ export class HttpApi {
 
   #serve(request: IncomingMessage | WholeRequest, response: Answer): void {
     // After the socket was destroyed, the parser still goes on with the bytes that it has read.
-    if (!request.socket.writable || !this.#takesAnother(request.socket, response)) return;
+    if (request.socket.destroyed || !this.#takesAnother(request.socket, response)) return;
+    if (!request.socket.writable) return this.#discard(request);
     const { dates } = this.#modules;
     const exchange = new Exchange({
       dates,
@@ -261,6 +266,11 @@ export class HttpApi {
         if (request.socket.writable) this.#begin(exchange);
       });
     }
+  }
+
+  /** A request that arrives during a lingering close is not served. An unread body would block its client. */
+  #discard(request: IncomingMessage | WholeRequest): void {
+    if (request instanceof IncomingMessage) request.resume();
   }
 
   #begin(exchange: Exchange): void {

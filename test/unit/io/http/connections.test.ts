@@ -292,7 +292,6 @@ describe("Expect: 100-continue", () => {
       ask("default", "KV-Other: x\r\n"),
       ask("default", "If-Match: *\r\n"),
     ];
-    // The node waits a second for each value, which may be on its way.
     const answers = await Promise.all(asked.map((head) => exchange(to, head)));
     expect(answers.map(statuses)).toEqual([["404"], ["400"], ["409"]]);
     expect(written).toEqual([]);

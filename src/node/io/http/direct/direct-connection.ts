@@ -33,6 +33,9 @@ const IDLE_GRACE_MS = 1_000;
  */
 const BODY_MS_MAX = 50;
 
+const CR = 0x0d;
+const LF = 0x0a;
+
 /**
  * Takes the connections of a server that nobody else listens to yet. Whole, plain requests for keys are read here,
  * which takes less than half as long as with node:http. With the first bytes that are anything else the connection
@@ -107,10 +110,11 @@ class DirectConnection {
       return;
     }
     const begun = this.#begun;
-    const all = begun === undefined ? bytes : concatBytes([begun, bytes]);
+    const all = begun === undefined ? this.#fromRequestLine(bytes) : concatBytes([begun, bytes]);
+    if (all.length === 0) return;
     const request = this.#reader.read(all);
     if (request === "begun" && begun === undefined) {
-      this.#begun = bytes;
+      this.#begun = all;
       this.#setTimeout(BODY_MS_MAX);
       return;
     }
@@ -122,6 +126,17 @@ class DirectConnection {
     serve(request, new WholeAnswer(this.#answers));
   }
 
+  /**
+   * Skips the empty lines that some clients send after a request (RFC 9112, section 2.2). Given only those, node:http
+   * would see a new connection without a request, and respond with 408.
+   */
+  #fromRequestLine(bytes: Uint8Array): Uint8Array {
+    if (!this.#hasAsked) return bytes;
+    let start = 0;
+    while (bytes[start] === CR || bytes[start] === LF) start += 1;
+    return start === 0 ? bytes : bytes.subarray(start);
+  }
+
   #handOver(bytes: Uint8Array): void {
     const { socket, toNodeHttp } = this.#modules;
     this.#close();
@@ -129,10 +144,10 @@ class DirectConnection {
     toNodeHttp(socket);
   }
 
-  /** The client sends nothing more. */
+  /** The client sends nothing more, but may still wait for the response in progress. */
   #end(): void {
-    if (this.#begun === undefined) this.#modules.socket.end();
-    else this.#refuse("HPE_INVALID_EOF_STATE");
+    if (this.#begun !== undefined) this.#refuse("HPE_INVALID_EOF_STATE");
+    else if (!this.#isBusy) this.#modules.socket.end();
   }
 
   /** As node:http tells of what it cannot take for a request. */
@@ -144,7 +159,7 @@ class DirectConnection {
 
   #left(isLast: boolean): void {
     const { socket } = this.#modules;
-    if (isLast) {
+    if (isLast || socket.readableEnded) {
       socket.destroySoon();
       return;
     }

@@ -1,11 +1,12 @@
-import type { Duplex } from "node:stream";
+import type { Socket } from "node:net";
 import { KvError } from "../../../../core/errors.ts";
-import { FOR_BROWSERS, LINGER_MS } from "../exchange.ts";
+import { FOR_BROWSERS } from "../exchange.ts";
 import type { Exchange } from "../exchange.ts";
+import { closeLingering } from "../lingering-close.ts";
 import { PROBLEM_TYPE, problemBody } from "../answer/problem.ts";
 
 interface Unread {
-  readonly socket: Duplex;
+  readonly socket: Socket;
   readonly newest: Exchange | undefined;
   readonly requestId: string;
 }
@@ -17,7 +18,7 @@ interface Unread {
  */
 export class Unparsed {
   readonly #headerBytesMax: number;
-  readonly #refused = new WeakSet<Duplex>();
+  readonly #refused = new WeakSet<Socket>();
 
   constructor({ headerBytesMax }: { headerBytesMax: number }) {
     this.#headerBytesMax = headerBytesMax;
@@ -32,18 +33,20 @@ export class Unparsed {
     if (this.#refused.has(socket)) return undefined;
     this.#refused.add(socket);
     const problem = this.#problemOf(error);
-    if (!socket.writable || newest?.response === "sent-early") {
-      socket.destroy();
+    // The connection is already closing.
+    if (!socket.writable) return undefined;
+    if (newest?.response === "sent-early" && newest.hasLeft) {
+      closeLingering(socket);
       return undefined;
     }
     if (newest?.response === "under-way") {
       newest.closeAfterwards();
       return undefined;
     }
-    if (newest?.response === "sent" && !newest.hasLeft) {
+    if (newest !== undefined && newest.response !== "awaits-body" && !newest.hasLeft) {
       // The newest answer waits for earlier ones, and its head is written already. Only the end of the
       // connection can tell the client.
-      newest.onceLeft(() => endSoon(socket));
+      newest.onceLeft(() => closeLingering(socket));
       return undefined;
     }
     if (newest?.response === "awaits-body") newest.refuse(problem);
@@ -66,7 +69,7 @@ export class Unparsed {
   }
 }
 
-function end(socket: Duplex, problem: KvError, requestId: string): void {
+function end(socket: Socket, problem: KvError, requestId: string): void {
   const body = problemBody(problem, requestId);
   const headers = Object.entries({
     Date: new Date().toUTCString(),
@@ -78,12 +81,6 @@ function end(socket: Duplex, problem: KvError, requestId: string): void {
   const head = [...headers.flat(), ...FOR_BROWSERS]
     .map((text, at) => `${text}${at % 2 === 0 ? ": " : "\r\n"}`)
     .join("");
-  socket.end(`HTTP/1.1 ${problem.status} ${problem.code}\r\n${head}\r\n${body}`);
-  endSoon(socket);
-}
-
-function endSoon(socket: Duplex): void {
-  socket.end();
-  const timer = setTimeout(() => socket.destroy(), LINGER_MS);
-  socket.on("close", () => clearTimeout(timer));
+  socket.write(`HTTP/1.1 ${problem.status} ${problem.code}\r\n${head}\r\n${body}`);
+  closeLingering(socket);
 }

@@ -60,7 +60,7 @@ export async function streamChanges(
         await stream.send(piece);
         await nextTurn();
       }
-      if (stream.isOver) return;
+      if (stream.isOver || exchange.hasClientClosed) return stream.end();
       const waitMs = page.isCurrent ? HEARTBEAT_MS : 0;
       const further = { ...asked, since: page.cursor, waitMs };
       page = await nextPage(exchange, further, modules);
@@ -91,7 +91,7 @@ async function nextPage(
     } catch (error) {
       const passes = error instanceof KvError && error.retry === "after";
       const isLate = performance.now() - begun + AGAIN_MS > PATIENCE_MS;
-      if (!passes || isLate || request.socket.destroyed) throw error;
+      if (!passes || isLate || exchange.hasClientClosed) throw error;
     }
     await sleep(AGAIN_MS);
   }

@@ -87,7 +87,7 @@ async function getKey(
   const asked = { requestId, traceparent, bucket, key, r, timeoutMs, session };
   const result = wait
     ? // The wait also ends when the client has hung up.
-      await operations.watch(asked, (found) => request.socket.destroyed || isNews(request, found))
+      await operations.watch(asked, (found) => exchange.hasClientClosed || isNews(request, found))
     : await operations.read(asked);
   if (dot !== undefined) {
     // The client was shown one sibling and has not seen the others, so it gets no context.

@@ -70,9 +70,9 @@ test("a write that is sent before the one before it is answered waits for that a
 });
 
 test.each([
-  ["another write", put("b")],
-  ["no request", "\x16\x03\x01\r\n\r\n"],
-])("%s and the end of what a client sends wait for the write under way", async (_, rest) => {
+  ["another write", put("b"), "204"],
+  ["no request", "\x16\x03\x01\r\n\r\n", "400"],
+])("%s and the end of what a client sends wait for the write under way", async (_, rest, next) => {
   const { socket, begun, writeOf } = await open();
   socket.write(put("a"));
   const end = await writeOf("a");
@@ -80,7 +80,8 @@ test.each([
   for (let turn = 0; turn < 20; turn += 1) await new Promise(setImmediate);
   expect([...begun.keys()]).toEqual(["a"]);
   end();
-  expect(await text(socket)).toMatch(/^HTTP\/1.1 204 /);
+  if (next === "204") (await writeOf("b"))();
+  expect((await text(socket)).match(/(?<=^HTTP\/1.1 )\d+/gm)).toEqual(["204", next]);
 });
 
 test("a value may come right behind its head, in a piece of its own", async () => {
@@ -96,7 +97,7 @@ test("a value may come right behind its head, in a piece of its own", async () =
   socket.destroy();
 });
 
-test("requests for keys never reach node:http, in one piece or with the value apart", async () => {
+test("requests for keys never reach node:http, in one piece, with the value apart or after a stray CRLF", async () => {
   const byNodeHttp: string[] = [];
   const direct: string[] = [];
   const server = createServer((request, response) => {
@@ -117,6 +118,9 @@ test("requests for keys never reach node:http, in one piece or with the value ap
   const socket = connect({ port, host: "127.0.0.1", noDelay: true });
   socket.write(put("whole"));
   await answer(socket);
+  // If node:http got this, it would take it for a new connection that sends no request, and respond with 408.
+  socket.write("\r\n");
+  for (let turn = 0; turn < 5; turn += 1) await new Promise(setImmediate);
   socket.write(put("apart").slice(0, -1));
   for (let turn = 0; turn < 5; turn += 1) await new Promise(setImmediate);
   socket.write("v");
