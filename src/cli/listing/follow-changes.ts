@@ -4,6 +4,7 @@ import type { ChangesPageOptions } from "../../client/calls/call-options.ts";
 import { follow } from "../../client/updating/follow.ts";
 import type { Followed } from "../../client/updating/follow.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
+import { hasCode } from "../../core/errors.ts";
 import { isPassing } from "../exit-code.ts";
 import { keyOf } from "../key-options.ts";
 import type { KeyFlags } from "../key-options.ts";
@@ -53,6 +54,10 @@ export async function followChanges(flags: FollowFlags, modules: FollowModules):
       isPrinted ||= output.forPrograms && cursor !== undefined;
     }
     throw new Error("changes have no end");
+  } catch (error) {
+    // The nodes would refuse this cursor again, so it is not offered.
+    if (hasCode(error, "cursor-too-old", "cursor-invalid", "changes-off")) cursor = undefined;
+    throw error;
   } finally {
     await names.tell(output);
     await values.tell(output);

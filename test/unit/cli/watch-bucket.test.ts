@@ -15,7 +15,7 @@ const CHANGES = [
   { key: "b", etag: "2", deleted: true },
   { key: "c\u001B[31m", etag: "2", expired: true },
 ];
-const isOver = () => problem("cursor-too-old");
+const isOver = () => problem("forbidden");
 
 describe("kv watch without KEY", () => {
   test("prints a line for each change, and where to go on", async () => {
@@ -24,7 +24,7 @@ describe("kv watch without KEY", () => {
     const { stdout, stderr, exitCode } = await kv(asked);
     expect(stdout.toString()).toBe("a\ttext\n_w\t/w==\nb\t(deleted)\nYxtbMzFt\t(expired)\n");
     expect(stderr).toMatch(/base64url.*: 2\n.*: 1\nkv: to go on from here, add --since c1\n/);
-    expect(exitCode).toBe(4);
+    expect(exitCode).toBe(7);
     const [first] = node.requests;
     expect([first?.path, first?.query.get("prefix"), first?.query.get("since")]).toEqual([
       "/v1/changes/news",
@@ -42,7 +42,10 @@ describe("kv watch without KEY", () => {
   });
 
   test("does not repeat a cursor that was refused", async () => {
-    await using node = await FakeNode.open(isOver);
+    await using node = await FakeNode.open(
+      () => page("c1", ...CHANGES),
+      () => problem("cursor-too-old"),
+    );
     const { stderr } = await kv(["watch", "-b", "news", "--since", "c0", "-e", node.url]);
     expect(stderr).toContain("[cursor-too-old]");
     expect(stderr).not.toContain("to go on");
