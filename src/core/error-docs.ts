@@ -117,7 +117,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "uri-too-long": {
     title: "The request target is too long",
-    doc: "The longest key, fully percent-encoded, fits; anything longer does not.",
+    doc: "Path and query together may have 8 KiB. That fits the longest key or prefix, fully percent-encoded, together with a cursor.",
   },
   overloaded: {
     title: "The node is overloaded",
@@ -125,11 +125,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "context-invalid": {
     title: "The causal context does not belong to this key",
-    doc: "`KV-Context` must be copied unchanged from an answer about the same bucket and key. Read the key again and merge again. Once the cluster's secret has been replaced, old contexts are refused.",
+    doc: "`KV-Context` must be copied unchanged from an answer about the same bucket and key. Read the key again and merge again. Contexts are also refused if another cluster of the same name issued them, and once the cluster's secret has been replaced.",
   },
   "cursor-invalid": {
     title: "The cursor belongs to another request",
-    doc: "`cursor` of a listing, and `since` of changes, must be copied unchanged from an earlier answer about the same bucket and prefix. Begin again without it. Once the cluster's secret has been replaced, old cursors of listings are refused.",
+    doc: "`cursor` of a listing, and `since` of changes, must be copied unchanged from an earlier answer about the same bucket and prefix. Begin again without it. Cursors of listings are also refused if another cluster of the same name issued them, and once the cluster's secret has been replaced.",
   },
   "changes-off": {
     title: "The changes of this bucket cannot be followed",
@@ -137,11 +137,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-too-old": {
     title: "Changes since this cursor may have been forgotten",
-    doc: "Deletes are kept for `deletesKeptSeconds`, seven days unless the bucket says otherwise, and the follower was away for longer. Or the changes of the bucket could not be followed for a while. Discard what you have of the bucket and begin anew without a cursor: the answers then begin with all keys that are there.",
+    doc: "Deletes are kept for `deletesKeptSeconds`, seven days unless the bucket says otherwise, and the follower was away for longer. Or the changes of the bucket could not be followed for a while. Or another cluster issued the cursor, for example one that was lost and rebuilt from a backup. Discard what you have of the bucket and begin anew without a cursor: the answers then begin with all keys that are there.",
   },
   "session-invalid": {
     title: "The session does not belong to this cluster",
-    doc: "`KV-Session` must be `new`, or copied unchanged from the last answer in the session. Begin a new session. Once the cluster's secret has been replaced, old sessions are refused.",
+    doc: "`KV-Session` must be `new`, or copied unchanged from the last answer in the session. Begin a new session. Sessions are also refused if another cluster of the same name issued them (for example one that was lost and rebuilt from a backup), and once the cluster's secret has been replaced.",
   },
   "context-required": {
     title: "Writes to this bucket need a causal context",

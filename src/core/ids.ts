@@ -18,6 +18,8 @@ export type Key = Uint8Array & { readonly __brand: "Key" };
 export const KEY_BYTES_MAX = 1024;
 export const BUCKET_NAME_LENGTH_MAX = 63;
 export const WRITE_ID_LENGTH_MAX = 64;
+/** Of the random identity that tells a cluster from others of the same name. */
+export const IDENTITY_BYTES = 8;
 
 const NODE_ID = /^[a-z0-9][a-z0-9-]{0,30}$/;
 const CLUSTER_ID = /^[a-z0-9][a-z0-9-]{0,62}$/;

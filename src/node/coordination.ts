@@ -3,8 +3,10 @@ import type { CoordinatorModules, CoordinatorOptions } from "../coordinator/coor
 import { News } from "../coordinator/changes/news.ts";
 import { Watches } from "../coordinator/watching/watches.ts";
 import type { ClusterSecret } from "../core/access/cluster-secret.ts";
+import type { TokenIdentity } from "../core/access/seal.ts";
 import { ContextTokens } from "../core/causal/context-tokens.ts";
 import type { ClusterId } from "../core/ids.ts";
+import { tokenIdentityOf } from "../core/layout/finality.ts";
 import { CursorTokens } from "../core/listing/cursor-tokens.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import { SessionTokens } from "../core/session/session-tokens.ts";
@@ -30,16 +32,17 @@ export class Coordination {
   readonly #news = new News();
 
   constructor(options: CoordinationOptions, given: CoordinationModules) {
-    const { forgetting, secret } = given;
+    const { document, forgetting, secret } = given;
     const secrets = secret.textsOr(options.clusterId);
     const signer = (): number => secret.signer;
+    const identity = (): TokenIdentity => tokenIdentityOf(document());
     this.coordinator = new Coordinator(options, {
       ...given,
       horizon: () => forgetting.horizon,
       highestFloor: () => forgetting.highestFloor,
-      tokens: new ContextTokens(secrets, signer),
-      cursors: new CursorTokens(secrets, signer),
-      sessions: new SessionTokens(secrets, signer),
+      tokens: new ContextTokens(secrets, signer, identity),
+      cursors: new CursorTokens(secrets, signer, identity),
+      sessions: new SessionTokens(secrets, signer, identity),
       news: this.#news,
       watches: this.watches,
     });

@@ -1,4 +1,4 @@
-import { cursorText, parseCursor } from "../../core/changes/change-cursor.ts";
+import { cursorText, cursorTooOld, parseCursor } from "../../core/changes/change-cursor.ts";
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import { KvError } from "../../core/errors.ts";
 import { stampOfMs } from "../../core/hlc.ts";
@@ -118,8 +118,8 @@ export class Followers {
         : this.#next(request.since, plan));
       const outcome = "not-applied";
       await stillRight({ version, outcome, until: deadline.endsAt }, this.#modules);
-      const startCursor = start && cursorText(followed, start);
-      return { changes, cursor: cursorText(followed, cursor), startCursor, isCurrent };
+      const startCursor = start && cursorText(plan, start);
+      return { changes, cursor: cursorText(plan, cursor), startCursor, isCurrent };
     });
   }
 
@@ -130,8 +130,9 @@ export class Followers {
       if (isNow) return { changes: [], cursor, isCurrent: true };
       return { ...(await this.#goOn(cursor, plan)), start: cursor };
     }
-    const cursor = parseCursor(plan.followed, since);
-    if (cursor.since !== plan.since) throw tooOld("the changes could not be followed for a while");
+    const cursor = parseCursor(plan, since);
+    if (cursor.since !== plan.since)
+      throw cursorTooOld("the changes could not be followed for a while");
     return this.#goOn(cursor, plan);
   }
 
@@ -176,7 +177,7 @@ export class Followers {
     const { clock, horizon } = this.#modules;
     const kept = stampOfMs(clock.wallMs() + FORGOTTEN_MARGIN_MS - deletesKeptMs);
     const forgotten = Math.min(horizon(), kept);
-    if (fence < forgotten) throw tooOld("deletes since then may have been forgotten");
+    if (fence < forgotten) throw cursorTooOld("deletes since then may have been forgotten");
   }
 
   /** As many changes as have room in an answer with their values. */
@@ -207,10 +208,6 @@ export class Followers {
     const found = await this.#modules.operations.read(asked);
     return { key, version: found.version, expired: found.expired, siblings: found.siblings };
   }
-}
-
-function tooOld(why: string): KvError {
-  return new KvError("cursor-too-old", `${why}: begin anew, without a cursor`);
 }
 
 function bytesOf({ version, siblings }: Change): number {

@@ -1,7 +1,7 @@
-import type { Followed } from "../../core/changes/change-cursor.ts";
+import type { CursorScope } from "../../core/changes/change-cursor.ts";
 import type { Stamp } from "../../core/hlc.ts";
 import { KvError } from "../../core/errors.ts";
-import type { BucketName, NodeId } from "../../core/ids.ts";
+import type { BucketName } from "../../core/ids.ts";
 import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
@@ -15,13 +15,10 @@ import { propertiesOf } from "../target.ts";
 import type { TellModules } from "./tell.ts";
 
 /** One answer to a follower. */
-export interface ChangesPlan {
-  readonly followed: Followed;
+export interface ChangesPlan extends CursorScope {
   /** The version of the cluster document since which the bucket can be followed. */
   readonly since: number;
   readonly replicasOf: (partition: number) => ReplicaSet;
-  /** Whoever holds a part of the bucket. */
-  readonly members: readonly NodeId[];
   readonly limit: number;
   /** Deletes are remembered for so long. */
   readonly deletesKeptMs: number;
@@ -64,7 +61,14 @@ export function planOf(
   const ofDocument = PLACES.get(document) ?? new Map<BucketName, Places>();
   const places = ofDocument.get(bucket) ?? placesOf(document, bucket);
   PLACES.set(document, ofDocument.set(bucket, places));
-  return { followed, since, ...places, ...bounds, deletesKeptMs: 1_000 * deletesKeptSeconds };
+  return {
+    followed,
+    document,
+    since,
+    ...places,
+    ...bounds,
+    deletesKeptMs: 1_000 * deletesKeptSeconds,
+  };
 }
 
 function placesOf(document: ClusterDocument, bucket: BucketName): Places {

@@ -1,11 +1,23 @@
 import { assert } from "../assert.ts";
-import { base64url, concatBytes, fromBase64url, utf8 } from "../encoding/bytes.ts";
+import { base64url, concatBytes, fromBase64url, hex, utf8 } from "../encoding/bytes.ts";
+import { ByteWriter } from "../encoding/codec.ts";
 import { KvError } from "../errors.ts";
 import type { ErrorCode } from "../errors.ts";
 import { equalMacs, Mac } from "../encoding/hash.ts";
+import { IDENTITY_BYTES } from "../ids.ts";
 
-const VERSION = 1;
+/** Releases before 0.6.0 read no other version. */
+const UNBOUND = 1;
+const BOUND = 2;
 const MAC_BYTES = 32;
+
+/** How the tokens that clients carry are bound to the cluster. */
+export interface TokenIdentity {
+  /** A token with another identity is refused; undefined: this node knows none yet, and accepts any. */
+  readonly accepted: string | undefined;
+  /** New tokens carry it; undefined: they carry none, because they may reach a release that cannot read it. */
+  readonly issued: string | undefined;
+}
 
 export interface SealOptions {
   /** Differs for each kind of token, so that one kind is never accepted as another. */
@@ -21,13 +33,17 @@ export interface SealOptions {
   readonly secrets: readonly [string, ...string[]];
   /** Which of them signs, asked for each token; the first unless given. */
   readonly signer?: (() => number) | undefined;
+  /** Asked for each token; without it, tokens are bound to the secret alone. */
+  readonly identity?: (() => TokenIdentity) | undefined;
 }
 
 /**
  * Seals tokens that clients carry and must not be able to make up:
  *
  *     base64url(version 1 | body | HMAC-SHA-256 over purpose and `about`, 32)
+ *     base64url(version 2 | cluster identity, 8 | body | HMAC-SHA-256 over version, identity, purpose and `about`, 32)
  *
+ * The identity tells a lost cluster from its replacement, which has the same name and usually the same secret.
  * `about` holds the body and everything else that the token is bound to. Its bytes must have only one reading,
  * so that no two tokens share a code.
  */
@@ -45,8 +61,8 @@ export class Seal {
   seal(body: Uint8Array, about: readonly Uint8Array[]): string {
     const signer = this.#macs[this.#options.signer?.() ?? 0];
     assert(signer !== undefined, "one of the secrets signs");
-    const mac = signer.of([this.#purpose, ...about]);
-    return base64url(concatBytes([Uint8Array.of(VERSION), body, mac]));
+    const head = headOf(this.#options.identity?.().issued);
+    return base64url(concatBytes([head, body, signer.of(this.#signed(head, about))]));
   }
 
   /**
@@ -57,20 +73,47 @@ export class Seal {
     const bytes = fromBase64url(token);
     const macAt = (bytes?.length ?? 0) - MAC_BYTES;
     if (bytes === undefined || macAt < 1) throw this.refusal("it is malformed");
-    if (bytes[0] !== VERSION) throw this.refusal("its format belongs to another version");
-    const body = bytes.subarray(1, macAt);
-    const about = [this.#purpose, ...aboutOf(body)];
+    const isBound = bytes[0] === BOUND;
+    if (!isBound && bytes[0] !== UNBOUND)
+      throw this.refusal("its format belongs to another version");
+    const bodyAt = isBound ? 1 + IDENTITY_BYTES : 1;
+    if (macAt < bodyAt) throw this.refusal("it is malformed");
+    const body = bytes.subarray(bodyAt, macAt);
+    const signed = this.#signed(bytes.subarray(0, bodyAt), aboutOf(body));
     const mac = bytes.subarray(macAt);
-    if (this.#macs.some((accepted) => equalMacs(accepted.of(about), mac))) return body;
-    throw this.refusal(`it was made ${this.#options.madeFor}`);
+    if (!this.#macs.some((accepted) => equalMacs(accepted.of(signed), mac))) {
+      throw this.refusal(`it was made ${this.#options.madeFor}`);
+    }
+    if (isBound) this.#checkIdentity(hex(bytes.subarray(1, bodyAt)));
+    return body;
   }
 
   refusal(why: string): KvError {
     return new KvError(this.#options.code, why);
   }
+
+  #signed(head: Uint8Array, about: readonly Uint8Array[]): readonly Uint8Array[] {
+    return head[0] === BOUND ? [head, this.#purpose, ...about] : [this.#purpose, ...about];
+  }
+
+  #checkIdentity(identity: string): void {
+    const accepted = this.#options.identity?.().accepted;
+    if (accepted === undefined || accepted === identity) return;
+    throw this.refusal(
+      `another cluster issued it (identity ${identity}; this cluster is ${accepted})`,
+    );
+  }
+}
+
+function headOf(identity: string | undefined): Uint8Array {
+  if (identity === undefined) return Uint8Array.of(UNBOUND);
+  const writer = new ByteWriter(1 + IDENTITY_BYTES);
+  writer.u8(BOUND);
+  writer.hex(identity);
+  return writer.written();
 }
 
 /** The most bytes of a body that fit into a token of this length. */
 export function bodyBytesMax(tokenLengthMax: number): number {
-  return Math.floor((tokenLengthMax * 3) / 4) - 1 - MAC_BYTES;
+  return Math.floor((tokenLengthMax * 3) / 4) - 1 - IDENTITY_BYTES - MAC_BYTES;
 }

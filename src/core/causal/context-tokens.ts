@@ -23,13 +23,18 @@ export const CONTEXT_ACTORS_MAX = Math.floor(bodyBytesMax(TOKEN_LENGTH_MAX) / CO
 export class ContextTokens {
   readonly #seal: Seal;
 
-  constructor(secrets: SealOptions["secrets"], signer?: SealOptions["signer"]) {
+  constructor(
+    secrets: SealOptions["secrets"],
+    signer?: SealOptions["signer"],
+    identity?: SealOptions["identity"],
+  ) {
     this.#seal = new Seal({
       purpose: "quorate causal context 1",
       code: "context-invalid",
       madeFor: "for another key, or not by this cluster",
       secrets,
       signer,
+      identity,
     });
   }
 

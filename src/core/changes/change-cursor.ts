@@ -1,11 +1,13 @@
-import { base64url, copyBytes, fromBase64url, utf8 } from "../encoding/bytes.ts";
+import { base64url, concatBytes, fromBase64url, utf8 } from "../encoding/bytes.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
-import { crc32 } from "../encoding/hash.ts";
+import { crc32, hash64 } from "../encoding/hash.ts";
 import { KvError } from "../errors.ts";
 import { isStamp } from "../hlc.ts";
 import type { Stamp } from "../hlc.ts";
-import { isNodeId } from "../ids.ts";
+import { IDENTITY_BYTES, isNodeId } from "../ids.ts";
 import type { BucketName, Key, NodeId } from "../ids.ts";
+import type { ClusterDocument } from "../layout/cluster-document.ts";
+import { tokenIdentityOf } from "../layout/finality.ts";
 import type { LogPosition } from "../messages/changes.ts";
 
 /** What a follower has been told. */
@@ -35,29 +37,53 @@ export interface Followed {
   readonly prefix: Uint8Array;
 }
 
-const FORMAT = 1;
+/** What a cursor is valid for. */
+export interface CursorScope {
+  readonly followed: Followed;
+  readonly document: Pick<ClusterDocument, "finality" | "gone" | "voters">;
+  /** The members that store a part of the bucket. Positions of other nodes are dropped, so cursors do not grow. */
+  readonly members: readonly NodeId[];
+}
+
+/** Has no cluster identity, and spells out member ids and the prefix. Releases before 0.6.0 read no other format. */
+const UNBOUND = 1;
+const BOUND = 2;
 const DIRECTORY_BYTES = 8;
+/** Two of 128 members share a hash in one of 3 × 10^10 clusters. */
+const MEMBER_HASH_BYTES = 6;
 const ANEW = 1;
 const HAS_COPY = 2;
 
 /**
  * The cursor as clients carry it. It is bound to bucket and prefix by a checksum, not sealed by the cluster's secret:
  * followers come back after days, when the secret may be another one, and a cursor gives no access to anything.
+ *
+ *     format, 1 | flags, 1 | cluster identity, 8 | since, 8 | fence, 8
+ *     during a snapshot: its fence, 8 | bytes that the last key shares with the prefix, 2 | length, 2 | rest of the key
+ *     of each member: hash of its id, 6 | directory, 8 | log position, 8
+ *     CRC-32, 4
  */
-export function cursorText(followed: Followed, cursor: ChangeCursor): string {
+export function cursorText({ followed, document }: CursorScope, cursor: ChangeCursor): string {
   const { since, fence, members, anew } = cursor;
+  const identity = tokenIdentityOf(document).issued;
+  const isBound = identity !== undefined;
   const writer = new ByteWriter(256);
-  writer.u8(FORMAT);
+  writer.u8(isBound ? BOUND : UNBOUND);
   writer.u8(anew === undefined ? 0 : ANEW | (anew.hasCopy ? HAS_COPY : 0));
+  if (isBound) writer.hex(identity);
   writer.u64(since);
   writer.u64(fence);
   if (anew !== undefined) {
+    const after = anew.after ?? new Uint8Array();
+    const shared = isBound ? sharedLength(followed.prefix, after) : 0;
     writer.u64(anew.fence);
-    writer.u16(anew.after?.length ?? 0);
-    if (anew.after !== undefined) writer.bytes(anew.after);
+    if (isBound) writer.u16(shared);
+    writer.u16(after.length - shared);
+    writer.bytes(after.subarray(shared));
   }
   for (const [id, { directory, number }] of members) {
-    writer.shortText(id);
+    if (isBound) writer.hex(hashOf(id));
+    else writer.shortText(id);
     writer.hex(directory);
     writer.u64(number);
   }
@@ -65,26 +91,34 @@ export function cursorText(followed: Followed, cursor: ChangeCursor): string {
   return base64url(writer.written());
 }
 
-/** @throws KvError `cursor-invalid` */
-export function parseCursor(followed: Followed, text: string): ChangeCursor {
+/** @throws KvError `cursor-invalid`; `cursor-too-old` if another cluster issued it */
+export function parseCursor(scope: CursorScope, text: string): ChangeCursor {
   const bytes = fromBase64url(text);
   try {
-    if (bytes !== undefined) return decode(followed, bytes);
+    if (bytes !== undefined) return decode(scope, bytes);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
   }
   throw new KvError("cursor-invalid", "it was not made for the changes of this bucket and prefix");
 }
 
-/** @throws DecodeError */
-function decode(followed: Followed, bytes: Uint8Array): ChangeCursor {
+/** The error on which subscribers and backups discard what they have and read the whole bucket again. */
+export function cursorTooOld(why: string): KvError {
+  return new KvError("cursor-too-old", `${why}: discard your copy and start without a cursor`);
+}
+
+/** @throws DecodeError, KvError `cursor-too-old` */
+function decode({ followed, document, members }: CursorScope, bytes: Uint8Array): ChangeCursor {
   const end = bytes.length - 4;
   if (end < 0 || new ByteReader(bytes, end).u32() !== crc32(bytes, seedOf(followed), 0, end)) {
     throw new DecodeError("the checksum is wrong");
   }
   const reader = new ByteReader(bytes, 0, end);
-  if (reader.u8() !== FORMAT) throw new DecodeError("unknown format");
+  const format = reader.u8();
+  if (format !== BOUND && format !== UNBOUND) throw new DecodeError("unknown format");
+  const isBound = format === BOUND;
   const flags = reader.u8();
+  if (isBound) checkIdentity(document, reader.hex(IDENTITY_BYTES));
   const since = reader.u64();
   const fence = stampIn(reader);
   const anew =
@@ -92,16 +126,41 @@ function decode(followed: Followed, bytes: Uint8Array): ChangeCursor {
       ? undefined
       : {
           fence: stampIn(reader),
-          after: keyIn(reader),
+          after: keyIn(reader, followed.prefix.subarray(0, isBound ? reader.u16() : 0)),
           hasCopy: (flags & HAS_COPY) !== 0,
         };
-  const members = new Map<NodeId, LogPosition>();
+  const positions = new Map<string, LogPosition>();
   while (!reader.ended) {
-    const id = reader.shortText();
-    if (!isNodeId(id)) throw new DecodeError("no member");
-    members.set(id, { directory: reader.hex(DIRECTORY_BYTES), number: reader.u64() });
+    const name = isBound ? reader.hex(MEMBER_HASH_BYTES) : reader.shortText();
+    if (!isBound && !isNodeId(name)) throw new DecodeError("no member");
+    positions.set(name, { directory: reader.hex(DIRECTORY_BYTES), number: reader.u64() });
   }
-  return { since, fence, members, anew };
+  if (!isBound) checkDirectories(document, [...positions.values()]);
+  const known = members.flatMap((id) => {
+    const position = positions.get(isBound ? hashOf(id) : id);
+    return position === undefined ? [] : [[id, position] as const];
+  });
+  return { since, fence, members: new Map(known), anew };
+}
+
+function checkIdentity({ finality }: CursorScope["document"], identity: string): void {
+  if (finality === undefined || finality.identity === identity) return;
+  throw cursorTooOld(
+    `another cluster issued the cursor (identity ${identity}; this cluster is ${finality.identity})`,
+  );
+}
+
+/** Directory ids are random, so one that this cluster has or had stands in for the missing identity. */
+function checkDirectories(
+  { gone, voters }: CursorScope["document"],
+  positions: readonly LogPosition[],
+): void {
+  if (voters === undefined) return;
+  const current = new Set(voters.values());
+  if (positions.some(({ directory }) => current.has(directory) || gone?.has(directory))) return;
+  throw cursorTooOld(
+    "another cluster issued the cursor, or every data directory has been replaced since",
+  );
 }
 
 function stampIn(reader: ByteReader): Stamp {
@@ -110,9 +169,18 @@ function stampIn(reader: ByteReader): Stamp {
   return stamp;
 }
 
-function keyIn(reader: ByteReader): Key | undefined {
-  const bytes = copyBytes(reader.bytes(reader.u16()));
+function keyIn(reader: ByteReader, shared: Uint8Array): Key | undefined {
+  const bytes = concatBytes([shared, reader.bytes(reader.u16())]);
   return bytes.length === 0 ? undefined : (bytes as Key);
+}
+
+function sharedLength(prefix: Uint8Array, key: Uint8Array): number {
+  const differsAt = prefix.findIndex((byte, at) => key[at] !== byte);
+  return differsAt < 0 ? prefix.length : differsAt;
+}
+
+function hashOf(id: NodeId): string {
+  return hash64(id).slice(0, 2 * MEMBER_HASH_BYTES);
 }
 
 function seedOf({ bucket, prefix }: Followed): number {

@@ -1,3 +1,4 @@
+import type { TokenIdentity } from "../access/seal.ts";
 import { hex } from "../encoding/bytes.ts";
 import { KvError } from "../errors.ts";
 import { FEATURES, FINAL_RELEASE } from "../releases/features.ts";
@@ -14,18 +15,26 @@ export interface FinaliseChange extends Finality {
   readonly voters?: Readonly<Record<string, string>> | undefined;
 }
 
-export const IDENTITY_BYTES = 8;
 /** The first release that shuts others out. A cluster that is final at a later one is final at this one as well. */
 export const FIRST_FINAL_RELEASE = "0.2.0";
 
-/** @param random {@link IDENTITY_BYTES} of them */
+/** @param random `IDENTITY_BYTES` of them */
 export function finaliseChange(random: Uint8Array, release = FINAL_RELEASE): FinaliseChange {
   return { kind: "finalise", release: withoutPatch(release), identity: hex(random) };
 }
 
 /** Whether the release before this one is shut out for good. */
-export function isFinal({ finality }: ClusterDocument, release = FINAL_RELEASE): boolean {
+export function isFinal(
+  { finality }: Pick<ClusterDocument, "finality">,
+  release = FINAL_RELEASE,
+): boolean {
   return finality !== undefined && !isEarlier(finality.release, withoutPatch(release));
+}
+
+export function tokenIdentityOf(document: Pick<ClusterDocument, "finality">): TokenIdentity {
+  const accepted = document.finality?.identity;
+  const isIssued = isFinal(document, FEATURES["bound-tokens"].since);
+  return { accepted, issued: isIssued ? accepted : undefined };
 }
 
 /** Why something is refused that came with a feature: what works, and when. */

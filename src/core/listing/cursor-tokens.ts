@@ -21,13 +21,18 @@ export interface Listing {
 export class CursorTokens {
   readonly #seal: Seal;
 
-  constructor(secrets: SealOptions["secrets"], signer?: SealOptions["signer"]) {
+  constructor(
+    secrets: SealOptions["secrets"],
+    signer?: SealOptions["signer"],
+    identity?: SealOptions["identity"],
+  ) {
     this.#seal = new Seal({
       purpose: "quorate list cursor 1",
       code: "cursor-invalid",
       madeFor: "for another bucket or prefix, or not by this cluster",
       secrets,
       signer,
+      identity,
     });
   }
 

@@ -31,6 +31,8 @@ export const FEATURES = {
   changes: { since: "0.4.0", sent: "final" },
   /** Nodes that coordinate but hold no keys, and are no members: `messages/attend.ts`. */
   coordinators: { since: "0.5.0", sent: "final" },
+  /** Cursors, sessions and causal contexts carry the cluster's identity. Clients store them, and send them to any node. */
+  "bound-tokens": { since: "0.6.0", sent: "final" },
   /** Large values are stored apart from their records. */
   "values-apart": { since: "0.2.0", sent: "final" },
   /** The cluster document is decided by a majority of its voters. */

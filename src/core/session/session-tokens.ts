@@ -16,18 +16,23 @@ const SEEN_BYTES = FINGERPRINT_BYTES + 8 + 4 + 2;
  *
  *     clock, 8 | lacking, 2 | of each key seen: fingerprint, 8 | stamp, 8 | writer, 4 | lacking, 2
  *
- * At most a thousand characters.
+ * At most 1,024 characters.
  */
 export class SessionTokens {
   readonly #seal: Seal;
 
-  constructor(secrets: SealOptions["secrets"], signer?: SealOptions["signer"]) {
+  constructor(
+    secrets: SealOptions["secrets"],
+    signer?: SealOptions["signer"],
+    identity?: SealOptions["identity"],
+  ) {
     this.#seal = new Seal({
       purpose: "quorate session 1",
       code: "session-invalid",
       madeFor: "by another cluster",
       secrets,
       signer,
+      identity,
     });
   }
 

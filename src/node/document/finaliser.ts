@@ -1,6 +1,7 @@
 import { messageOf } from "../../core/errors.ts";
+import { IDENTITY_BYTES } from "../../core/ids.ts";
 import { FINAL_RELEASE } from "../../core/releases/features.ts";
-import { finaliseChange, IDENTITY_BYTES, isFinal } from "../../core/layout/finality.ts";
+import { finaliseChange, isFinal } from "../../core/layout/finality.ts";
 import { finalAtMs, obstacleTo } from "../../core/layout/programs.ts";
 import type { MemberProgram } from "../../core/layout/programs.ts";
 import type { Clock } from "../../ports/clock.ts";

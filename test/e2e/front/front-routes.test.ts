@@ -4,6 +4,7 @@ import type { FrontProgram } from "../../support/front/front.ts";
 import { expectProblem, frontStubs } from "../../support/front/fronted-stubs.ts";
 import { HAPROXY, NGINX } from "../../support/front/front-programs.ts";
 import { describeFronts } from "../../support/front/fronts.ts";
+import { longestChangesRequest } from "../../support/longest-changes-request.ts";
 import { needs } from "../../support/needs.ts";
 import { send, sendBytes } from "../../support/http/raw-http.ts";
 import type { RawResponse } from "../../support/http/raw-http.ts";
@@ -61,6 +62,13 @@ describeFronts("what reaches a node", (program) => {
     await send({ port, target });
     await send({ port, method: "PUT", target, body: "v" });
     expect(deliveries.map((delivery) => delivery.target)).toEqual([target, target]);
+  });
+
+  test("the longest cursor reaches the node, in the target and as Last-Event-ID together", async () => {
+    const { port, deliveries } = await frontStubs(program, () => DONE);
+    const { target, cursor } = longestChangesRequest();
+    await send({ port, target, headers: { "Last-Event-ID": cursor } });
+    expect(deliveries).toMatchObject([{ target, headers: { "last-event-id": cursor } }]);
   });
 
   test("a write without KV-Write-Id gets one, the client's own stays, reads get none", async () => {

@@ -36,8 +36,11 @@ const HEADER_BYTES_MAX = 16 * 1024;
 const LATE_CHECK_MS = 500;
 /** Requests of one connection that wait for the answers to earlier ones. */
 const PIPELINED_MAX = 128;
-/** The longest key, every byte percent-encoded, with room for bucket and query. */
-const TARGET_LENGTH_MAX = 4 * 1024;
+/**
+ * Fits the longest prefix, every byte percent-encoded, together with the longest `from` or cursor. The proxies of this
+ * project have the same limit.
+ */
+const TARGET_LENGTH_MAX = 8 * 1024;
 
 export interface HttpApiOptions extends Pick<
   Config,

@@ -1,15 +1,28 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { cursorText, parseCursor } from "../../../../src/core/changes/change-cursor.ts";
-import type { ChangeCursor } from "../../../../src/core/changes/change-cursor.ts";
+import type { ChangeCursor, CursorScope } from "../../../../src/core/changes/change-cursor.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import type { Stamp } from "../../../../src/core/hlc.ts";
 import type { LogPosition } from "../../../../src/core/messages/changes.ts";
+import { longestChangesRequest } from "../../../support/longest-changes-request.ts";
 import { key, stamp } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const FOLLOWED = { bucket: parseBucketName("users"), prefix: utf8("a/") };
+const [N1, N2] = [parseNodeId("n1"), parseNodeId("n2")];
+const MEMBERS = [N1, N2, parseNodeId("n".repeat(31))];
+const IDENTITY = "0123456789abcdef";
+const DIRECTORY = "1".repeat(16);
+const TOO_OLD = expect.objectContaining({ code: "cursor-too-old" });
+const POSITION: LogPosition = { directory: DIRECTORY, number: 7 };
+const SIMPLE: ChangeCursor = { since: 1, fence: 1 as Stamp, members: new Map([[N1, POSITION]]) };
+
+function scopeOf(release: string, document: CursorScope["document"] = {}): CursorScope {
+  const finality = { release, identity: IDENTITY };
+  return { followed: FOLLOWED, members: MEMBERS, document: { finality, ...document } };
+}
 
 const position: fc.Arbitrary<LogPosition> = fc.record({
   directory: fc.stringMatching(/^[0-9a-f]{16}$/),
@@ -19,34 +32,43 @@ const cursor: fc.Arbitrary<ChangeCursor> = fc.record({
   since: fc.maxSafeNat(),
   fence: stamp,
   members: fc
-    .array(fc.tuple(fc.stringMatching(/^n[0-9]{1,3}$/).map(parseNodeId), position))
+    .array(fc.tuple(fc.constantFrom(...MEMBERS), position))
     .map((entries) => new Map(entries)),
   anew: fc.option(
     fc.record({
       fence: stamp,
-      after: fc.option(key, { nil: undefined }),
+      after: fc.option(
+        fc.oneof(
+          key,
+          fc.constantFrom("a", "a/", "a/b").map((text) => parseKey(utf8(text))),
+        ),
+        { nil: undefined },
+      ),
       hasCopy: fc.boolean(),
     }),
     { nil: undefined },
   ),
 });
 
-describe("a cursor", () => {
+describe.each(["0.5.0", "0.6.0"])("a cursor of a cluster that is final at %s", (release) => {
+  const scope = scopeOf(release);
+
   test("comes back from its text whole", () => {
     forAll([cursor], (one) => {
-      const text = cursorText(FOLLOWED, one);
-      const { members, ...rest } = parseCursor(FOLLOWED, text);
-      expect(members).toEqual(one.members);
-      expect(cursorText(FOLLOWED, { ...rest, members })).toBe(text);
+      const { anew, ...rest } = parseCursor(scope, cursorText(scope, one));
+      const { anew: expected, ...expectedRest } = one;
+      expect(rest).toEqual(expectedRest);
+      const plain = (it: typeof anew): unknown => it && { ...it, after: it.after && [...it.after] };
+      expect(plain(anew)).toEqual(plain(expected));
     });
   });
 
   test("is refused once a character is another one", () => {
     forAll([cursor, fc.nat()], (one, drawn) => {
-      const text = cursorText(FOLLOWED, one);
+      const text = cursorText(scope, one);
       const at = drawn % (text.length - 1);
       const changed = text.slice(0, at) + (text[at] === "A" ? "B" : "A") + text.slice(at + 1);
-      expect(() => parseCursor(FOLLOWED, changed)).toThrow("it was not made for the changes");
+      expect(() => parseCursor(scope, changed)).toThrow("it was not made for the changes");
     });
   });
 
@@ -54,9 +76,49 @@ describe("a cursor", () => {
     ["another bucket", { ...FOLLOWED, bucket: parseBucketName("user") }],
     ["another prefix", { ...FOLLOWED, prefix: utf8("b/") }],
     ["no prefix", { ...FOLLOWED, prefix: utf8("") }],
-  ])("is refused for %s", (_, other) => {
-    const one = { since: 1, fence: 1 as Stamp, members: new Map() };
-    const text = cursorText(FOLLOWED, one);
-    expect(() => parseCursor(other, text)).toThrow("it was not made for the changes");
+  ])("is refused for %s", (_, followed) => {
+    const text = cursorText(scope, SIMPLE);
+    expect(() => parseCursor({ ...scope, followed }, text)).toThrow(
+      "it was not made for the changes",
+    );
+  });
+
+  test("drops the positions of members that have left", () => {
+    const members = new Map([N1, N2].map((id) => [id, POSITION]));
+    const text = cursorText(scope, { ...SIMPLE, members });
+    expect([...parseCursor({ ...scope, members: [N2] }, text).members.keys()]).toEqual([N2]);
   });
 });
+
+describe("the cluster check", () => {
+  const otherDirectories = new Map([[N1, "2".repeat(16)]]);
+
+  test("of a bound cursor goes by the identity, whatever became of the data directories", () => {
+    const text = cursorText(scopeOf("0.6.0"), SIMPLE);
+    expect(parseCursor(scopeOf("0.6.0", { voters: otherDirectories }), text)).toEqual(SIMPLE);
+    // This node has not heard yet that the upgrade is final.
+    expect(parseCursor(scopeOf("0.5.0"), text)).toEqual(SIMPLE);
+    const finality = { release: "0.6.0", identity: "f".repeat(16) };
+    expect(() => parseCursor(scopeOf("0.6.0", { finality }), text)).toThrow(TOO_OLD);
+  });
+
+  test("of a cursor of 0.5.0 needs one data directory of a current or removed member", () => {
+    const text = cursorText(scopeOf("0.5.0"), SIMPLE);
+    const parsedBy = (document: CursorScope["document"]): ChangeCursor =>
+      parseCursor(scopeOf("0.6.0", document), text);
+    expect(parsedBy({ voters: new Map([[N1, DIRECTORY]]) })).toEqual(SIMPLE);
+    expect(parsedBy({ voters: otherDirectories, gone: new Set([DIRECTORY]) })).toEqual(SIMPLE);
+    expect(() => parsedBy({ voters: otherDirectories })).toThrow(TOO_OLD);
+  });
+});
+
+test.each([
+  { release: "0.6.0", members: 128, idLength: 31, lengthMax: 7_200 },
+  { release: "0.5.0", members: 55, idLength: 31, lengthMax: 8_170 },
+  { release: "0.5.0", members: 64, idLength: 24, lengthMax: 8_170 },
+])(
+  "the longest target has at most $lengthMax characters (final at $release, $members members, ids of $idLength)",
+  ({ lengthMax, ...cluster }) => {
+    expect(longestChangesRequest(cluster).target.length).toBeLessThanOrEqual(lengthMax);
+  },
+);

@@ -506,7 +506,7 @@ describe("a real node", () => {
   test.each(operations)("$id refuses what no operation takes", async (operation) => {
     await expectAnswer(operation, 400, { query: "?nonsense=1" });
     await expectAnswer(operation, 400, { headers: { "kv-nonsense": "1" } });
-    await expectAnswer(operation, 414, { query: `?x=${"x".repeat(5_000)}` });
+    await expectAnswer(operation, 414, { query: `?x=${"x".repeat(9_000)}` });
     await expectAnswer(operation, 431, { headers: { "x-long": "x".repeat(20_000) } });
     const unknown = { "kv-request-id": "not an id" };
     const answer = await ask(operation, node.port, { headers: unknown });

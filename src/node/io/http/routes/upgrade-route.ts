@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { KvError } from "../../../../core/errors.ts";
+import { IDENTITY_BYTES } from "../../../../core/ids.ts";
 import {
   finaliseChange,
   FIRST_FINAL_RELEASE,
-  IDENTITY_BYTES,
   isFinal,
 } from "../../../../core/layout/finality.ts";
 import { isEarlier, isRelease } from "../../../../core/releases/release.ts";

@@ -5,6 +5,7 @@ import { parseKey } from "../../../../../src/core/ids.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/ports/operations.ts";
+import { longestChangesRequest } from "../../../../support/longest-changes-request.ts";
 import { fetchFrom, openApi, statusOf } from "../api.ts";
 
 const STAMP = stampOfMs(1_700_000_000_000);
@@ -40,6 +41,13 @@ describe("GET /v1/changes/{bucket}", () => {
     });
     return fetchFrom(api, `/v1/changes/b${query}`);
   }
+
+  test("accepts the longest prefix with the longest cursor, and passes a start cursor on", async () => {
+    const { target, cursor } = longestChangesRequest();
+    const answer = await ask(target.slice(target.indexOf("?")), { ...PAGE, startCursor: "c0" });
+    expect(await answer.json()).toMatchObject({ cursor: "c1", startCursor: "c0" });
+    expect(asked[0]?.since).toBe(cursor);
+  });
 
   test("tells each key with its state, and where to go on", async () => {
     const both = [version("x", 1), version("y", 2)];

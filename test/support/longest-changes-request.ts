@@ -1,0 +1,41 @@
+import { cursorText } from "../../src/core/changes/change-cursor.ts";
+import { NO_STAMP } from "../../src/core/hlc.ts";
+import {
+  BUCKET_NAME_LENGTH_MAX,
+  KEY_BYTES_MAX,
+  parseBucketName,
+  parseKey,
+  parseNodeId,
+} from "../../src/core/ids.ts";
+import { MEMBERS_MAX } from "../../src/core/layout/member-change.ts";
+
+/**
+ * The longest request that a subscriber has to send: in a snapshot, with the longest prefix. By default the cluster is
+ * replacing all of its members, so both the old and the new ones are in the cursor.
+ */
+export function longestChangesRequest({
+  release = "0.6.0",
+  members = 2 * MEMBERS_MAX,
+  idLength = 31,
+} = {}): {
+  readonly target: string;
+  readonly cursor: string;
+} {
+  const bucket = parseBucketName("b".repeat(BUCKET_NAME_LENGTH_MAX));
+  const prefix = parseKey(new Uint8Array(KEY_BYTES_MAX).fill(0xff));
+  const ids = Array.from({ length: members }, (_, at) =>
+    parseNodeId(`${at}`.padStart(idLength, "n")),
+  );
+  const document = { finality: { release, identity: "0".repeat(16) } };
+  const cursor = cursorText(
+    { followed: { bucket, prefix }, document, members: ids },
+    {
+      since: 1,
+      fence: NO_STAMP,
+      members: new Map(ids.map((id) => [id, { directory: "0".repeat(16), number: 1 }])),
+      anew: { fence: NO_STAMP, after: prefix, hasCopy: true },
+    },
+  );
+  const query = `prefix=${"%ff".repeat(KEY_BYTES_MAX)}&since=${cursor}&values`;
+  return { target: `/v1/changes/${bucket}?${query}&limit=1000&wait&timeout=30000`, cursor };
+}

@@ -1,0 +1,114 @@
+import { describe, expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { finaliseChange } from "../../../../src/core/layout/finality.ts";
+import { Node } from "../../../../src/node/node.ts";
+import type { Program } from "../../../../src/simulation/machine.ts";
+import { formerNode } from "../../../support/former/former-node.ts";
+import { needsFormer } from "../../../support/former/release.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+
+/** One of each kind of token that clients carry. */
+type Tokens = Readonly<Record<"changes" | "listing" | "session" | "context", string | undefined>>;
+
+const ACCEPTED = { changes: "ok", listing: "ok", session: "ok", context: "ok" };
+
+async function open(options: VirtualClusterOptions): Promise<VirtualCluster> {
+  const cluster = await VirtualCluster.open({ bucket: { mode: "siblings" }, ...options });
+  await cluster.final();
+  const change = {
+    kind: "put",
+    name: DEFAULT_BUCKET,
+    given: { changes: "on" },
+    expect: "any",
+  } as const;
+  await cluster.run(cluster.node(1).change(change));
+  for (const key of ["a", "b"]) await cluster.run(cluster.node(1).put(key, "v"));
+  return cluster;
+}
+
+async function tokensOf(cluster: VirtualCluster, node: VirtualNode): Promise<Tokens> {
+  const { session, context } = await cluster.run(node.get("a", { session: "new" }));
+  const { cursor: changes } = await cluster.run(node.changes());
+  const { cursor: listing } = await cluster.run(node.list({ limit: 1 }));
+  const tokens = { changes, listing, session, context };
+  expect(Object.values(tokens)).not.toContain(undefined);
+  return tokens;
+}
+
+/** "ok", or the error code, for each token. */
+async function outcomes(
+  cluster: VirtualCluster,
+  node: VirtualNode,
+  tokens: Tokens,
+): Promise<Tokens> {
+  const outcome = (request: Promise<unknown>): Promise<string> =>
+    cluster.run(
+      request.then(
+        () => "ok",
+        ({ code }: { code: string }) => code,
+      ),
+    );
+  return {
+    changes: await outcome(node.changes({ since: tokens.changes })),
+    listing: await outcome(node.list({ cursor: tokens.listing })),
+    session: await outcome(node.get("a", { session: tokens.session })),
+    context: await outcome(node.put("a", "v", { context: tokens.context })),
+  };
+}
+
+async function restart(
+  cluster: VirtualCluster,
+  node: VirtualNode,
+  program: Program,
+): Promise<void> {
+  await cluster.run(node.stop());
+  node.program = program;
+  await cluster.run(node.start());
+  await cluster.connected();
+  await cluster.whole();
+}
+
+test("a replacement cluster with the same names and secret refuses all tokens of the lost one", async () => {
+  const [lost, replacement] = [await open({ seed: 1 }), await open({ seed: 2 })];
+  const tokens = await tokensOf(lost, lost.node(1));
+  expect(await outcomes(lost, lost.node(2), tokens)).toEqual(ACCEPTED);
+  expect(await outcomes(replacement, replacement.node(1), tokens)).toEqual({
+    changes: "cursor-too-old",
+    listing: "cursor-invalid",
+    session: "session-invalid",
+    context: "context-invalid",
+  });
+});
+
+describe.skipIf(!needsFormer())("tokens and the former release", () => {
+  async function openFormer(): Promise<{ cluster: VirtualCluster; former: Program }> {
+    const former = await formerNode();
+    const programs = { 1: former, 2: former, 3: former };
+    return { cluster: await open({ options: { finaliseAfterMs: 0 }, programs }), former };
+  }
+
+  test("work on both releases during an upgrade, after a rollback, and once it is final", async () => {
+    const { cluster, former } = await openFormer();
+    const [n1, n2] = [cluster.node(1), cluster.node(2)];
+    const ofFormer = await tokensOf(cluster, n1);
+    for (const node of cluster.nodes) await restart(cluster, node, Node);
+    const ofUpgraded = await tokensOf(cluster, n1);
+    await restart(cluster, n2, former);
+    expect(await outcomes(cluster, n2, ofUpgraded)).toEqual(ACCEPTED);
+    expect(await outcomes(cluster, n1, ofFormer)).toEqual(ACCEPTED);
+    await restart(cluster, n2, Node);
+    await cluster.run(n1.change(finaliseChange(new Uint8Array(8))));
+    expect(await outcomes(cluster, n2, ofFormer)).toEqual(ACCEPTED);
+    expect(await outcomes(cluster, n2, await tokensOf(cluster, n1))).toEqual(ACCEPTED);
+  });
+
+  test("a change cursor of a lost cluster of that release is refused by its replacement", async () => {
+    const { cluster: lost } = await openFormer();
+    const { changes: since } = await tokensOf(lost, lost.node(1));
+    const replacement = await open({ seed: 2 });
+    const error = await replacement.errorOf(replacement.node(1).changes({ since }));
+    expect(error.code).toBe("cursor-too-old");
+  });
+});
