@@ -57,7 +57,9 @@ export class BucketCopier {
     } catch (error) {
       if (!hasCode(error, "cursor-too-old", "cursor-invalid", "changes-off")) throw error;
       await this.#list();
-      return { ...(await this.#finish()), whyWhole: error.message };
+      // The node's advice is for subscribers; an operator must not read it as "discard your backup".
+      const whyWhole = error.message.replace(/: [^:]*without a cursor$/, "");
+      return { ...(await this.#finish()), whyWhole };
     }
   }
 

@@ -8,6 +8,7 @@ import type {
   ValuesPage,
 } from "../../../../src/client/client.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
+import { cursorTooOld } from "../../../../src/core/changes/change-cursor.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 
 const PAGE = 3;
@@ -76,7 +77,7 @@ export class FakeBucket {
     const from = Number(number);
     if (own !== this.#id || from >= this.tooOldAfter) {
       this.tooOldAfter = Infinity;
-      throw new KvError("cursor-too-old", "deletes since then may have been forgotten");
+      throw cursorTooOld("deletes since then may have been forgotten");
     }
     const told = this.#log.slice(from, from + PAGE);
     const changes = [...new Set(told)].map((key) => this.#read(key) as ChangedValue);

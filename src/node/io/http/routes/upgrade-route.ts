@@ -1,11 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { KvError } from "../../../../core/errors.ts";
 import { IDENTITY_BYTES } from "../../../../core/ids.ts";
-import {
-  finaliseChange,
-  FIRST_FINAL_RELEASE,
-  isFinal,
-} from "../../../../core/layout/finality.ts";
+import { finaliseChange, FIRST_FINAL_RELEASE, isFinal } from "../../../../core/layout/finality.ts";
 import { isEarlier, isRelease } from "../../../../core/releases/release.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import { checkConditionals } from "../request/conditions.ts";
