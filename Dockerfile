@@ -1,6 +1,6 @@
 # One image for every node. CI has no container engine: this file and docker-compose.yml are parsed and
 # cross-checked by test/unit/deploy/compose.test.ts, the images are never built there.
-# Node 24 is the newest that is supported; 20 has had no security fixes since April 2026.
+# Node 24 is a long-term support release; 20 has had no security fixes since April 2026.
 
 FROM node:24.24.0-bookworm-slim AS build
 WORKDIR /app
@@ -15,6 +15,7 @@ RUN npx tsc -p tsconfig.build.json && node scripts/bundle-kv.mjs && node scripts
 FROM node:24.24.0-bookworm-slim AS packages
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
+# kv loads only level from here. The libraries that are bundled into it are installed for image scanners to find.
 RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 
 FROM node:24.24.0-bookworm-slim

@@ -1,21 +1,20 @@
-// Makes the client a package of its own in dist/client, without dependencies: `npm pack ./dist/client` packs it as
-// `quorate-client`, and `quorate` exports the same files.
+// Makes the client a package of its own in dist/client, which depends on undici alone: `npm pack ./dist/client`
+// packs it as `quorate-client`, and `quorate` exports the same files.
 // It is a package of its own because npm cannot leave out a part of one: optional dependencies are installed too.
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { writeDeclarations } from "./bundle/declarations.mjs";
-import { writeLicences } from "./bundle/licences.mjs";
-import { importedModulesOfNode } from "./bundle/modules-of-node.mjs";
-import { partsOfUndici } from "./bundle/undici.mjs";
+import { writeMetafile } from "./bundle/metafile.mjs";
 
+const FALLBACK = "require-fallback.mjs";
 const root = join(import.meta.dirname, "..");
 const outdir = join(root, "dist", "client");
 const built = join(root, "dist", "src", "client", "client.js");
 rmSync(outdir, { recursive: true, force: true });
 mkdirSync(outdir, { recursive: true });
 
-const bundle = async (format, name, plugins) => {
+const bundle = async (format, name, banner) => {
   const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: [built],
@@ -24,24 +23,26 @@ const bundle = async (format, name, plugins) => {
     platform: "node",
     target: "node20.18",
     format,
-    plugins: [partsOfUndici, ...plugins],
+    // Users audit and update undici themselves.
+    packages: "external",
+    banner: { js: banner },
     metafile: true,
     logLevel: "warning",
   });
+  writeMetafile(`client-${format}`, metafile);
   return metafile;
 };
-await bundle("cjs", "client.cjs", []);
-const metafile = await bundle("esm", "bundlers.mjs", [importedModulesOfNode]);
-writeLicences(metafile, outdir);
+await bundle("cjs", "client.cjs", "");
+const metafile = await bundle("esm", "bundlers.mjs", `import "./${FALLBACK}";`);
+copyFileSync(join(import.meta.dirname, "bundle", FALLBACK), join(outdir, FALLBACK));
 
 // `import` and `require` share one KvError, so that `instanceof` holds between them.
 const names = Object.values(metafile.outputs).flatMap((output) => output.exports);
 writeFileSync(join(outdir, "client.mjs"), `export { ${names.join(", ")} } from "./client.cjs";\n`);
 writeDeclarations(built.replace(/\.js$/, ".d.ts"), outdir);
 
-const { version, license, repository, sideEffects, main, types, exports, engines } = JSON.parse(
-  readFileSync(join(root, "package.json"), "utf8"),
-);
+const { version, license, repository, sideEffects, main, types, exports, dependencies, engines } =
+  JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const manifest = {
   name: "quorate-client",
   version,
@@ -53,6 +54,7 @@ const manifest = {
   main,
   types,
   exports,
+  dependencies: { undici: dependencies.undici },
   engines,
 };
 const here = JSON.stringify(manifest, null, 2).replaceAll('"./dist/client/', '"./');

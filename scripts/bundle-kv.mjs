@@ -5,6 +5,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { writeLicences } from "./bundle/licences.mjs";
+import { writeMetafile } from "./bundle/metafile.mjs";
 import { partsOfUndici } from "./bundle/undici.mjs";
 
 const root = join(import.meta.dirname, "..");
@@ -33,3 +34,4 @@ const { metafile } = await build({
   logLevel: "warning",
 });
 writeLicences(metafile, outdir);
+writeMetafile("kv", metafile);

@@ -4,6 +4,7 @@ import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "no
 import { basename, join } from "node:path";
 import { build } from "esbuild";
 import { writeLicences } from "./bundle/licences.mjs";
+import { writeMetafile } from "./bundle/metafile.mjs";
 
 const root = join(import.meta.dirname, "..");
 
@@ -29,6 +30,7 @@ for (const page of ["console", "playground"]) {
     logLevel: "warning",
   });
   writeLicences(metafile, outdir);
+  writeMetafile(page, metafile);
   const names = Object.keys(metafile.outputs).map((path) => basename(path));
   const named = (ending) => names.find((name) => name.endsWith(ending)) ?? "";
   const html = readFileSync(join(source, "index.html"), "utf8")

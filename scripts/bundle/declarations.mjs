@@ -46,7 +46,7 @@ function withoutHidden(text, offered) {
     const names = list.split(", ").filter((name) => mentions(rest, name) > 1);
     if (names.length === 0) return "";
     if (from.startsWith(".")) return statement;
-    // Whoever installs the client has no other package, and sees nothing that is made of its types.
+    // No public type is built from those of undici, which would require users to install @types/node.
     return names.map((name) => `type ${name} = unknown;\n`).join("");
   });
 }

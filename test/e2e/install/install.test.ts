@@ -63,6 +63,11 @@ describe("what npm pack makes", () => {
     expect(await project.run(process.execPath, old, `${name}.cjs`, url)).toBe(PRINTED);
   });
 
+  test.each(PACKAGES)("%s loads the undici that the project has installed", async (name) => {
+    const loaded = `require("${name}"); console.log(require.resolve("undici") in require.cache)`;
+    expect(await project.run(process.execPath, "-e", loaded)).toBe("true\n");
+  });
+
   test("import and require share one KvError", async () => {
     const same = `import("quorate").then((m) => console.log(m.KvError === require("quorate").KvError))`;
     expect(await project.run(process.execPath, "-e", same)).toBe("true\n");
@@ -82,7 +87,7 @@ describe("what npm pack makes", () => {
     };
 
     test.each(["esm", "cjs"] as const)("by esbuild as %s", async (format) => {
-      for (const source of ["quorate.mjs", "quorate.cjs"]) {
+      for (const source of PACKAGES.flatMap((name) => [`${name}.mjs`, `${name}.cjs`])) {
         const file = `${source}-as-${format}.${format === "esm" ? "mjs" : "cjs"}`;
         await esbuild({
           entryPoints: [join(project.folder, source)],
