@@ -1,3 +1,6 @@
+import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
+import { majority } from "../../../core/buckets/bucket.ts";
+import { LATE_PEER } from "../../../core/membership/suspicion.ts";
 import type { DevNode, NodeReport } from "./nodes-answer.ts";
 
 /** What a node does, in a word or two. */
@@ -21,9 +24,26 @@ export function nodeStateOf({ state, status }: NodeReport, dev?: DevNode): NodeS
   const told = TOLD.get(status.state);
   if (told !== undefined) return told;
   if (state === "not-ready") return NOT_READY;
+  if (majorityProblem(status) !== undefined) return { word: "No majority", tone: "bad" };
   return typeof status.resync === "object" && status.resync !== null
     ? { word: "Recovering", tone: "warn" }
     : READY;
+}
+
+/**
+ * `/readyz` stays green on the last running node, so that load balancers keep an endpoint. Its quorum requests still fail.
+ *
+ * @returns undefined if the node reaches a majority of the members
+ */
+export function majorityProblem({ members, transfer }: ClusterStatus): string | undefined {
+  // A node that is still joining does not count.
+  const counted = members.filter(({ id }) => transfer?.from.includes(id) ?? true);
+  const reached = counted.filter(
+    ({ state, reason }) => state !== "unreachable" && (state !== "suspect" || reason === LATE_PEER),
+  ).length;
+  const needed = majority(counted.length);
+  if (counted.length === 0 || reached >= needed) return undefined;
+  return `it reaches ${reached} of ${counted.length} members; a majority is ${needed}`;
 }
 
 const TOLD: ReadonlyMap<string, NodeState> = new Map([

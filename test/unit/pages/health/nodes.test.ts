@@ -16,6 +16,23 @@ test("a node's state is one word, and the worst comes first", () => {
   expect(nodeStateOf(DOWN, dev).word).toBe("Paused");
 });
 
+test("a node that reaches no majority is not shown as ready, although /readyz is green", () => {
+  const members = ready("n1").status?.members ?? [];
+  const stateWith = (state: string, ids: readonly string[], from?: readonly string[]) =>
+    nodeStateOf(
+      ready("n1", {
+        members: members.map((member) =>
+          ids.includes(member.id) ? { ...member, state, reason: "silent" } : member,
+        ),
+        transfer: from === undefined ? null : { stage: "planned", from, to: ["n1", "n2", "n3"] },
+      }),
+    );
+  expect(stateWith("unreachable", ["n2", "n3"])).toEqual({ word: "No majority", tone: "bad" });
+  expect(stateWith("suspect", ["n2", "n3"]).word).toBe("No majority");
+  expect(stateWith("unreachable", ["n3"]).word).toBe("Ready");
+  expect(stateWith("unreachable", ["n2", "n3"], ["n1"]).word).toBe("Ready");
+});
+
 test("nodes without data have a process of kv dev, too, and a card once they are stopped", () => {
   const dev = ["n1", "n10", "c1", "c2"].map((node) => {
     return { node, url: "", state: node === "c2" ? "ended" : "running" } as const;

@@ -1,7 +1,7 @@
 import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
 import { LATE_PEER } from "../../../../core/membership/suspicion.ts";
 import { durationText } from "../../../../health/progress.ts";
-import { nodeStateOf } from "../../node/node-state.ts";
+import { majorityProblem, nodeStateOf } from "../../node/node-state.ts";
 import type { NodeState } from "../../node/node-state.ts";
 import { unheard } from "../../node/nodes-answer.ts";
 import type { Nodes } from "../../node/nodes-answer.ts";
@@ -34,20 +34,17 @@ export function memberStateOf(
   return { ...own, why: told ?? report.reason ?? undefined };
 }
 
-function whyOf({
-  clockProblem,
-  cutOff,
-  diskLacks,
-  resync,
-  state,
-}: ClusterStatus): string | undefined {
+function whyOf(status: ClusterStatus): string | undefined {
+  const { clockProblem, cutOff, diskLacks, resync, state } = status;
   if (typeof clockProblem === "string") return clockProblem;
   if (typeof cutOff === "string") return cutOff;
   if (state === "read-only") {
     return diskLacks === "files" ? "it can take no more files" : "it stores nothing for clients";
   }
   if (state === "left") return "it can be stopped";
-  if (typeof resync !== "object" || resync === null || state !== "ready") return undefined;
+  if (state !== "ready") return undefined;
+  const problem = majorityProblem(status);
+  if (problem !== undefined || typeof resync !== "object" || resync === null) return problem;
   return `it answers no reads in ${resync.partitions} partitions until it has a copy`;
 }
 

@@ -1,4 +1,5 @@
 import "./headline.css";
+import { majorityProblem } from "../../node/node-state.ts";
 import type { NodeReport } from "../../node/nodes-answer.ts";
 import { nodes } from "../../node/nodes.ts";
 import { isStale, verdict } from "./current.ts";
@@ -21,7 +22,10 @@ export function Headline() {
 }
 
 function readyText(all: readonly NodeReport[]): string {
-  const ready = all.filter(({ state }) => state === "ready").length;
+  const ready = all.filter(
+    ({ state, status }) =>
+      state === "ready" && (status === null || majorityProblem(status) === undefined),
+  ).length;
   if (all.length > 1) return `${ready} of ${all.length} nodes are ready`;
   return ready === 1 ? "The node is ready" : "The node is not ready";
 }
