@@ -49,6 +49,10 @@ describe.skipIf(!needs("chromium"))("the first page of a new cluster", () => {
 
   test("invites to store a key, which is still there when a node is killed", async () => {
     await headline("All is well");
+    await fetch(`${dev.url(0)}/v1/kv/default/greeting`, { method: "PUT", body: "theirs" });
+    await press("Store");
+    await shows("The key 'greeting' already has a value.");
+    await page.getByLabel("Key", { exact: true }).fill("mine");
     await press("Store");
     await shows("on 3 of 3 replicas");
     await press("Kill n3");
@@ -63,6 +67,8 @@ describe.skipIf(!needs("chromium"))("the first page of a new cluster", () => {
     await press("Kill n2");
     await shows("Clients can neither read nor write.");
     await shows("n2 does not run");
+    await shows("0 of 3 nodes are ready");
+    await page.getByText("No majority", { exact: true }).waitFor();
     expect(await page.getByText("Down", { exact: true }).count()).toBe(2);
     await press("Start n2");
     await press("Start n3");

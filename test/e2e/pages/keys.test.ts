@@ -93,6 +93,100 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
     });
   });
 
+  it("list what a merge drops before it is saved", async () => {
+    await put("carts", "bob", '{"note":"ring twice"}');
+    await put("carts", "bob", '{"note":"leave at door"}');
+    await open("carts/bob");
+    await press("Merge them");
+    expect(await page.getByLabel("Dropped values").innerText()).toContain("ring twice");
+    expect(await barriersOn(page)).toEqual([]);
+  });
+
+  it("take the expiry of the value that they overwrite, not of the one that was opened", async () => {
+    await others.put("lease", "old", { ttlSeconds: 3_600 });
+    await open("default/lease");
+    await press("Edit");
+    await page.getByRole("textbox", { name: "Value" }).fill("mine");
+    await put("default", "lease", "theirs");
+    await press("Save");
+    await press("Write mine over it");
+    await expectValue("mine");
+    expect(await others.get("lease")).toMatchObject({ kind: "value", expiresAt: undefined });
+  });
+
+  it("do not inherit an expiry that passes during the edit", async () => {
+    await others.put("brief", "old", { bucket: "carts", ttlSeconds: 3_600 });
+    await page.clock.install();
+    await open("carts/brief");
+    await press("Edit");
+    await page.getByRole("textbox", { name: "Value" }).fill("mine");
+    await page.clock.fastForward(3_601_000);
+    await expectText("The previous value has expired.");
+    await press("Save");
+    await expectValue("mine");
+    expect(await others.get("brief", { bucket: "carts" })).toMatchObject({
+      kind: "value",
+      expiresAt: undefined,
+    });
+  });
+
+  it("keep typed text when the user declines to leave by Back or by a link", async () => {
+    await put("default", "draft", "old");
+    await open("default/");
+    await follow("draft");
+    await press("Edit");
+    const field = page.getByRole("textbox", { name: "Value" });
+    await field.fill("much work");
+    for (const leave of ["history.back()", "document.querySelector('.brand').click()"]) {
+      const question = page.waitForEvent("dialog");
+      const leaving = page.evaluate(leave);
+      await (await question).dismiss();
+      await leaving;
+      await page.waitForFunction("location.hash.endsWith('/draft')");
+      expect(await field.inputValue()).toBe("much work");
+    }
+    page.once("dialog", (dialog) => void dialog.accept());
+    await page.evaluate("history.back()");
+    await field.waitFor({ state: "detached" });
+    expect(page.url()).toBe(`${node}/#/keys/default/`);
+  });
+
+  it("keep typed text while the bucket is changed or removed, or the token is refused", async () => {
+    await others.putBucket("short", {});
+    await page.addInitScript("sessionStorage.setItem('quorate-token', 'first')");
+    await open("short/?pane=new");
+    const field = page.getByRole("textbox", { name: "Value" });
+    await field.fill("much work");
+    await others.putBucket("short", { ttlSeconds: 600 });
+    await page.getByText("After 10 minutes").waitFor({ state: "attached" });
+    const listed = page.waitForResponse((response) => response.url().endsWith("/v1/buckets"));
+    await fetch(`${node}/v1/buckets/short`, { method: "DELETE" });
+    await listed;
+    await page.route("**/v1/nodes", (route) => route.fulfill({ status: 401 }));
+    await page.getByLabel("Token").fill("second");
+    expect(await field.isVisible()).toBe(false);
+    await page.unroute("**/v1/nodes");
+    await page.getByLabel("Token").waitFor({ state: "detached" });
+    expect(await field.inputValue()).toBe("much work");
+  });
+
+  it("keep their content type when replaced, and become empty only if confirmed", async () => {
+    await others.put("conf", "a: 1", { contentType: "application/yaml" });
+    await open("default/conf");
+    await press("Replace");
+    const questions: string[] = [];
+    page.on("dialog", (dialog) => {
+      questions.push(dialog.message());
+      void dialog.dismiss();
+    });
+    await press("Replace the value");
+    await page.getByRole("textbox", { name: "Value" }).fill("a: 2");
+    await press("Replace the value");
+    await expectValue("a: 2");
+    expect(questions).toEqual(["The new value is empty (0 bytes). Save it anyway?"]);
+    expect(await others.get("conf")).toMatchObject({ contentType: "application/yaml" });
+  });
+
   it("show what each replica has of them", async () => {
     await put("default", "seen", "v");
     await open("default/seen?pane=replicas");

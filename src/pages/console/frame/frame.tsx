@@ -1,7 +1,7 @@
 import "./frame.css";
 import { useLayoutEffect } from "preact/hooks";
 import type { ComponentType } from "preact";
-import { NoAnswer, Refusal } from "../../parts/ask.ts";
+import { NoAnswer, Refusal, token } from "../../parts/ask.ts";
 import { ErrorNotice } from "../../parts/notice.tsx";
 import { verdict } from "../health/verdict/current.ts";
 import { Mark } from "../health/verdict/mark.tsx";
@@ -11,6 +11,7 @@ import { nodes, nodesError } from "../node/nodes.ts";
 import { LogIn, LogOut } from "./log-in.tsx";
 import { linkTo, place } from "./place.ts";
 import { ServingNodeAway } from "./serving-node-away.tsx";
+import { hasUnsaved } from "./unsaved.ts";
 
 export interface View {
   /** The first part of its place; the first view has none. */
@@ -31,14 +32,16 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
   useLayoutEffect(() => {
     document.title = title;
   }, [title]);
-  if (isAsked) return <LogIn />;
+  // If the token is revoked during an edit, the form stays hidden behind the login and keeps its text.
+  if (isAsked && (token.value === "" || !hasUnsaved())) return <LogIn />;
   const known = nodes.value;
   return (
     <>
-      <a class="skip" href="#content" onClick={skip}>
+      {isAsked && <LogIn />}
+      <a class="skip" hidden={isAsked} href="#content" onClick={skip}>
         Skip to the content
       </a>
-      <header class="top">
+      <header class="top" hidden={isAsked}>
         <div>
           <a class="brand" href={linkTo()}>
             <img src="./console/icon.svg" alt="" /> Quorate
@@ -67,7 +70,7 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
           </div>
         </div>
       </header>
-      <main class="stack" id="content" tabIndex={-1}>
+      <main class="stack" id="content" tabIndex={-1} hidden={isAsked}>
         {error instanceof NoAnswer && <ServingNodeAway />}
         {error !== undefined && !(error instanceof NoAnswer) && <ErrorNotice error={error} />}
         {known !== undefined && <view.Content />}

@@ -3,6 +3,7 @@ import { logIn, token } from "../../parts/ask.ts";
 import { Card } from "../../parts/card.tsx";
 import { Notice } from "../../parts/notice.tsx";
 import { refreshNodes } from "../node/nodes.ts";
+import { confirmLeave } from "./unsaved.ts";
 
 /** Stands in the place of everything else while the nodes want to know who asks. */
 export function LogIn() {
@@ -47,6 +48,7 @@ export function LogIn() {
 export function LogOut() {
   if (token.value === "") return null;
   const leave = (): void => {
+    if (!confirmLeave()) return;
     logIn("");
     void refreshNodes();
   };

@@ -1,10 +1,28 @@
 import { computed, signal } from "@preact/signals";
+import { confirmLeave } from "./unsaved.ts";
 
 /** Where in the console somebody is. It stands behind the # of the address, so that a link leads there. */
 const hash = signal(location.hash);
+/** The position in the browser's history of the entry that is shown. */
+let position = historyPosition(0);
+
+// Back and Forward cannot be cancelled. If the user wants to stay, the step is undone before any view sees it.
 addEventListener("hashchange", () => {
-  hash.value = location.hash;
+  const next = historyPosition(position + 1);
+  if (location.hash === hash.value || confirmLeave()) {
+    position = next;
+    hash.value = location.hash;
+  } else if (next === position) history.replaceState(position, "", hash.value);
+  else history.go(position - next);
 });
+
+/** Reads the position of the current history entry, or assigns one to a new entry. */
+function historyPosition(ifNew: number): number {
+  const state: unknown = history.state;
+  if (typeof state === "number") return state;
+  history.replaceState(ifNew, "");
+  return ifNew;
+}
 
 /** As it stands there, for views whose places are more than words between slashes. */
 export const address = computed<string>(() => hash.value);
@@ -26,6 +44,12 @@ export function linkTo(...parts: readonly string[]): string {
 
 export function go(...parts: readonly string[]): void {
   location.hash = linkTo(...parts);
+}
+
+/** Navigates without asking, from a form whose input was saved or discarded on purpose. */
+export function leaveFor(link: string): void {
+  location.hash = link;
+  hash.value = location.hash;
 }
 
 /** People cut addresses off in the middle. */

@@ -1,17 +1,27 @@
-import { useEffect } from "preact/hooks";
+import { computed } from "@preact/signals";
+import { useEffect, useRef } from "preact/hooks";
+import type { Bucket } from "../../../client/calls/bucket-calls.ts";
 import { Notice } from "../../parts/notice.tsx";
 import { address, linkTo } from "../frame/place.ts";
+import { hasUnsaved } from "../frame/unsaved.ts";
+import { nodes } from "../node/nodes.ts";
 import { Browser } from "./browse/browser.tsx";
 import { BucketList } from "./buckets/bucket-list.tsx";
 import { buckets, bucketsError, refreshBuckets } from "./buckets/buckets.ts";
 import { Failed } from "./failed.tsx";
 import { placeOf } from "./names/place.ts";
 
+const documentVersion = computed(() =>
+  Math.max(0, ...(nodes.value?.nodes ?? []).map(({ status }) => status?.documentVersion ?? 0)),
+);
+
 /** What the buckets hold. */
 export function Keys() {
   const place = placeOf(address.value.replace(/^#?\/?keys/, ""));
-  // Another may have been made meanwhile.
-  useEffect(() => void refreshBuckets(), [place.bucket]);
+  // Forms show the bucket's TTL, so the list follows every change of the cluster configuration.
+  const version = documentVersion.value;
+  useEffect(() => void refreshBuckets(), [place.bucket, version]);
+  const shown = useRef<Bucket>(undefined);
   const known = buckets.value;
   const error = bucketsError.value;
   if (known === undefined) {
@@ -24,7 +34,10 @@ export function Keys() {
   const [only, ...others] = known;
   const name = place.bucket ?? (others.length === 0 ? only?.name : undefined);
   if (name === undefined) return <BucketList buckets={known} />;
-  const bucket = known.find((one) => one.name === name);
+  // If the bucket is removed during an edit, the form stays so that its text can be copied.
+  const edited = hasUnsaved() && shown.current?.name === name ? shown.current : undefined;
+  const bucket = known.find((one) => one.name === name) ?? edited;
+  shown.current = bucket;
   if (bucket !== undefined) return <Browser key={name} bucket={bucket} place={place} />;
   return (
     <Notice tone="warn">

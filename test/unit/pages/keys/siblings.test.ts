@@ -3,27 +3,82 @@ import { describe, expect, test } from "vitest";
 import { compared, merged } from "../../../../src/pages/console/keys/siblings/merge.ts";
 import { forAll } from "../../core/support/for-all.ts";
 
+const textOf = (...siblings: string[]): string => merged(siblings).text;
+const numbered = (prefix: string): string =>
+  Array.from({ length: 2_100 }, (_, line) => `${prefix} ${line}\n`).join("");
+
 describe("the proposal for a merge", () => {
-  test("joins lists and objects, and takes the newest where they contradict each other", () => {
+  test("joins arrays and objects, and reports each value that loses to a newer one", () => {
     const texts = ['{"a":1,"items":["x","y"]}', '{"a":2,"items":["x","z"],"b":{"c":3}}'];
-    expect(merged(texts)).toBe('{"a":1,"items":["x","y","z"],"b":{"c":3}}');
-    expect(merged(['[\n  "a"\n]', '["b"]'])).toBe('[\n  "a",\n  "b"\n]');
+    expect(merged([...texts, '{"b":{"c":[4]}}'])).toMatchObject({
+      text: '{"a":1,"items":["x","y","z"],"b":{"c":3}}',
+      dropped: [
+        { path: ".a", kept: "1", dropped: "2" },
+        { path: ".b.c", kept: "3", dropped: "[4]" },
+      ],
+    });
+    expect(merged(["[]", "{}"]).dropped).toEqual([{ path: "", kept: "[]", dropped: "{}" }]);
+    expect(textOf('[\n  "a"\n]\n', '["b"]')).toBe('[\n  "a",\n  "b"\n]\n');
+  });
+
+  test("keeps repeated items of an array", () => {
+    expect(textOf('["a"]', '["a","a","b"]')).toBe('["a","a","b"]');
+  });
+
+  test("is one JSON document, with numbers, escapes and names as they were written", () => {
+    const older = '{"price":9.90,"id":12345678901234567890,"\\u00e4":[2],"__proto__":1}';
+    expect(textOf('{"price":9.90,"ä":[1.0]}', "", older)).toBe(
+      '{"price":9.90,"ä":[1.0,2],"id":12345678901234567890,"__proto__":1}',
+    );
+  });
+
+  test("of any JSON documents is valid JSON that has or reports every string", () => {
+    const json = fc.jsonValue({ maxDepth: 3 }).map((value) => JSON.stringify(value));
+    forAll([json, json], (newer, older) => {
+      const { text, dropped } = merged([newer, older]);
+      expect(() => JSON.parse(text) as unknown).not.toThrow();
+      const shown = text + dropped.map((value) => value.dropped).join("");
+      for (const string of (newer + older).match(/"(?:[^"\\]|\\.)*"/g) ?? []) {
+        expect(shown).toContain(string);
+      }
+    });
+  });
+
+  test("handles JSON that is nested 1,000 levels deep", () => {
+    const nested = (value: string): string => '{"a":'.repeat(1_000) + value + "}".repeat(1_000);
+    const { text, dropped } = merged([nested("1"), nested("2")]);
+    expect([text, dropped.length]).toEqual([nested("1"), 1]);
   });
 
   test("joins the lines of other texts in their order", () => {
-    expect(merged(["apples\nmilk", "apples\nbread\npears"])).toBe("apples\nmilk\nbread\npears");
-    expect(merged(["a\nb\nc", "a\nx\nc", "a\nc\ny"])).toBe("a\nb\nx\nc\ny");
+    expect(textOf("apples\nmilk", "apples\nbread\npears")).toBe("apples\nmilk\nbread\npears");
+    expect(textOf("a\nb\nc", "a\nx\nc", "a\nc\ny")).toBe("a\nb\nx\nc\ny");
   });
 
-  test("keeps JSON that reading would change as text, so that no digit is lost", () => {
-    const long = '{"id":12345678901234567890}';
-    expect(merged([long, '{"id":1}'])).toContain("12345678901234567890");
+  test("keeps every line of texts with 2,100 lines, and warns if it cannot compare them", () => {
+    const [a, b] = [numbered("a"), numbered("b")];
+    expect(merged([`${a}newer`, `${a}older`])).toMatchObject({
+      text: `${a}newer\nolder`,
+      warnings: [],
+    });
+    const { text, warnings } = merged([a, b]);
+    expect(text).toBe(a + b);
+    expect(warnings.join()).toContain("too long to compare");
+  });
+
+  test("keeps CRLF, and warns if line endings differ", () => {
+    expect(merged(["a\r\nb\r\n", "a\r\nc\r\n", "d"])).toMatchObject({
+      lineEnd: "\r\n",
+      warnings: [],
+    });
+    expect(merged(["a\r\nb", "a\nc"]).warnings.join()).toContain("ends with CRLF");
+    expect(merged(["a\rb", "c"]).warnings.join()).toContain("ends with LF");
   });
 
   test("has every line of each text, in the order of that text, and nothing else", () => {
     const text = fc.array(fc.constantFrom("a", "b", "c", "d"), { minLength: 1, maxLength: 8 });
     forAll([text, text], (newer, older) => {
-      const lines = merged([newer.join("\n"), older.join("\n")]).split("\n");
+      const lines = textOf(newer.join("\n"), older.join("\n")).split("\n");
       for (const own of [newer, older]) {
         let at = 0;
         for (const line of lines) if (line === own[at]) at += 1;

@@ -1,7 +1,13 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Reading } from "../../../../src/client/answers/reading.ts";
-import { ttlSecondsOf } from "../../../../src/pages/console/keys/write/expiry.ts";
+import { decodeText } from "../../../../src/pages/console/keys/value/content/charset.ts";
+import { textDraft } from "../../../../src/pages/console/keys/write/draft.ts";
+import {
+  defaultExpiry,
+  latestExpiry,
+  ttlSecondsOf,
+} from "../../../../src/pages/console/keys/write/expiry/expiry.ts";
 import { guardOf, isSame } from "../../../../src/pages/console/keys/write/guard.ts";
 import { Overtaken, Write } from "../../../../src/pages/console/keys/write/write.ts";
 import type { Attempt } from "../../../../src/pages/console/keys/write/write.ts";
@@ -37,6 +43,43 @@ test("a value that is edited keeps the time that it had left", () => {
   expect(ttlSecondsOf({ kind: "keep", at: "2025-01-01T00:00:00Z" }, now)).toBe(1);
   expect(ttlSecondsOf({ kind: "bucket" }, now)).toBeUndefined();
   expect(ttlSecondsOf({ kind: "after", count: 2, unit: "hours" }, now)).toBe(7_200);
+});
+
+test("a write never inherits an expiry that has passed, and a merge outlives all its siblings", () => {
+  const [early, late] = ["2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"];
+  expect(defaultExpiry(late, Date.parse(early))).toEqual({ kind: "keep", at: late });
+  expect(defaultExpiry(early, Date.parse(early))).toEqual({ kind: "bucket" });
+  expect(latestExpiry([{ expiresAt: late }, { expiresAt: early }])).toBe(late);
+  expect(latestExpiry([{ expiresAt: early }, { expiresAt: undefined }])).toBeUndefined();
+});
+
+describe("typed text", () => {
+  test.each([
+    ["text/plain", "ü", [0xc3, 0xbc]],
+    ['text/plain; charset="UTF-8"', "ü", [0xc3, 0xbc]],
+    ["text/plain; charset=iso-8859-1", "üß", [0xfc, 0xdf]],
+    ["text/csv;charset=windows-1251", "я", [0xff]],
+    ["text/plain; charset=unknown", "a", [0x61]],
+  ])("is stored in the charset of %s", (type, text, bytes) => {
+    expect([...(textDraft(text, type).content?.value ?? [])]).toEqual(bytes);
+    expect(decodeText(Uint8Array.from(bytes), type)).toBe(text);
+  });
+
+  test.each([
+    ["iso-8859-1", "€"],
+    ["us-ascii", "ü"],
+    ["utf-16", "a"],
+  ])("cannot be saved as %s if it has %s", (charset, text) => {
+    const { content, warning } = textDraft(text, `text/plain; charset=${charset}`);
+    expect(content).toBeUndefined();
+    expect(warning).toContain(`“${text}” as ${charset}`);
+  });
+
+  test("needs confirmation if it is invalid JSON under a JSON content type", () => {
+    expect(textDraft("{}\n{}", "application/ld+json").warning).toContain("not valid JSON");
+    expect(textDraft("{}", "application/json").warning).toBeUndefined();
+    expect(textDraft("{}\n{}", "application/x-ndjson").warning).toBeUndefined();
+  });
 });
 
 test("an edit that changes nothing gives the same text, whatever ends its lines", () => {

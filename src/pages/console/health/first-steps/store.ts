@@ -1,5 +1,9 @@
+import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { base64url, utf8 } from "../../../../core/encoding/bytes.ts";
 import { ask, askJson, Refusal } from "../../../parts/ask.ts";
+import { byteText } from "../../keys/names/byte-text.ts";
+import { readKey } from "../../keys/value/read-key.ts";
+import { startWrite } from "../../keys/write/start-write.ts";
 
 /** Where new clusters expect keys. */
 export const BUCKET = "default";
@@ -31,13 +35,19 @@ export async function hasNoKeys(): Promise<boolean> {
   return keys.length === 0;
 }
 
-/** @throws as {@link ask} does if it was not stored */
+/** @throws if it was not stored, as when the key has a value already */
 export async function store(key: string, value: string): Promise<Stored> {
-  await ask(pathOf(key), {
-    method: "PUT",
-    headers: { "Content-Type": "text/plain; charset=utf-8" },
-    body: value,
-  });
+  // The bucket was empty when the page loaded, but clients may have written since.
+  const address = { bucket: BUCKET, key: byteText(key) };
+  const { mode } = await askJson<Bucket>(`v1/buckets/${BUCKET}`);
+  const seen = await readKey(address);
+  if (seen.kind !== "absent") {
+    throw new Error(
+      `The key '${key}' already has a value. Choose another key, or edit it in Keys.`,
+    );
+  }
+  const content = { value: utf8(value), contentType: "text/plain; charset=utf-8" };
+  await startWrite({ ...address, mode, seen, content }).send();
   try {
     const { n, replicas } = await askJson<Explanation>(`${pathOf(key)}?explain`);
     const holders = replicas.filter(({ inSync }) => inSync).map(({ node }) => node);

@@ -1,65 +1,64 @@
-import { jsonParts } from "../value/content/json-parts.ts";
+import { formattedJson, jsonProblem } from "../value/content/json-parts.ts";
+import { editable } from "../write/line-ends.ts";
+import type { Editable } from "../write/line-ends.ts";
+import { mergeJson } from "./merge-json.ts";
+import type { DroppedValue } from "./merge-json.ts";
 
 /** Comparing two texts takes a step for each pair of their lines. */
 const PAIRS_MAX = 4_000_000;
 
-/**
- * A proposal for one text in place of several, of which the first is the newest: nothing is lost that one of them has. Lists
- * and objects of JSON are joined, and so are the lines of other texts. Where they contradict each other, the newest counts.
- */
-export function merged(texts: readonly string[]): string {
-  const [newest = "", ...others] = texts;
-  const values = texts.map(exactJson);
-  if (values.every((value) => value !== undefined)) {
-    const [first, ...rest] = values.map(({ value }) => value);
-    const indent = texts.some((text) => text.trim().includes("\n")) ? 2 : 0;
-    return JSON.stringify(rest.reduce(joined, first), null, indent);
-  }
-  return others.reduce(joinedLines, newest);
+/** One text in place of several, with everything that it does not preserve. */
+export interface Proposal extends Editable {
+  readonly dropped: readonly DroppedValue[];
+  readonly warnings: readonly string[];
 }
 
-/** @returns undefined for what is no JSON, and for what would be changed by being read, such as very long numbers */
-function exactJson(text: string): { readonly value: unknown } | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    const tokens = jsonParts(text).map((part) =>
-      part.kind === "sign" ? part.text.trim() : part.text,
-    );
-    return tokens.join("") === JSON.stringify(value) ? { value } : undefined;
-  } catch {
-    return undefined;
+/** Merges JSON documents by structure and other texts by line. @param siblings the newest first */
+export function merged(siblings: readonly string[]): Proposal {
+  const originals = siblings.filter((text) => text !== "");
+  const texts = originals.map((text) => text.replaceAll(/\r\n?/g, "\n"));
+  const multiline = originals.filter((text) => /[\r\n]/.test(text));
+  const lineEnd = multiline[0]?.includes("\r\n") === true ? "\r\n" : "\n";
+  const warnings = new Set<string>();
+  if (multiline.some((text) => editable(text)?.lineEnd !== lineEnd)) {
+    const name = lineEnd === "\n" ? "LF" : "CRLF";
+    warnings.add(`The line endings differ. Every line of the merged value ends with ${name}.`);
   }
-}
-
-function joined(newer: unknown, older: unknown): unknown {
-  if (Array.isArray(newer) && Array.isArray(older)) {
-    const known = new Set(newer.map((item) => JSON.stringify(item)));
-    return [...newer, ...older.filter((item) => !known.has(JSON.stringify(item)))] as unknown[];
+  const [newest = "", ...older] = texts;
+  if (older.length > 0 && texts.every((text) => jsonProblem(text) === undefined)) {
+    const { text, dropped } = mergeJson(texts);
+    const isIndented = texts.some((each) => each.trim().includes("\n"));
+    const end = newest.endsWith("\n") ? "\n" : "";
+    const printed = (isIndented ? formattedJson(text) : text) + end;
+    return { text: printed, lineEnd, dropped, warnings: [...warnings] };
   }
-  if (!isObject(newer) || !isObject(older)) return newer;
-  const fields = new Map(Object.entries(newer));
-  for (const [name, value] of Object.entries(older)) {
-    fields.set(name, fields.has(name) ? joined(fields.get(name), value) : value);
-  }
-  return Object.fromEntries(fields);
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
+  const text = older.reduce((newer, next) => joinedLines(newer, next, warnings), newest);
+  return { text, lineEnd, dropped: [], warnings: [...warnings] };
 }
 
 /** Lines that both have come once, in their order; those of the newer text stand before those of the older one. */
-function joinedLines(newer: string, older: string): string {
-  const [a, b] = [newer.split("\n"), older.split("\n")];
-  if (a.length * b.length > PAIRS_MAX) return newer;
-  const common = commonLines(a, b);
-  const lines: string[] = [];
+function joinedLines(newer: string, older: string, warnings: Set<string>): string {
+  const [allA, allB] = [newer.split("\n"), older.split("\n")];
+  // Only the part between the common head and the common tail needs the quadratic comparison.
+  const shortest = Math.min(allA.length, allB.length);
+  let [head, tail] = [0, 0];
+  while (head < shortest && allA[head] === allB[head]) head += 1;
+  while (head + tail < shortest && allA.at(-1 - tail) === allB.at(-1 - tail)) tail += 1;
+  const [a, b] = [allA.slice(head, allA.length - tail), allB.slice(head, allB.length - tail)];
+  const isTooLong = a.length * b.length > PAIRS_MAX;
+  if (isTooLong) {
+    warnings.add(
+      "The differing parts are too long to compare line by line. The proposal has each of them in full, so lines may be repeated.",
+    );
+  }
+  const common = isTooLong ? [] : commonLines(a, b);
+  const runs = [allA.slice(0, head)];
   let [atA, atB] = [0, 0];
   for (const [endA, endB] of [...common, [a.length, b.length] as const]) {
-    lines.push(...a.slice(atA, endA), ...b.slice(atB, endB), ...a.slice(endA, endA + 1));
+    runs.push(a.slice(atA, endA), b.slice(atB, endB), a.slice(endA, endA + 1));
     [atA, atB] = [endA + 1, endB + 1];
   }
-  return lines.join("\n");
+  return [...runs, allA.slice(allA.length - tail)].flat().join("\n");
 }
 
 /** The longest sequence of lines that both have: where each is in the one and in the other. */

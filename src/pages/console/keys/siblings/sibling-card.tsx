@@ -1,6 +1,9 @@
 import type { Sibling } from "../../../../client/answers/reading.ts";
+import { useNow } from "../use-now.ts";
 import { Content } from "../value/content/content.tsx";
 import { ValueFacts } from "../value/value-facts.tsx";
+import { spanText } from "../value/words.ts";
+import { hasPassed } from "../write/expiry/expiry.ts";
 import type { compared } from "./merge.ts";
 
 /** Of a longer value only the beginning is shown. */
@@ -8,16 +11,24 @@ const LINES_MAX = 400;
 
 interface SiblingCardProps {
   readonly sibling: Sibling;
+  readonly bucketTtlSeconds: number | null;
   readonly isNewest: boolean;
   /** undefined: it is no text */
   readonly lines: ReturnType<typeof compared>[number] | undefined;
   readonly isBusy: boolean;
-  readonly onKeep: () => void;
+  /** undefined: the card is only for reference. */
+  readonly onKeep: (() => void) | undefined;
 }
 
 /** One of the values. What not all of them have is marked. */
-export function SiblingCard({ sibling, isNewest, lines, isBusy, onKeep }: SiblingCardProps) {
-  const { value } = sibling;
+export function SiblingCard(props: SiblingCardProps) {
+  const { sibling, bucketTtlSeconds, isNewest, lines, isBusy, onKeep } = props;
+  const { value, expiresAt } = sibling;
+  // Keeping an expired sibling would replace the live ones with a value that vanishes.
+  const hasExpired = hasPassed(expiresAt, useNow(expiresAt));
+  const getsTtl = value !== null && expiresAt === undefined && bucketTtlSeconds !== null;
+  const hidden = lines?.slice(LINES_MAX) ?? [];
+  const differing = hidden.filter(({ isShared }) => !isShared).length;
   return (
     <article>
       <ValueFacts found={sibling} />
@@ -30,13 +41,25 @@ export function SiblingCard({ sibling, isNewest, lines, isBusy, onKeep }: Siblin
             .map(({ line, isShared }, index) =>
               isShared ? `${line}\n` : <mark key={index}>{`${line}\n`}</mark>,
             )}
-          {lines.length > LINES_MAX && `… ${lines.length - LINES_MAX} more lines`}
         </pre>
       )}
-      <button type="button" disabled={isBusy} onClick={onKeep}>
-        {value === null ? "Keep the delete" : "Keep this one"}
-        {isNewest && ", the newest"}
-      </button>
+      {hidden.length > 0 && (
+        <p class={`small ${differing > 0 ? "warning" : "soft"}`}>
+          Lines not shown: {hidden.length}. Of these, not in every sibling: {differing}.
+        </p>
+      )}
+      {onKeep !== undefined && getsTtl && (
+        <p class="small warning">
+          If you keep it, it gets the bucket’s TTL and expires in{" "}
+          {spanText(bucketTtlSeconds * 1_000)}.
+        </p>
+      )}
+      {onKeep !== undefined && (
+        <button type="button" disabled={isBusy || hasExpired} onClick={onKeep}>
+          {value === null ? "Keep the delete" : "Keep this one"}
+          {isNewest && ", the newest"}
+        </button>
+      )}
     </article>
   );
 }

@@ -5,7 +5,7 @@ import { Notice } from "../../../parts/notice.tsx";
 import { listChanged } from "../browse/list-changed.ts";
 import type { AboutValue } from "../value/about-value.ts";
 import { DeleteKey } from "../write/delete-key.tsx";
-import { ttlSecondsOf } from "../write/expiry.ts";
+import { ttlSecondsOf } from "../write/expiry/expiry.ts";
 import { useWrite } from "../write/use-write.ts";
 import type { Content } from "../write/write.ts";
 import { WriteProblem } from "../write/write-problem.tsx";
@@ -60,18 +60,6 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
               onClose={() => onAction(undefined)}
             />
           )}
-          <div class="siblings">
-            {siblings.map((sibling, index) => (
-              <SiblingCard
-                key={sibling.version}
-                sibling={sibling}
-                isNewest={index === 0}
-                lines={found[index]?.text === undefined ? undefined : lines[index]}
-                isBusy={writing.isBusy}
-                onKeep={() => write(contentOf(sibling))}
-              />
-            ))}
-          </div>
         </>
       ) : (
         <MergeValues
@@ -82,6 +70,19 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
           onCancel={() => onAction(undefined)}
         />
       )}
+      <div class="siblings">
+        {siblings.map((sibling, index) => (
+          <SiblingCard
+            key={sibling.version}
+            sibling={sibling}
+            bucketTtlSeconds={bucket.ttlSeconds}
+            isNewest={index === 0}
+            lines={found[index]?.text === undefined ? undefined : lines[index]}
+            isBusy={writing.isBusy}
+            onKeep={action === "merge" ? undefined : () => write(contentOf(sibling))}
+          />
+        ))}
+      </div>
     </>
   );
 }

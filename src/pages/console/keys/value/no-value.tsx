@@ -3,6 +3,7 @@ import { Notice } from "../../../parts/notice.tsx";
 import { listChanged } from "../browse/list-changed.ts";
 import { ReplaceValue } from "../write/replace-value.tsx";
 import type { AboutValue } from "./about-value.ts";
+import { absenceText } from "./words.ts";
 
 /** A key without a value, which can get one. */
 export function NoValue(props: AboutValue & { readonly absent: Absent }) {
@@ -10,10 +11,7 @@ export function NoValue(props: AboutValue & { readonly absent: Absent }) {
   return (
     <>
       <Notice tone="quiet">
-        <strong>This key has no value.</strong>{" "}
-        {absent.deleted
-          ? "It was deleted, or has expired."
-          : "Nobody has written it, as far as the replicas know."}
+        <strong>This key has no value.</strong> {absenceText(absent)}
       </Notice>
       {action === undefined ? (
         <div>

@@ -1,12 +1,12 @@
 import type { Found } from "../../../../client/answers/reading.ts";
-import { utf8Text } from "../../../../core/encoding/bytes.ts";
 import { listChanged } from "../browse/list-changed.ts";
 import { DeleteKey } from "../write/delete-key.tsx";
 import { EditText } from "../write/edit-text.tsx";
-import { ExpiryDialog } from "../write/expiry-dialog.tsx";
+import { ExpiryDialog } from "../write/expiry/expiry-dialog.tsx";
 import { editable } from "../write/line-ends.ts";
 import { ReplaceValue } from "../write/replace-value.tsx";
 import type { AboutValue, Action } from "./about-value.ts";
+import { decodeText } from "./content/charset.ts";
 import { Content } from "./content/content.tsx";
 import { download } from "./download.ts";
 import { ValueFacts } from "./value-facts.tsx";
@@ -14,7 +14,8 @@ import { ValueFacts } from "./value-facts.tsx";
 /** One value: what it is, and what can be done with it. */
 export function SingleValue(props: AboutValue & { readonly found: Found }) {
   const { bucket, keyName, found, action, onAction, onChanged } = props;
-  const text = found.contentEncoding === undefined ? utf8Text(found.value) : undefined;
+  const text =
+    found.contentEncoding === undefined ? decodeText(found.value, found.contentType) : undefined;
   const lines = text === undefined ? undefined : editable(text);
   const about = { bucket, keyName, seen: found };
   const end = (): void => onAction(undefined);

@@ -1,3 +1,5 @@
+import type { Absent } from "../../../../client/answers/reading.ts";
+
 const UNITS = ["KiB", "MiB", "GiB"] as const;
 const SECONDS: readonly (readonly [unit: string, seconds: number])[] = [
   ["day", 86_400],
@@ -25,4 +27,12 @@ export function whenText(iso: string, nowMs: number): string {
   const ms = Date.parse(iso) - nowMs;
   if (Math.abs(ms) < 1_000) return "just now";
   return ms < 0 ? `${spanText(-ms)} ago` : `in ${spanText(ms)}`;
+}
+
+/** Why a key has no value. Nodes report an expiry only in the detail of their response. */
+export function absenceText({ deleted, detail }: Pick<Absent, "deleted" | "detail">): string {
+  if (deleted) return "It was deleted, or has expired.";
+  return detail.includes("expired")
+    ? "Its value has expired."
+    : "It was never written, or its value was deleted or has expired.";
 }

@@ -1,9 +1,12 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Found } from "../../../../client/answers/reading.ts";
-import { utf8 } from "../../../../core/encoding/bytes.ts";
+import { contentsOf } from "../../../../client/answers/reading.ts";
+import type { Conflict, Found } from "../../../../client/answers/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
-import { JsonField, jsonProblem } from "./json-field.tsx";
+import { jsonProblem } from "../value/content/json-parts.ts";
+import { ContentTypeField } from "./content-type-field.tsx";
+import { textDraft } from "./draft.ts";
+import { JsonField } from "./json-field.tsx";
 import { edited } from "./line-ends.ts";
 import type { Editable } from "./line-ends.ts";
 import { useWrite } from "./use-write.ts";
@@ -12,33 +15,40 @@ import { ValueForm } from "./value-form.tsx";
 interface EditTextProps {
   readonly bucket: Bucket;
   readonly keyName: ByteText;
-  readonly seen: Found;
+  readonly seen: Found | Conflict;
   readonly text: Editable;
+  readonly label?: string;
+  /** The label of the submit button. */
+  readonly action?: string;
   readonly onDone: () => void;
   readonly onCancel: () => void;
 }
 
 /** Changes a value that is text. */
-export function EditText({ bucket, keyName, seen, text, onDone, onCancel }: EditTextProps) {
+export function EditText(props: EditTextProps) {
+  const { bucket, keyName, seen, text, label = "Value", action = "Save", onDone, onCancel } = props;
+  const previousType = contentsOf(seen)[0]?.contentType ?? "";
   const [typed, setTyped] = useState(text.text);
+  const [contentType, setContentType] = useState(previousType);
   const writing = useWrite(onDone);
   const { name, mode } = bucket;
-  const { contentType } = seen;
+  const draft = textDraft(edited(typed, text), contentType);
   return (
     <ValueForm
       bucket={bucket}
-      presently={seen.expiresAt}
+      seen={seen}
+      draft={draft}
       writing={writing}
-      action="Save"
-      isChanged={typed !== text.text}
-      onSave={(ttlSeconds, now = seen) => {
-        const content = { value: utf8(edited(typed, text)), contentType, ttlSeconds };
-        void writing.write({ bucket: name, key: keyName, mode, seen: now, content });
-      }}
+      action={action}
+      isChanged={typed !== text.text || contentType !== previousType}
+      onSave={(content, now = seen) =>
+        void writing.write({ bucket: name, key: keyName, mode, seen: now, content })
+      }
       onCancel={onCancel}
     >
-      <JsonField label="Value" text={typed} onChange={setTyped} />
-      <JsonWarning before={text.text} now={typed} />
+      <JsonField label={label} text={typed} onChange={setTyped} />
+      {draft.warning === undefined && <JsonWarning before={text.text} now={typed} />}
+      <ContentTypeField value={contentType} previous={previousType} onChange={setContentType} />
     </ValueForm>
   );
 }

@@ -1,4 +1,4 @@
-import { formattedJson } from "../value/content/json-parts.ts";
+import { formattedJson, jsonProblem } from "../value/content/json-parts.ts";
 import { TextField } from "./text-field.tsx";
 
 /** With each letter that is typed into a longer text the page would hesitate. */
@@ -24,14 +24,4 @@ export function JsonField({ label, text, onChange }: JsonFieldProps) {
       )}
     </div>
   );
-}
-
-/** @returns undefined: it is JSON */
-export function jsonProblem(text: string): string | undefined {
-  try {
-    JSON.parse(text);
-    return undefined;
-  } catch (error) {
-    return error instanceof Error ? error.message : String(error);
-  }
 }

@@ -1,7 +1,9 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
+import type { Reading } from "../../../../client/answers/reading.ts";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
+import { leaveFor } from "../../frame/place.ts";
 import { listChanged } from "../browse/list-changed.ts";
 import { byteText, textOf } from "../names/byte-text.ts";
 import type { ByteText } from "../names/byte-text.ts";
@@ -10,7 +12,7 @@ import { readKey } from "../value/read-key.ts";
 import { useFocus } from "./use-focus.ts";
 import { useWrite } from "./use-write.ts";
 import { ValueForm } from "./value-form.tsx";
-import { contentOfText, ValueSource } from "./value-source.tsx";
+import { useValueSource } from "./value-source.tsx";
 import type { Content } from "./write.ts";
 
 const KEY_BYTES_MAX = 1_024;
@@ -21,23 +23,21 @@ export function NewKey({ bucket, folder }: { bucket: Bucket; folder: ByteText })
   const [typed, setTyped] = useState(textOf(folder) ?? "");
   const [taken, setTaken] = useState<ByteText>();
   const [error, setError] = useState<unknown>();
-  const [content, setContent] = useState<Content | undefined>(() => contentOfText(""));
+  const { draft, isChanged, fields } = useValueSource(bucket.valueBytesMax);
   const first = useFocus<HTMLInputElement>();
   const key = byteText(typed);
   const isLong = key.length > KEY_BYTES_MAX;
   const writing = useWrite(() => {
     listChanged();
-    location.hash = linkToKey(name, key);
+    leaveFor(linkToKey(name, key));
   });
-  const save = async (ttlSeconds: number | undefined): Promise<void> => {
+  const save = async (content: Content, now?: Reading): Promise<void> => {
     setError(undefined);
     setTaken(undefined);
     try {
-      const seen = await readKey({ bucket: name, key });
-      if (seen.kind !== "absent") setTaken(key);
-      else if (content !== undefined) {
-        await writing.write({ bucket: name, key, mode, seen, content: { ...content, ttlSeconds } });
-      }
+      const seen = now ?? (await readKey({ bucket: name, key }));
+      if (now === undefined && seen.kind !== "absent") setTaken(key);
+      else await writing.write({ bucket: name, key, mode, seen, content });
     } catch (raised) {
       setError(raised);
     }
@@ -46,15 +46,14 @@ export function NewKey({ bucket, folder }: { bucket: Bucket; folder: ByteText })
     <Card title={`New key in ${name}`}>
       <ValueForm
         bucket={bucket}
-        presently={undefined}
+        seen={undefined}
+        draft={draft}
         writing={writing}
         action="Save"
-        isReady={content !== undefined && !isLong}
-        isChanged={(content?.value.length ?? 0) > 0}
-        onSave={(ttlSeconds) => void save(ttlSeconds)}
-        onCancel={() => {
-          location.hash = linkToFolder(name, folder);
-        }}
+        isReady={!isLong}
+        isChanged={isChanged || typed !== (textOf(folder) ?? "")}
+        onSave={(content, now) => void save(content, now)}
+        onCancel={() => leaveFor(linkToFolder(name, folder))}
       >
         <label>
           <span>Key</span>
@@ -62,9 +61,14 @@ export function NewKey({ bucket, folder }: { bucket: Bucket; folder: ByteText })
             ref={first}
             class="mono"
             required
+            readOnly={writing.isBusy}
             spellcheck={false}
             value={typed}
-            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+            onInput={({ currentTarget }) => {
+              setTyped(currentTarget.value);
+              // A conflict on the previous key says nothing about this one.
+              writing.reset();
+            }}
           />
         </label>
         {isLong && (
@@ -72,7 +76,7 @@ export function NewKey({ bucket, folder }: { bucket: Bucket; folder: ByteText })
             A key has at most {KEY_BYTES_MAX} bytes; this one has {key.length}.
           </p>
         )}
-        <ValueSource bytesMax={bucket.valueBytesMax} onChange={setContent} />
+        {fields}
         {error !== undefined && <ErrorNotice error={error} />}
         {taken !== undefined && (
           <Notice tone="warn">

@@ -1,12 +1,18 @@
 import { useRef, useState } from "preact/hooks";
+import type { Reading } from "../../../../client/answers/reading.ts";
 import { startWrite } from "./start-write.ts";
+import { Overtaken } from "./write.ts";
 import type { Write, WritePlan } from "./write.ts";
 
 export interface Writing {
   readonly isBusy: boolean;
   /** Why the last attempt failed; undefined: it did not, or there was none. */
   readonly error: unknown;
+  /** What the key held when a write last conflicted with another client; undefined: none did. */
+  readonly conflicting: Reading | undefined;
   readonly write: (plan: WritePlan) => Promise<void>;
+  /** Forgets the last attempt. */
+  readonly reset: () => void;
   /** Sends the last write again, which counts once; undefined: it is not in doubt. */
   readonly again: (() => Promise<void>) | undefined;
 }
@@ -15,6 +21,7 @@ export interface Writing {
 export function useWrite(onDone: () => void): Writing {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
+  const [conflicting, setConflicting] = useState<Reading>();
   const last = useRef<Write>(undefined);
   const send = async (write: Write): Promise<void> => {
     last.current = write;
@@ -25,6 +32,7 @@ export function useWrite(onDone: () => void): Writing {
       onDone();
     } catch (raised) {
       setError(raised);
+      if (raised instanceof Overtaken) setConflicting(raised.now);
     }
     setBusy(false);
   };
@@ -32,7 +40,12 @@ export function useWrite(onDone: () => void): Writing {
   return {
     isBusy,
     error,
+    conflicting,
     write: (plan) => send(startWrite(plan)),
+    reset: () => {
+      setError(undefined);
+      setConflicting(undefined);
+    },
     again: doubtful && (() => send(doubtful)),
   };
 }

@@ -1,19 +1,24 @@
 import "./write.css";
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
+import { contentsOf } from "../../../../client/answers/reading.ts";
 import type { Reading } from "../../../../client/answers/reading.ts";
-import { ExpiryFields } from "./expiry-fields.tsx";
-import { ttlSecondsOf } from "./expiry.ts";
-import type { Expiry } from "./expiry.ts";
-import { useUnsaved } from "./use-unsaved.ts";
+import { useUnsaved } from "../../frame/unsaved.ts";
+import { useNow } from "../use-now.ts";
+import type { Draft } from "./draft.ts";
+import { ExpiryFields } from "./expiry/expiry-fields.tsx";
+import { defaultExpiry, hasPassed, latestExpiry, ttlSecondsOf } from "./expiry/expiry.ts";
+import type { Expiry } from "./expiry/expiry.ts";
 import type { Writing } from "./use-write.ts";
+import type { Content } from "./write.ts";
 import { WriteProblem } from "./write-problem.tsx";
 
 interface ValueFormProps {
   readonly bucket: Bucket;
-  /** When the present value expires; undefined: it does not, or there is none. */
-  readonly presently: string | undefined;
+  /** What the key held when the form was opened; undefined: it is a new key. */
+  readonly seen: Reading | undefined;
+  readonly draft: Draft;
   readonly writing: Writing;
   /** What the button says. */
   readonly action: string;
@@ -21,7 +26,7 @@ interface ValueFormProps {
   /** Something was typed that would be lost. */
   readonly isChanged: boolean;
   /** @param now what somebody else has written meanwhile, and what is to be written over */
-  readonly onSave: (ttlSeconds: number | undefined, now?: Reading) => void;
+  readonly onSave: (content: Content, now?: Reading) => void;
   readonly onCancel: () => void;
   /** The fields for the value. */
   readonly children: ComponentChildren;
@@ -29,24 +34,30 @@ interface ValueFormProps {
 
 /** What all forms share that write a value: when it expires, and what became of the write. */
 export function ValueForm(props: ValueFormProps) {
-  const {
-    bucket,
-    presently,
-    writing,
-    action,
-    isReady = true,
-    isChanged,
-    onSave,
-    onCancel,
-    children,
-  } = props;
-  useUnsaved(isChanged && !writing.isBusy);
-  const [expiry, setExpiry] = useState<Expiry>(
-    presently === undefined ? { kind: "bucket" } : { kind: "keep", at: presently },
-  );
-  const save = (now?: Reading): void => onSave(ttlSecondsOf(expiry, Date.now()), now);
+  const { bucket, seen, draft, writing, action, isReady = true, isChanged } = props;
+  const { onSave, onCancel, children } = props;
+  useUnsaved(isChanged);
+  const form = useRef<HTMLFormElement>(null);
+  // After a conflict, the expiry to keep is that of the other client's value.
+  const target = writing.conflicting ?? seen;
+  const replaced = target === undefined ? [] : contentsOf(target);
+  const expiresAt = latestExpiry(replaced);
+  const nowMs = useNow(expiresAt);
+  const hasExpired = hasPassed(expiresAt, nowMs);
+  const [chosen, setChosen] = useState<Expiry>();
+  const expiry = chosen ?? defaultExpiry(expiresAt, nowMs);
+  const { content, warning } = draft;
+  const canSave = isReady && content !== undefined && !writing.isBusy;
+  const save = (now?: Reading): void => {
+    if (!canSave || form.current?.reportValidity() !== true) return;
+    const isEmptied = content.value.length === 0 && replaced.length > 0;
+    const question = isEmptied ? "The new value is empty (0 bytes)." : warning;
+    if (question !== undefined && !confirm(`${question} Save it anyway?`)) return;
+    onSave({ ...content, ttlSeconds: ttlSecondsOf(expiry, Date.now()) }, now);
+  };
   return (
     <form
+      ref={form}
       class="stack"
       onSubmit={(event) => {
         event.preventDefault();
@@ -54,10 +65,25 @@ export function ValueForm(props: ValueFormProps) {
       }}
     >
       {children}
-      <ExpiryFields bucket={bucket} presently={presently} expiry={expiry} onChange={setExpiry} />
+      {warning !== undefined && (
+        <p class="small warning" role="status">
+          {warning}
+        </p>
+      )}
+      <ExpiryFields
+        bucket={bucket}
+        presently={hasExpired ? undefined : expiresAt}
+        expiry={expiry}
+        onChange={(next) => setChosen(next.kind === "keep" ? undefined : next)}
+      />
+      {hasExpired && (
+        <p class="small warning" role="status">
+          The previous value has expired. The new one gets the expiry selected above.
+        </p>
+      )}
       <WriteProblem writing={writing} onOverwrite={save} />
       <footer class="row">
-        <button type="submit" class="primary" disabled={writing.isBusy || !isReady}>
+        <button type="submit" class="primary" disabled={!canSave}>
           {action}
         </button>
         <button type="button" onClick={onCancel}>

@@ -1,43 +1,48 @@
-import { useState } from "preact/hooks";
-import { utf8 } from "../../../../core/encoding/bytes.ts";
+import { useMemo, useState } from "preact/hooks";
+import type { ComponentChildren } from "preact";
+import type { Found } from "../../../../client/answers/reading.ts";
 import { Choice } from "../value/choice.tsx";
+import { seen } from "../value/content/kind.ts";
+import { useAnswer } from "../use-answer.ts";
 import { sizeText } from "../value/words.ts";
+import { ContentTypeField } from "./content-type-field.tsx";
+import { bytesDraft, guessContentType, textDraft } from "./draft.ts";
+import type { Draft } from "./draft.ts";
 import { TextField } from "./text-field.tsx";
-import type { Content } from "./write.ts";
 
 const SOURCES = ["Text", "File"] as const;
 type Source = (typeof SOURCES)[number];
 
-interface ValueSourceProps {
-  readonly bytesMax: number;
-  /** undefined: nothing that could be written */
-  readonly onChange: (content: Content | undefined) => void;
+interface ValueSource {
+  readonly draft: Draft;
+  /** Text was typed or a file was chosen. */
+  readonly isChanged: boolean;
+  readonly fields: ComponentChildren;
 }
 
-/** A new value: typed, or a file. */
-export function ValueSource({ bytesMax, onChange }: ValueSourceProps) {
+/** A new value: typed, or a file. @param previous the value that it replaces */
+export function useValueSource(bytesMax: number, previous?: Found): ValueSource {
   const [source, setSource] = useState<Source>("Text");
   const [text, setText] = useState("");
-  const [problem, setProblem] = useState("");
+  const [file, setFile] = useState<File>();
+  const [typedType, setTypedType] = useState<string>();
+  const loaded = useAnswer(async () => file && loadFile(file, bytesMax), [file, bytesMax]).value;
+  const textType = useMemo(() => previous && typeForText(previous), [previous]);
+  const proposedType =
+    source === "Text"
+      ? (textType ?? guessContentType(text))
+      : (previous?.contentType ?? file?.type ?? "");
+  const contentType = typedType ?? proposedType;
+  const draft =
+    source === "Text"
+      ? textDraft(text, contentType)
+      : fileDraft(loaded?.file === file ? loaded : undefined, contentType);
   const choose = (next: Source): void => {
+    // The file input is empty when it appears again.
+    if (next !== source) setFile(undefined);
     setSource(next);
-    setProblem("");
-    onChange(next === "Text" ? contentOfText(text) : undefined);
   };
-  const take = async (file: File | undefined): Promise<void> => {
-    const isTooLarge = file !== undefined && file.size > bytesMax;
-    setProblem(
-      isTooLarge
-        ? `${file.name} has ${sizeText(file.size)}, and a value of this bucket at most ${sizeText(bytesMax)}.`
-        : "",
-    );
-    if (file === undefined || isTooLarge) return onChange(undefined);
-    onChange({
-      value: new Uint8Array(await file.arrayBuffer()),
-      contentType: file.type === "" ? undefined : file.type,
-    });
-  };
-  return (
+  const fields = (
     <div class="stack">
       <Choice
         label="Where the value comes from"
@@ -46,42 +51,68 @@ export function ValueSource({ bytesMax, onChange }: ValueSourceProps) {
         onChoose={choose}
       />
       {source === "Text" ? (
-        <TextField
-          label="Value"
-          text={text}
-          onChange={(typed) => {
-            setText(typed);
-            onChange(contentOfText(typed));
-          }}
-        />
+        <TextField label="Value" text={text} onChange={setText} />
       ) : (
         <label>
           <span>File</span>
           <input
             type="file"
             required
-            onChange={({ currentTarget }) => void take(currentTarget.files?.[0])}
+            onChange={({ currentTarget }) => setFile(currentTarget.files?.[0])}
           />
         </label>
       )}
-      {problem !== "" && (
-        <p class="warning" role="alert">
-          {problem}
+      <ContentTypeField
+        value={contentType}
+        previous={previous?.contentType}
+        onChange={setTypedType}
+      />
+      {file !== undefined && file.type !== "" && file.type !== contentType && (
+        <p class="small warning" role="status">
+          The name of the file suggests {file.type}.{" "}
+          <button type="button" class="plain small" onClick={() => setTypedType(file.type)}>
+            Use that type
+          </button>
+        </p>
+      )}
+      {previous?.contentEncoding !== undefined && (
+        <p class="small warning">
+          The current value has the content encoding {previous.contentEncoding}. The new value is
+          stored without one.
         </p>
       )}
     </div>
   );
+  return { draft, isChanged: text !== "" || file !== undefined, fields };
 }
 
-export function contentOfText(text: string): Content {
-  const contentType = isJson(text) ? "application/json" : "text/plain; charset=utf-8";
-  return { value: utf8(text), contentType };
+/** @returns undefined if the value is binary, so that its type does not fit typed text */
+function typeForText({ value, contentType, contentEncoding }: Found): string | undefined {
+  const isBinary = contentEncoding === undefined && seen(value, contentType).text === undefined;
+  return isBinary ? undefined : contentType;
 }
 
-function isJson(text: string): boolean {
-  try {
-    return typeof JSON.parse(text) === "object";
-  } catch {
-    return false;
+interface LoadedFile {
+  readonly file: File;
+  /** The bytes, or a message that says why there are none. */
+  readonly value: Uint8Array | string;
+}
+
+async function loadFile(file: File, bytesMax: number): Promise<LoadedFile> {
+  if (file.size > bytesMax) {
+    const value = `${file.name} has ${sizeText(file.size)}, and a value of this bucket at most ${sizeText(bytesMax)}.`;
+    return { file, value };
   }
+  try {
+    return { file, value: new Uint8Array(await file.arrayBuffer()) };
+  } catch (error) {
+    return { file, value: `Cannot read ${file.name}: ${String(error)}` };
+  }
+}
+
+function fileDraft(loaded: LoadedFile | undefined, contentType: string): Draft {
+  const value = loaded?.value;
+  return value instanceof Uint8Array
+    ? bytesDraft(value, contentType)
+    : { content: undefined, warning: value };
 }

@@ -2,6 +2,7 @@ import type { Reading } from "../../../../client/answers/reading.ts";
 import { Refusal } from "../../../parts/ask.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { Content } from "../value/content/content.tsx";
+import { ValueFacts } from "../value/value-facts.tsx";
 import type { Writing } from "./use-write.ts";
 import { Overtaken } from "./write.ts";
 
@@ -57,7 +58,12 @@ function Present({ now }: { now: Reading }) {
     case "absent":
       return <p>Nothing: the key was deleted, or has expired.</p>;
     case "value":
-      return <Content {...now} />;
+      return (
+        <div class="stack conflicting">
+          <ValueFacts found={now} />
+          <Content {...now} />
+        </div>
+      );
     case "siblings":
       return <p>{now.siblings.length} values beside each other.</p>;
   }

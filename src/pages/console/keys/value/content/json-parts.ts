@@ -45,3 +45,13 @@ function kindOf(token: string, next: string): JsonPart["kind"] {
   if (token.startsWith('"')) return next === ":" ? "name" : "text";
   return /^[-\d]/.test(token) ? "number" : "word";
 }
+
+/** @returns undefined: it is JSON */
+export function jsonProblem(text: string): string | undefined {
+  try {
+    JSON.parse(text);
+    return undefined;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}

@@ -1,4 +1,5 @@
 import { utf8Text } from "../../../../../core/encoding/bytes.ts";
+import { decodeText } from "./charset.ts";
 
 /** How a value is best looked at. */
 export type Kind = "empty" | "json" | "text" | "image" | "binary";
@@ -33,7 +34,7 @@ export function seen(value: Uint8Array, contentType = ""): Seen {
   if (imageType !== undefined && utf8Text(value.subarray(0, 64)) === undefined) {
     return { kind: "image", text: undefined, imageType };
   }
-  const text = utf8Text(value);
+  const text = decodeText(value, contentType);
   if (text === undefined || value.some((byte) => byte < BLANK && !PRINTED.has(byte))) {
     return imageType === undefined
       ? { kind: "binary", text: undefined, imageType }

@@ -1,12 +1,12 @@
-import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { useNow } from "../use-now.ts";
-import { spanText, whenText } from "../value/words.ts";
+import type { Bucket } from "../../../../../client/calls/bucket-calls.ts";
+import { useNow } from "../../use-now.ts";
+import { spanText, whenText } from "../../value/words.ts";
 import { UNITS } from "./expiry.ts";
 import type { Expiry } from "./expiry.ts";
 
 interface ExpiryFieldsProps {
   readonly bucket: Bucket;
-  /** When the present value expires. */
+  /** The expiry that can be kept; undefined: there is none. */
   readonly presently: string | undefined;
   readonly expiry: Expiry;
   readonly onChange: (expiry: Expiry) => void;
@@ -28,7 +28,7 @@ export function ExpiryFields({ bucket, presently, expiry, onChange }: ExpiryFiel
         <span>Expires</span>
         <select value={expiry.kind} onChange={({ currentTarget }) => choose(currentTarget.value)}>
           {presently !== undefined && (
-            <option value="keep">As before: {whenText(presently, now)}</option>
+            <option value="keep">Unchanged: {whenText(presently, now)}</option>
           )}
           <option value="bucket">{byBucket}</option>
           <option value="after">After…</option>

@@ -1,12 +1,12 @@
 import { useMemo, useState } from "preact/hooks";
-import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Found } from "../../../../client/answers/reading.ts";
-import { Dialog } from "../../../parts/dialog.tsx";
-import type { ByteText } from "../names/byte-text.ts";
+import type { Bucket } from "../../../../../client/calls/bucket-calls.ts";
+import type { Found } from "../../../../../client/answers/reading.ts";
+import { Dialog } from "../../../../parts/dialog.tsx";
+import type { ByteText } from "../../names/byte-text.ts";
 import { ExpiryFields } from "./expiry-fields.tsx";
 import { ttlSecondsOf } from "./expiry.ts";
 import type { Expiry } from "./expiry.ts";
-import { sendFromDialog, startWrite } from "./start-write.ts";
+import { sendFromDialog, startWrite } from "../start-write.ts";
 
 interface ExpiryDialogProps {
   readonly bucket: Bucket;
@@ -31,12 +31,7 @@ export function ExpiryDialog({ bucket, keyName, seen, onDone, onClose }: ExpiryD
   };
   return (
     <Dialog title="When does this value expire?" action="Change" onAct={act} onClose={onClose}>
-      <ExpiryFields
-        bucket={bucket}
-        presently={seen.expiresAt}
-        expiry={expiry}
-        onChange={setExpiry}
-      />
+      <ExpiryFields bucket={bucket} presently={undefined} expiry={expiry} onChange={setExpiry} />
       <p class="soft small">This writes the value anew, as it is.</p>
     </Dialog>
   );
