@@ -8,6 +8,8 @@ interface DialogProps {
   /** What the button says that does it, as a verb: "Delete", not "OK". */
   readonly action: string;
   readonly isDangerous?: boolean;
+  /** false: the action is disabled, because the input is invalid. */
+  readonly isReady?: boolean;
   /** The dialog stays open, and shows the error, if it rejects. */
   readonly onAct: () => Promise<void>;
   readonly onClose: () => void;
@@ -16,7 +18,7 @@ interface DialogProps {
 
 /** Asks before something is done. It is open as long as it is rendered. */
 export function Dialog(props: DialogProps) {
-  const { title, action, isDangerous = false, onAct, onClose, children } = props;
+  const { title, action, isDangerous = false, isReady = true, onAct, onClose, children } = props;
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
   const [error, setError] = useState<unknown>();
@@ -44,7 +46,11 @@ export function Dialog(props: DialogProps) {
           <button type="button" onClick={() => element.current?.close()}>
             Cancel
           </button>
-          <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isBusy}>
+          <button
+            type="submit"
+            class={isDangerous ? "danger" : "primary"}
+            disabled={isBusy || !isReady}
+          >
             {action}
           </button>
         </footer>

@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { Bucket } from "../../../../src/client/calls/bucket-calls.ts";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
 import { found } from "../../../../src/pages/console/cluster/buckets/found.ts";
+import { lostGuarantees } from "../../../../src/pages/console/cluster/guarantees/lost-guarantees.ts";
 import {
   givenBy,
   outcomeOf,
@@ -26,6 +27,12 @@ describe("a bucket as it is typed", () => {
     expect(givenBy({ ...typedOf(carts), ttlSeconds: "none" }, carts)).toEqual({ ttlSeconds: null });
   });
 
+  test.each(["2h", "7,200", "1e3", "0x10", "-1"])("ttlSeconds %s is refused and quoted", (text) => {
+    expect(givenBy({ ttlSeconds: text }, bucket("visits", { ttlSeconds: 3_600 }))).toContain(
+      `ttlSeconds: '${text}' is not a whole number`,
+    );
+  });
+
   test("the outcome is what the nodes would make of it, or why they would refuse it", () => {
     expect(outcomeOf({ n: 5 }, 5)).toMatchObject({ n: 5, r: 3, w: 3 });
     expect(outcomeOf({ n: 9 }, 5)).toBe("n: 9 replicas need 9 members, but there are 5");
@@ -35,6 +42,28 @@ describe("a bucket as it is typed", () => {
     expect(outcomeOf({ n: 5 }, 5, told)).toMatchObject({ n: 5, r: 3, w: 3, changes: "on" });
     expect(outcomeOf({ r: 1 }, 5, told)).toMatchObject({ n: 3, r: 1, w: 2 });
     expect(outcomeOf({ n: 5, r: 1 }, 5, told)).toContain("r can become 2 to 4");
+  });
+});
+
+describe("a change to a bucket with N=3 R=2 W=2 on 3 members", () => {
+  const lostBy = (given: Parameters<typeof newBucket>[0]): readonly string[] =>
+    lostGuarantees(bucket("b", { changes: "on" }), bucket("b", { changes: "on", ...given }), 3);
+
+  test.each([
+    [{ n: 1 }, "One lost disk permanently loses about 33% of the keys."],
+    [{ n: 2 }, "One node that is down stops reads and writes for about 67% of the keys."],
+    [{ w: 3 }, "One node that is down stops writes for all of the keys."],
+    [{ w: 1 }, "One lost disk can lose acknowledged writes"],
+    [{ r: 1 }, "A read can miss an acknowledged write"],
+    [{ readRepair: "background" }, "A read can return an older version"],
+    [{ durability: "async" }, "A power cut can lose"],
+    [{ changes: "off" }, "The change feed stops"],
+  ] as const)("%j warns: %s", (given, warning) => {
+    expect(lostBy(given).join(" ")).toContain(warning);
+  });
+
+  test("has no warning if it weakens nothing", () => {
+    expect([lostBy({}), lostBy({ n: 5 })]).toEqual([[], []]);
   });
 });
 

@@ -46,9 +46,15 @@ describe("a plan as it is typed", () => {
     [{ kind: "leave", id: "", isDead: true }, "Choose a member"],
     [{ kind: "copies", bucket: "", n: "3" }, "Choose a bucket"],
     [{ kind: "copies", bucket: "carts", n: "" }, "how many copies 'carts'"],
+    [{ ...JOIN, weight: "1000" }, "weight of n4 is a whole number"],
     [{ ...JOIN, weight: "much" }, "weight of n4 is a whole number"],
   ])("%j says what is missing", (step, text) => {
     expect(givenBy([JOIN, step], MEMBERS)).toContain(text);
+  });
+
+  test("two steps for one bucket are refused, because one of them would be ignored", () => {
+    const steps = ["1", "2"].map((n): Step => ({ kind: "copies", bucket: "carts", n }));
+    expect(givenBy(steps, MEMBERS)).toContain("Two steps change bucket 'carts'");
   });
 });
 

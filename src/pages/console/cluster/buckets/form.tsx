@@ -1,9 +1,12 @@
 import { useState } from "preact/hooks";
-import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
+import type { Bucket, BucketGiven } from "../../../../client/calls/bucket-calls.ts";
 import { hasProperty, PROPERTIES } from "../../../../core/buckets/bucket-properties.ts";
 import type { PropertyName } from "../../../../core/buckets/bucket-properties.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
-import { go } from "../../frame/place.ts";
+import { leaveFor, linkTo } from "../../frame/place.ts";
+import { useUnsaved } from "../../frame/unsaved.ts";
+import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
+import { lostGuarantees } from "../guarantees/lost-guarantees.ts";
 import { newest } from "../known.ts";
 import { drafted } from "../plan/drafted.ts";
 import { putBucket } from "./bucket-list.ts";
@@ -26,11 +29,18 @@ export function BucketForm({
   const [name, setName] = useState(bucket?.name ?? "");
   const [typed, setTyped] = useState<Typed>({ mode: bucket?.mode ?? "lww" });
   const members = newest.value?.members.length ?? 1;
-  const given = givenBy(typed, bucket);
-  const outcome = outcomeOf(given, members, bucket);
+  const parsed = givenBy(typed, bucket);
+  const isValid = typeof parsed !== "string";
+  const given = isValid ? parsed : {};
+  const outcome = isValid ? outcomeOf(given, members, bucket) : parsed;
   const { mode = "lww" } = typed;
   const usual =
-    typeof outcome === "string" ? outcomeOf(givenBy({ mode }, bucket), members, bucket) : outcome;
+    typeof outcome === "string" ? outcomeOf({ mode } as BucketGiven, members, bucket) : outcome;
+  useUnsaved(name !== (bucket?.name ?? "") || Object.keys(typed).length > 1);
+  const lost =
+    bucket === undefined || typeof outcome === "string"
+      ? []
+      : lostGuarantees(bucket, outcome, members);
   const fields = NAMES.filter((each) => hasProperty(mode, each));
   const field = (each: PropertyName) => (
     <Property
@@ -46,10 +56,12 @@ export function BucketForm({
     <Dialog
       title={bucket === undefined ? "Create a bucket" : `Change '${bucket.name}'`}
       action={bucket === undefined ? "Create" : "Change"}
+      isDangerous={lost.length > 0}
+      isReady={isValid}
       onAct={() => putBucket(name.trim(), given, bucket === undefined)}
       onClose={onClose}
     >
-      <div class="stack bucket-form">
+      <div class={`stack bucket-form ${lost.length > 0 ? "with-warning" : ""}`}>
         {bucket === undefined && (
           <label>
             <span>Name</span>
@@ -72,25 +84,36 @@ export function BucketForm({
           <p class="small soft">
             The other n takes effect once every key has as many copies, and can be taken back until
             then.{" "}
-            <button type="button" class="plain" onClick={() => planCopies(bucket.name, given.n)}>
+            <button type="button" class="plain" onClick={() => planCopies(bucket.name, given)}>
               See first what moves
             </button>
           </p>
         )}
       </div>
-      <p class="outcome" aria-live="polite">
-        {typeof outcome === "string"
-          ? `${outcome}.`
-          : promisesOf({ ...outcome, ttlSeconds: outcome.ttlSeconds ?? null }).main.join(" ")}
-      </p>
+      <GuaranteeWarning name={name} lost={lost} />
+      <Outcome outcome={outcome} />
     </Dialog>
   );
 }
 
+/** What the bucket will guarantee, or why the form is invalid. */
+function Outcome({ outcome }: { readonly outcome: ReturnType<typeof outcomeOf> }) {
+  const isInvalid = typeof outcome === "string";
+  return (
+    <p class={`outcome ${isInvalid ? "invalid" : ""}`} aria-live="polite">
+      {isInvalid
+        ? `${outcome}.`
+        : promisesOf({ ...outcome, ttlSeconds: outcome.ttlSeconds ?? null }).main.join(" ")}
+    </p>
+  );
+}
+
 /** Leaves the form for a plan with the same change. */
-function planCopies(bucket: string, n: number | undefined): void {
+function planCopies(bucket: string, { n, ...others }: BucketGiven): void {
+  const names = Object.keys(others).join(", ");
+  if (names !== "" && !confirm(`A plan changes only n. Discard your changes to ${names}?`)) return;
   drafted.value = [...(drafted.value ?? []), { kind: "copies", bucket, n: `${n}` }];
-  go("cluster");
+  leaveFor(linkTo("cluster"));
 }
 
 interface PropertyProps {

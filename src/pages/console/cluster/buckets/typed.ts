@@ -24,18 +24,25 @@ export function typedOf(bucket: Bucket): Typed {
   );
 }
 
-/** What the fields ask for: nothing that the bucket's mode does not have, and nothing that stays as it is. */
-export function givenBy(typed: Typed, bucket?: Bucket): BucketGiven {
+/**
+ * What the fields ask for: nothing that the bucket's mode does not have, and nothing that stays as it is.
+ *
+ * @returns a message that quotes the first invalid field, if there is one
+ */
+export function givenBy(typed: Typed, bucket?: Bucket): BucketGiven | string {
   const mode = typed.mode ?? "lww";
   const before = bucket === undefined ? {} : typedOf(bucket);
-  const given = NAMES.filter((name) => hasProperty(mode, name)).flatMap(
-    (name): [string, unknown][] => {
-      const text = typed[name]?.trim() ?? "";
-      if (text === "" || text === before[name]) return [];
-      if (text === "none") return [[name, null]];
-      return [[name, PROPERTIES[name].json === "number" ? Number(text) : text]];
-    },
-  );
+  const given = new Map<PropertyName, unknown>();
+  for (const name of NAMES.filter((each) => hasProperty(mode, each))) {
+    const text = typed[name]?.trim() ?? "";
+    if (text === "" || text === before[name]) continue;
+    try {
+      given.set(name, PROPERTIES[name].parse(text) ?? null);
+    } catch (error) {
+      if (error instanceof KvError) return `${name}: ${error.message}`;
+      throw error;
+    }
+  }
   return Object.fromEntries(given) as BucketGiven;
 }
 

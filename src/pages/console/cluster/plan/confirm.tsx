@@ -3,6 +3,9 @@ import type { Plan, PlanGiven } from "../../../../client/calls/plan-calls.ts";
 import { toConfirm } from "../../../../health/plans/confirming.ts";
 import { plannedText } from "../../../../health/plans/planned-text.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
+import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
+import { weakenedBuckets } from "../guarantees/lost-guarantees.ts";
+import { newest } from "../known.ts";
 import { makePlan } from "./ask-plan.ts";
 import { discard } from "./drafted.ts";
 import { StakeList } from "./stake-list.tsx";
@@ -39,12 +42,13 @@ export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
     );
   }
   const removal = toConfirm(given);
+  const weakened = weakenedBuckets(plan, newest.value?.buckets ?? []);
   return (
     <Dialog
       key="change"
       title={removal === undefined ? "Begin the change?" : "Remove members?"}
       action={stake === undefined ? "Begin" : "Go on"}
-      isDangerous={removal !== undefined}
+      isDangerous={removal !== undefined || weakened.length > 0}
       onAct={async () => {
         if (stake === undefined) return begin();
         goesOn.current = true;
@@ -55,6 +59,9 @@ export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
       }}
     >
       <p>{plannedText(plan)}.</p>
+      {weakened.map((bucket) => (
+        <GuaranteeWarning key={bucket.name} {...bucket} />
+      ))}
       {removal !== undefined && (
         <p>
           {sentence(removal.what)} {removal.advice}

@@ -4,6 +4,8 @@ import { plannedText } from "../../../../health/plans/planned-text.ts";
 import { unevenNotes } from "../../../../health/plans/uneven.ts";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
+import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
+import { weakenedBuckets } from "../guarantees/lost-guarantees.ts";
 import { newest } from "../known.ts";
 import type { Preview } from "./ask-plan.ts";
 import { Confirm } from "./confirm.tsx";
@@ -105,6 +107,9 @@ function Outcome({
           you can. You are asked again before it begins.
         </Notice>
       )}
+      {weakenedBuckets(plan, newest.value?.buckets ?? []).map((bucket) => (
+        <GuaranteeWarning key={bucket.name} {...bucket} />
+      ))}
       {unevenNotes(plan).map((note) => (
         <Notice key={note} tone="quiet">
           {note}

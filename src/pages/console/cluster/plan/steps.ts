@@ -45,6 +45,9 @@ export function givenBy(
   const dead = left.filter(({ isDead }) => isDead).map(({ id }) => id);
   const leave = left.filter(({ isDead }) => !isDead).map(({ id }) => id);
   const adjust = of("place").flatMap((step) => adjustmentOf(step, members));
+  const buckets = of("copies").map(({ bucket }) => bucket);
+  const repeated = buckets.find((bucket, index) => buckets.indexOf(bucket) < index);
+  if (repeated !== undefined) return `Two steps change bucket '${repeated}'. Remove one of them.`;
   const sizes = of("copies").map(({ bucket, n }) => [bucket, { n: Number(n) }] as const);
   const given = {
     ...(join.length > 0 && { join }),
@@ -68,7 +71,7 @@ function missingIn(step: Step): string | undefined {
     if (id === "") return "Name the node that joins.";
     if (step.address.trim() === "") return `Say where ${id} is: its host and peer port.`;
   } else if (id === "") return "Choose a member.";
-  const isWeight = step.kind === "leave" || /^\d*$/.test(step.weight.trim());
+  const isWeight = step.kind === "leave" || /^\d{0,3}$/.test(step.weight.trim());
   return isWeight ? undefined : `The weight of ${id} is a whole number from 1 to 100.`;
 }
 
