@@ -2315,6 +2315,7 @@ components:
                 releaseSince,
                 state,
                 reason,
+                refusal,
                 suspectMs,
                 clockOffsetMs,
               ]
@@ -2332,6 +2333,9 @@ components:
                 anyOf: [{ $ref: "#/components/schemas/Time" }, { type: "null" }]
               state: { $ref: "#/components/schemas/MemberState" }
               reason: { type: [string, "null"] }
+              refusal:
+                description: Why the process at the member's address refuses the connection; null if it does not, or for another reason.
+                enum: [secret, other-cluster, other-node, peer-list, null]
               suspectMs:
                 description: For how long the member has been `suspect`; null if it is not.
                 type: [integer, "null"]

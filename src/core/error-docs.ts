@@ -65,7 +65,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "members-refused": {
     title: "This change of the members is refused",
-    doc: "The detail says why: a bucket needs more members than would be left, the id is taken, or another change is under way while release 0.2.0 may still run. `kv plan show` tells how far a change is, and `kv plan cancel` takes it back until its end.",
+    doc: "The detail says why: a bucket needs more members than would be left, no majority would be left, the id or the address is taken, another node responds at the address, or another change is under way while release 0.2.0 may still run. `kv plan show` tells how far a change is, and `kv plan cancel` takes it back until its end.",
   },
   "data-at-stake": {
     title: "Acknowledged writes may be lost",
@@ -184,12 +184,12 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     doc: "It is starting or stopping, has left the cluster, or reaches no majority of the members; the detail or `/readyz` says which. Ask another node.",
   },
   "members-missing": {
-    title: "Too few members answer for this change",
-    doc: "Buckets and members change only while a majority of the members answers; in a cluster of two, and until the upgrade to release 0.3.0 is final, all have to. The detail names those that do not. Nothing was changed. Start them, or wait, and send the same change again. In place of those that are gone for good, start others under their ids, with empty directories.",
+    title: "The change cannot be completed yet",
+    doc: "Buckets and members change only while a majority of the members answers; in a cluster of two, and until the upgrade to release 0.3.0 is final, all have to. The detail names those that do not, or says that the previous change has yet to take effect. Nothing was changed. Start them, or wait, and send the same change again. In place of those that are gone for good, start others under their ids, with empty directories.",
   },
   "change-unknown": {
-    title: "Too few members have confirmed the change",
-    doc: "The change of a bucket or of the members was sent, but the members that the detail names did not confirm it in time, so it may be made or not. Send the same change again: that completes it and does not make a second one.",
+    title: "The change is not confirmed yet",
+    doc: "The change of a bucket or of the members was sent, but was not confirmed in time, so it may be made or not. The detail says which nodes it waits for. Send the same change again: that completes it and does not make a second one.",
   },
   "clock-unsafe": {
     title: "The node's clock is wrong",
@@ -197,7 +197,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cut-off": {
     title: "The node is cut off from the others",
-    doc: "Only `/readyz` answers this, so that load balancers send clients to other nodes. The node does not reach more members than it reaches, and those may serve without it. The detail says what it hears of each. Check its network, and that the other nodes' `--peers` have its present peer address. It is ready again by itself once it reaches them.",
+    doc: "Only `/readyz` answers this, so that load balancers send clients to other nodes. The node does not reach more members than it reaches, and those may serve without it. The detail says what it hears of each. If they refuse it, correct its secret, `--cluster-id` or `--peers`, as the detail says. Otherwise check its network, and that the `--peers` lists have the present peer addresses. It is ready again by itself once it reaches them.",
   },
   "write-unknown": {
     title: "The write may or may not become visible",

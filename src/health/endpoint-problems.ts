@@ -1,3 +1,4 @@
+import { remedyForRefused } from "./refusals.ts";
 import { about } from "./report.ts";
 import type { EndpointReport, Problem } from "./report.ts";
 
@@ -62,15 +63,33 @@ function notReady({
     };
   }
   if (typeof status?.cutOff === "string") {
+    // No member dials a coordinator-only node.
+    const addresses =
+      status.role === "coordinator"
+        ? "its --peers has the members' present peer addresses"
+        : "the others' --peers have its present peer address";
+    const remedy =
+      remedyForRefused(status) ??
+      `Check its network, and that ${addresses}. It serves again by itself once it reaches them.`;
     return {
-      what: `${endpoint} is cut off from the other members${why}`,
-      advice: `Clients had better ask the other nodes: ${status.node} refuses most reads and writes. Check its network, and that the others' --peers have its present peer address. It serves again by itself once it reaches them.`,
+      what: `${endpoint} is cut off from the other members: ${status.cutOff}`,
+      advice: `Clients had better ask the other nodes: ${status.node} refuses most reads and writes. ${remedy}`,
     };
   }
   if (status?.state === "draining") {
     return {
       what: `${endpoint} is draining: ${node} finishes the requests under way and takes no new ones`,
       advice: `It was told to stop. Start it again after its maintenance; until then, clients use the other nodes.`,
+    };
+  }
+  if (
+    status?.state === "starting" &&
+    status.role !== "coordinator" &&
+    status.members.length === 1
+  ) {
+    return {
+      what: `${endpoint} takes no requests: its --peers names only itself, but a larger cluster counts ${status.node} as a member`,
+      advice: `Run \`kv status\` with this node and a member of that cluster in -e: it prints the right --peers. Keep the data directory of ${status.node}.`,
     };
   }
   if (status?.state === "starting") {

@@ -3,6 +3,7 @@ import { DEFAULT_BUCKET } from "../core/buckets/bucket.ts";
 import { defaultBucketProperties } from "../core/buckets/bucket-properties.ts";
 import { mayPlan } from "./may-plan.ts";
 import { namesText } from "./names.ts";
+import { canChange } from "./removal-advice.ts";
 
 /**
  * Tells where one disk is all that keeps keys, and where the first bucket still has the copies of a smaller cluster. Both
@@ -43,7 +44,10 @@ function fewerThanUsual(status: ClusterStatus): readonly string[] {
 
 function wayOut(bucket: string, status: ClusterStatus): string {
   const { n } = defaultBucketProperties(status.members.length);
-  return mayPlan(status)
+  if (!mayPlan(status)) {
+    return "That can be changed once all nodes run release 0.3.0 or a later one, and the upgrade is final.";
+  }
+  return canChange(status)
     ? `If that is not what you want, \`kv bucket set ${bucket} --n ${n}\` makes it ${n} copies.`
-    : "That can be changed once all nodes run release 0.3.0 or a later one, and the upgrade is final.";
+    : "That can be changed once a majority of the members is up.";
 }

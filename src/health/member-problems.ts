@@ -1,8 +1,10 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
 import { partsOfRefusal } from "../core/membership/refused-peer.ts";
 import type { Problem } from "./report.ts";
-import { mayPlan } from "./may-plan.ts";
 import { namesText } from "./names.ts";
+import { newestOf } from "./progress.ts";
+import { refusalOf } from "./refusals.ts";
+import { cancelJoinAdvice, canChange, goneAdvice } from "./removal-advice.ts";
 
 /** How one member looks from another. */
 interface Sight {
@@ -10,6 +12,7 @@ interface Sight {
   readonly to: string;
   readonly peerAddress: string;
   readonly reason: string | null;
+  readonly refusal: string | undefined;
   readonly suspectMs: number | null | undefined;
   readonly isJoining: boolean;
 }
@@ -25,7 +28,7 @@ export function memberProblems(statuses: readonly ClusterStatus[]): Problem[] {
     problems.set(
       subject,
       refusal === undefined
-        ? (moved(sights, statuses) ?? unreachable(sights, statuses.some(mayPlan)))
+        ? (moved(sights, statuses) ?? unreachable(sights, statuses))
         : refused(sights, refusal),
     );
   }
@@ -40,11 +43,13 @@ export function sightsOf(statuses: readonly ClusterStatus[], state: string): rea
   for (const { cutOff, node, members, transfer } of statuses) {
     // What a node that is cut off says of the others is part of that problem.
     if (typeof cutOff === "string") continue;
-    for (const { id, peerAddress, reason, suspectMs, ...member } of members) {
+    for (const member of members) {
+      const { id, peerAddress, reason, suspectMs } = member;
       // Nobody waits for a member that is taken for dead.
       if (member.state !== state || transfer?.dead?.includes(id) === true) continue;
       const isJoining = transfer?.from.includes(id) === false;
-      const sight = { from: node, to: id, peerAddress, reason, suspectMs, isJoining };
+      const refusal = refusalOf(member);
+      const sight = { from: node, to: id, peerAddress, reason, refusal, suspectMs, isJoining };
       const earlier = sights.get(id);
       sights.set(id, earlier === undefined ? [sight] : [...earlier, sight]);
     }
@@ -75,17 +80,26 @@ function moved(sights: Sights, statuses: readonly ClusterStatus[]): Problem | un
   };
 }
 
-function unreachable(sights: Sights, canRemoveDead: boolean): Problem {
+function unreachable(sights: Sights, statuses: readonly ClusterStatus[]): Problem {
   const [{ to, isJoining }] = sights;
-  const removal = canRemoveDead ? `, or remove it: \`kv member rm ${to} --dead\`` : "";
-  const wayOn = isJoining
-    ? `If it should not join, or not at this address, \`kv member rm ${to} --yes\` cancels the change.`
-    : `If it is gone for good, start another node under its id with an empty directory${removal}.`;
-  return {
-    node: to,
-    what: `${cannotReach(sights)}${reasons(sights)}`,
-    advice: `If ${to} is running, check that its peer port can be reached from ${sources(sights)} and that all of them have the same secret, cluster id and peer list. ${wayOn}`,
-  };
+  const isRunning =
+    sights.some(({ refusal }) => refusal === "secret" || refusal === "peer-list") ||
+    statuses.some(({ members }) =>
+      members.some(({ id, state }) => id === to && state !== "unreachable"),
+    );
+  const check = `that its peer port can be reached from ${sources(sights)} and that all of them have the same secret, cluster id and peer list.`;
+  const advice = [
+    isRunning ? `${to} is running: check ${check}` : `If ${to} is running, check ${check}`,
+  ];
+  const view = bestView(statuses);
+  if (view !== undefined && isJoining) advice.push(cancelJoinAdvice(to, view));
+  else if (view !== undefined && !isRunning) advice.push(goneAdvice(to, view));
+  return { node: to, what: `${cannotReach(sights)}${reasons(sights)}`, advice: advice.join(" ") };
+}
+
+/** Of the nodes with the newest cluster configuration, one that can change it, if there is one. */
+function bestView(statuses: readonly ClusterStatus[]): ClusterStatus | undefined {
+  return newestOf(statuses.toSorted((a, b) => Number(canChange(b)) - Number(canChange(a))));
 }
 
 function cannotReach(sights: Sights): string {

@@ -38,7 +38,7 @@ function standingOf(
   if (awaited === undefined && stage === "planned") {
     return "this begins once all members are up and have finished the previous change";
   }
-  const waiting = (awaited ?? []).length === 0 ? "" : `; ${waitingFor(awaited ?? [])}`;
+  const waiting = (awaited ?? []).length === 0 ? "" : `; ${waitingFor(awaited ?? [], statuses)}`;
   const step = stage === "planned" ? "this is about to begin" : leftOf(statuses, newest);
   return `${step}${waiting}`;
 }
@@ -75,13 +75,24 @@ const WHY: ReadonlyMap<string, string> = new Map([
   ["copying", "copying"],
 ]);
 
-/** `n1, n2 (copying) and n3 (not reachable)` */
-function waitingFor(awaited: Awaited): string {
-  const groups = [...new Set(awaited.map(({ why }) => why))].map((why) => {
-    const nodes = awaited.filter((one) => one.why === why).map(({ node }) => node);
-    return `${nodes.join(", ")} (${WHY.get(why) ?? why})`;
+/** `n1, n2 (copying) and n3 (not reachable: connect ECONNREFUSED 10.0.0.3:7180)` */
+function waitingFor(awaited: Awaited, statuses: readonly ClusterStatus[]): string {
+  const labelled = awaited.map(({ node, why }) => {
+    const reason = why === "unreachable" ? unreachableReason(node, statuses) : undefined;
+    return { node, label: `${WHY.get(why) ?? why}${reason === undefined ? "" : `: ${reason}`}` };
+  });
+  const groups = [...new Set(labelled.map(({ label }) => label))].map((label) => {
+    const nodes = labelled.filter((one) => one.label === label).map(({ node }) => node);
+    return `${nodes.join(", ")} (${label})`;
   });
   return `waiting for ${groups.join(" and ")}`;
+}
+
+function unreachableReason(node: string, statuses: readonly ClusterStatus[]): string | undefined {
+  const seen = statuses
+    .flatMap(({ members }) => members)
+    .find(({ id, state }) => id === node && state === "unreachable");
+  return seen?.reason ?? undefined;
 }
 
 function leftOf(statuses: readonly ClusterStatus[], { members, transfer }: ClusterStatus): string {

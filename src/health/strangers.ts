@@ -1,18 +1,45 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
-import { OTHER_PEER_LIST } from "../core/layout/layout.ts";
+import { namesText } from "./names.ts";
+import { refusalOf, remedyForRefused } from "./refusals.ts";
+import { canChange } from "./removal-advice.ts";
 import type { Problem } from "./report.ts";
 
 /**
- * Whether no member talks to the node. Either it is outdated, or none of the other nodes that were asked counts it among
- * the members, while it knows one of them, or is refused by those that it knows.
+ * Whether no member talks to the node. Either it is outdated or of another cluster, or none of the other nodes that were
+ * asked counts it among the members, while it knows one of them, or is refused by those that it knows.
  */
 export function isStranger(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
+  if (isForeign(status, statuses)) return true;
   // No member knows a node without data by its list.
-  if (status.role === "coordinator") return false;
+  if (status.role === "coordinator") return isLockedOut(status);
   if (isOutdated(status, statuses)) return true;
   const others = othersThan(status, statuses).filter((other) => !isOutdated(other, statuses));
   const isKnown = others.some((other) => names(other, status));
   return !isKnown && (others.some((other) => names(status, other)) || isRefused(status));
+}
+
+/** Whether it serves another cluster of the same name. The cluster with the most endpoints counts, or else the first. */
+function isForeign(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
+  const own = servedIdentity(status);
+  if (own === undefined) return false;
+  const all = statuses
+    .filter(({ clusterId }) => clusterId === status.clusterId)
+    .flatMap((other) => servedIdentity(other) ?? []);
+  if (all.every((identity) => identity === own)) return false;
+  const count = (identity: string): number => all.filter((one) => one === identity).length;
+  return all.toSorted((a, b) => count(b) - count(a))[0] !== own;
+}
+
+function servedIdentity({ state, upgrade }: ClusterStatus): string | undefined {
+  return state === "starting" ? undefined : (upgrade?.identity ?? undefined);
+}
+
+/** Whether a coordinator-only node reaches no member, and never has or is refused. */
+function isLockedOut(status: ClusterStatus): boolean {
+  return (
+    status.members.every(({ state }) => state === "unreachable") &&
+    (status.state === "starting" || remedyForRefused(status) !== undefined)
+  );
 }
 
 /** Whether it is new, and every member that it finds has another list of members. */
@@ -25,9 +52,7 @@ function isRefused(status: ClusterStatus): boolean {
 }
 
 function refusing({ members }: ClusterStatus): readonly string[] {
-  return members
-    .filter(({ reason }) => reason?.includes(OTHER_PEER_LIST) === true)
-    .map(({ id }) => id);
+  return members.filter((member) => refusalOf(member) === "peer-list").map(({ id }) => id);
 }
 
 /** Whether it is a member with a new directory that knows none of the nodes which know how the members have changed. */
@@ -40,10 +65,13 @@ function isOutdated(status: ClusterStatus, statuses: readonly ClusterStatus[]): 
 }
 
 function othersThan(
-  { clusterId, node }: ClusterStatus,
+  status: ClusterStatus,
   statuses: readonly ClusterStatus[],
 ): readonly ClusterStatus[] {
-  return statuses.filter((other) => other.node !== node && other.clusterId === clusterId);
+  const own = servedIdentity(status);
+  return statuses
+    .filter(({ clusterId, node }) => node !== status.node && clusterId === status.clusterId)
+    .filter((other) => own === undefined || (servedIdentity(other) ?? own) === own);
 }
 
 function names({ members }: ClusterStatus, { node }: ClusterStatus): boolean {
@@ -53,10 +81,18 @@ function names({ members }: ClusterStatus, { node }: ClusterStatus): boolean {
 /** The one problem of such a node. Whatever else it says about the cluster is of no use. */
 export function strangerProblem(status: ClusterStatus, newest: ClusterStatus | undefined): Problem {
   const { members, node } = status;
+  const [identity, expected] = [servedIdentity(status), newest && servedIdentity(newest)];
+  if (identity !== undefined && expected !== undefined && identity !== expected) {
+    return {
+      what: `${node} belongs to another cluster of the same name (its identity is ${identity}, not ${expected})`,
+      advice: `Check each cluster on its own: correct -e. Keep the data directory of ${node}: it holds that cluster's keys. A --cluster-id and a secret for each cluster keep them apart.`,
+    };
+  }
+  if (status.role === "coordinator") return lockedOutProblem(status, newest);
   if (newest !== undefined && names(newest, status)) {
     return {
       what: `${node} takes no requests: its --peers list is older than the last change of the members`,
-      advice: `Stop it, then start it with an empty --data directory and --peers ${newest.members.map(peerOf).join(",")}`,
+      advice: `Keep its data directory, in case it holds keys of another cluster. Stop it, then start it with a new --data directory and --peers ${newest.members.map(peerOf).join(",")}`,
     };
   }
   const own = members.find(({ id }) => id === node);
@@ -67,9 +103,29 @@ export function strangerProblem(status: ClusterStatus, newest: ClusterStatus | u
       advice: `\`kv member add ${peer} -e URL\` adds it, with the URL of a member. If it was a member before, \`kv status\` with both URLs tells how to start it. If the whole cluster is new, give all its nodes the same --peers.`,
     };
   }
+  const add = canChange(newest)
+    ? `\`kv member add ${peer}\` adds it.`
+    : "It can be added once the members are up.";
   return {
     what: `${node} is running, but is not a member`,
-    advice: `\`kv member add ${peer}\` adds it. If it has left the cluster, stop it.`,
+    advice: `${add} If it has left the cluster, stop it.`,
+  };
+}
+
+function lockedOutProblem(status: ClusterStatus, newest: ClusterStatus | undefined): Problem {
+  const { members, node } = status;
+  const reasons = [...new Set(members.map(({ reason }) => reason))].map((reason) => {
+    const ids = members.filter((member) => member.reason === reason).map(({ id }) => id);
+    return `${namesText(ids)} (${reason ?? "unreachable"})`;
+  });
+  const peers = newest?.members.map(peerOf).join(",");
+  const isStale = peers !== undefined && peers !== members.map(peerOf).join(",");
+  const remedy =
+    remedyForRefused(status) ??
+    "Check that the members are running, that its --peers has their present peer addresses, and the network between them.";
+  return {
+    what: `the coordinator-only node ${node} reaches no member: ${namesText(reasons)}`,
+    advice: isStale ? `${remedy} The members are now: --peers ${peers}` : remedy,
   };
 }
 

@@ -106,8 +106,8 @@ export function wayBack(status: UpgradeStatus): string {
   const { finalAt } = status;
   const former = formerOf(status);
   return finalAt === null
-    ? `Any of them can go back to ${former} until \`kv upgrade finalise\` makes the upgrade final.`
-    : `Any of them can go back to ${former} until ${timeText(finalAt)}, when the upgrade becomes final by itself; \`kv upgrade finalise\` makes it final now.`;
+    ? `Any of them can go back to ${former} until \`kv upgrade finalise --yes\` makes the upgrade final.`
+    : `Any of them can go back to ${former} until ${timeText(finalAt)}, when the upgrade becomes final by itself; \`kv upgrade finalise --yes\` makes it final now.`;
 }
 
 /** To the minute. */

@@ -141,7 +141,7 @@ export class CoordinatorNode implements ServedNode {
       // Nobody dials it.
       handler: () => {},
       layout: () => current.get().layout,
-      introduction: () => introductionOf(current.get()),
+      introduction: (peer) => introductionOf(current.get(), peer),
       refusalOfPeer: (peer, said) => refusalOf(self, current.get(), { peer, said }),
       onConnected: (peer) => {
         membership.connected(peer);
@@ -263,12 +263,13 @@ function refusalOf(
   return refusalOfPeer({ id, finality: document.finality }, member);
 }
 
-function introductionOf({ finality }: ClusterDocument): Introduction {
+function introductionOf({ finality, layout }: ClusterDocument, to: NodeId): Introduction {
   return {
     release: VERSION,
     features: Object.keys(FEATURES),
     since: 0,
     identity: finality?.identity,
+    established: layout.isEstablished(to),
     role: "coordinator",
   };
 }

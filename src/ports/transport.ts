@@ -80,7 +80,7 @@ export interface TransportEvents {
    * sides; undefined: it does.
    */
   readonly refusalOfPeer?: (peer: NodeId, said: Introduction | undefined) => string | undefined;
-  /** A node that knows the secret, but is not a member that this node knows of, has a later epoch. */
+  /** A node that knows the secret, but is not a member that this node knows of, has a later epoch and `claimsAsMember`. */
   readonly onLaterEpoch?: () => void;
   /** This node has a new connection to the peer, and has not sent anything on it yet. */
   readonly onConnected?: (peer: NodeId) => void;

@@ -1,6 +1,6 @@
 import { assert } from "../core/assert.ts";
 import { ByteWriter } from "../core/encoding/codec.ts";
-import { isRemovalOf } from "../core/membership/refused-peer.ts";
+import { claimsAsMember, isToldToStranger } from "../core/membership/refused-peer.ts";
 import type { Introduction } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Member } from "../core/layout/layout.ts";
@@ -155,7 +155,8 @@ export class InProcessTransport implements Transport, Host {
 
   accepts(peer: NodeId, epoch: number, said: Introduction | undefined): boolean {
     if (this.#members.has(peer) || said?.role === "coordinator") return true;
-    if (epoch > this.#heard.layout().epoch.number) this.#heard.onLaterEpoch?.();
+    const isLater = epoch > this.#heard.layout().epoch.number;
+    if (isLater && claimsAsMember(said)) this.#heard.onLaterEpoch?.();
     return false;
   }
 
@@ -201,8 +202,8 @@ export class InProcessTransport implements Transport, Host {
     network.carry(hello, this.#self, (listener) => {
       const isMember = listener.accepts(this.#self, this.#heard.layout().epoch.number, own);
       const refusal = listener.hear(this.#self, own);
-      // Only a removed member is told why it is refused.
-      if (!isMember && (refusal === undefined || !isRemovalOf(this.#self, refusal))) return;
+      // Only a removed member, or a node of another cluster, is told why it is refused.
+      if (!isMember && (refusal === undefined || !isToldToStranger(this.#self, refusal))) return;
       const introduction = listener.introduce(this.#self);
       network.carry(welcome, this.#self, (host) => {
         if (host !== this) return;

@@ -101,6 +101,11 @@ interface MemberStatus {
   /** `self`, `connected`, `suspect` or `unreachable`; a newer node may know more. */
   readonly state: string;
   readonly reason: string | null;
+  /**
+   * Why the process at the member's address refuses the connection: `secret`, `other-cluster`, `other-node` or
+   * `peer-list`; a newer node may know more. null: none of these. Older nodes omit it.
+   */
+  readonly refusal?: string | null;
   /** For how long the member has been `suspect`; null: it is not. Older nodes omit it. */
   readonly suspectMs?: number | null;
   /** How far the member's clock is ahead of the node's; null: not measured. */

@@ -97,6 +97,12 @@ export class Layout {
     return this.#full.members;
   }
 
+  /** Whether the node is a full member, or partitions are moving to it. One that was only asked to join is not. */
+  isEstablished(id: NodeId): boolean {
+    const isMoving = this.transfer?.stage === "moving";
+    return isMoving ? this.members.some((member) => member.id === id) : this.isFullMember(id);
+  }
+
   /** The most replicas that a key can have, both now and after the transfer. */
   get replicasMax(): number {
     return Math.min(this.fullMembers.length, this.transfer?.to.length ?? Infinity);
@@ -207,9 +213,6 @@ export class Layout {
     return (this.#next ?? this.#full).list(partition, next?.n ?? n);
   }
 }
-
-/** Ends the reason for which a node refuses a peer that has another list of members. `kv status` looks for it. */
-export const OTHER_PEER_LIST = "the peer lists differ";
 
 /**
  * Whether a node that goes by the one epoch would not find, or would misplace, what a node in the other has written. Only

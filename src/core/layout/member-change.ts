@@ -65,6 +65,7 @@ function withMember(document: ClusterDocument, member: Member): ClusterDocument 
   }
   if (fullMembers.length >= MEMBERS_MAX)
     throw refusedMembers(`there are ${MEMBERS_MAX} members already, which is the most`);
+  checkAddressFree(member, fullMembers);
   const to = [...fullMembers, member];
   return withLayout(document, fullMembers, { stage: "planned", to });
 }
@@ -105,6 +106,16 @@ export function withLayout(
   const number = document.layout.epoch.number + 1;
   const layout = new Layout({ number, members, kept, transfer });
   return { ...document, version: document.version + 1, layout };
+}
+
+/** @throws KvError `members-refused` if another of these members has the same peer address */
+export function checkAddressFree({ address, id }: Member, members: readonly Member[]): void {
+  const text = addressText(address);
+  const owner = members.find((other) => other.id !== id && addressText(other.address) === text);
+  if (owner === undefined) return;
+  throw refusedMembers(
+    `${text} is already the peer address of ${owner.id}: give the address at which ${id} listens for peers (its --peer-listen)`,
+  );
 }
 
 export function isSameMember(a: Member, b: Member): boolean {

@@ -6,6 +6,7 @@ import { dataAtStake, goesOnWithoutQuorum, movesWithoutSource, stakeText } from 
 import type { ClusterDocument } from "./cluster-document.ts";
 import type { Member, Transfer } from "./layout.ts";
 import {
+  checkAddressFree,
   isSameMember,
   MEMBERS_MAX,
   memberNotFound,
@@ -82,6 +83,10 @@ export function planned(
   const dead = [...new Set([...(transfer?.dead ?? []), ...change.dead])]
     .filter((id) => fullMembers.some((member) => member.id === id) && !to.some((m) => m.id === id))
     .toSorted();
+  // A member that leaves keeps its address until it has left. A dead one's can be reused at once.
+  const listening = [...to, ...fullMembers.filter(({ id }) => !dead.includes(id))];
+  const added = joining.filter(({ id }) => !members.some((member) => member.id === id));
+  for (const member of added) checkAddressFree(member, listening);
   checkMembers(fullMembers, to);
   checkDead(document, dead);
   const buckets = resized(document, change.sizes, to.length);

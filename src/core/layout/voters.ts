@@ -83,7 +83,8 @@ export function changedVoters(document: ClusterDocument, change: VoterChange): C
   const next = new Map(voters);
   const takeVote = (id: NodeId): void => {
     next.delete(id);
-    if (!layout.isDead(id)) checkVotesWithout(layout.transfer?.dead ?? [], { voters: next });
+    if (!layout.isDead(id))
+      checkVotesWithout(layout.transfer?.dead ?? [], { layout, voters: next });
   };
   if (change.kind === "settle") {
     const isSettled = document.votedSince === undefined;
@@ -112,11 +113,18 @@ export function changedVoters(document: ClusterDocument, change: VoterChange): C
  */
 export function checkVotesWithout(
   dead: readonly NodeId[],
-  { voters = new Map() }: Pick<ClusterDocument, "voters">,
+  { layout, voters = new Map() }: Pick<ClusterDocument, "layout" | "voters">,
 ): void {
   const left = [...voters.keys()].filter((id) => !dead.includes(id));
   if (dead.length === 0 || left.length >= majority(voters.size)) return;
-  const detail = `without ${dead.join(", ")} too few members could decide anything at present: try again in a minute`;
+  const members = layout.fullMembers.filter(({ id }) => !layout.isDead(id));
+  const living = members.filter(({ id }) => !dead.includes(id)).length;
+  const names = dead.join(", ");
+  // Members without a vote, such as one whose disk was just replaced, get it back by themselves.
+  const detail =
+    living >= majority(members.length)
+      ? `without ${names} too few members could decide anything at present: try again in a minute`
+      : `removing ${names} needs a majority of the ${members.length} members, and only ${living} would be left. Replace ${dead.length === 1 ? "it" : "them"} instead: start a node with the same id and an empty data directory for each, then follow \`kv status\` (docs/OPERATIONS.md, "Too few replicas")`;
   throw new KvError("members-refused", detail);
 }
 

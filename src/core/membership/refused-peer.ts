@@ -2,6 +2,7 @@ import type { Introduction } from "../releases/features.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterDocument, Finality } from "../layout/cluster-document.ts";
 import { isEarlier, SILENT_RELEASE } from "../releases/release.ts";
+import { refusalKindOf } from "./refusal-kind.ts";
 
 /** What a node knows when a peer introduces itself. */
 interface Host extends Pick<Introduction, "directoryId" | "remembered"> {
@@ -30,6 +31,22 @@ export function removalOf(
 /** Whether that is the reason, and this node is the removed one: between two nodes, either may refuse the other. */
 export function isRemovalOf(node: NodeId, reason: string): boolean {
   return partsOfRefusal(reason)?.what === `'${node}' was removed from the cluster`;
+}
+
+/**
+ * Whether an unknown peer counts this node as an established member of its cluster. If so, this node may have lost its
+ * disk and restarted with a stale `--peers` list, and must stop serving. A mere invitation says nothing about this node:
+ * `kv member add` accepts any address, including that of a node in another cluster.
+ */
+export function claimsAsMember(said: Introduction | undefined): boolean {
+  if (said?.established !== undefined) return said.established;
+  // Releases up to 0.5.0 do not say, but they remember the data directory of every member that they have met.
+  return said?.identity === undefined || said.remembered !== undefined;
+}
+
+/** Whether a node that is not a member is told this reason, which is more specific than "not a member". */
+export function isToldToStranger(node: NodeId, reason: string): boolean {
+  return isRemovalOf(node, reason) || refusalKindOf(reason) === "other-cluster";
 }
 
 /**

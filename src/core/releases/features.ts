@@ -68,6 +68,8 @@ export interface Introduction {
   readonly role?: "coordinator" | undefined;
   /** The directories that it remembers of the node it speaks to; absent unless it knows which document it goes by. */
   readonly remembered?: readonly string[] | undefined;
+  /** Whether the node it speaks to holds data of its cluster (`Layout.isEstablished`). Releases up to 0.5.0 omit it. */
+  readonly established?: boolean | undefined;
 }
 
 /** Whether a message of this feature may be sent to a peer that said this of itself. */

@@ -42,7 +42,7 @@ interface MajorityChangesModules {
   readonly client: Pick<DocumentClient, "vote">;
   readonly clock: Clock;
   readonly documents: Pick<Documents, "adopt" | "current">;
-  readonly membership: Pick<Membership, "counts" | "isAtLeast" | "isSpread">;
+  readonly membership: Pick<Membership, "answerOf" | "counts" | "isAtLeast" | "isSpread">;
   readonly rng: Rng;
   readonly store: Pick<Store, "directory">;
 }
@@ -195,11 +195,27 @@ export class MajorityChanges {
         this.#counted = document.version;
         membership.counts(document.version);
       } else if (clock.now() >= attempt.deadline) {
-        attempt.failures =
-          "members that have not heard of the last change may still act by the one before";
+        attempt.failures = this.#leaseWait(document, attempt);
         throw failureOf(attempt);
       } else await sleep(clock, LOOK_MS);
     }
+  }
+
+  /** Says whose configuration lease a stored change is waiting for. */
+  #leaseWait({ layout, version }: ClusterDocument, { isInDoubt }: Attempt): string {
+    const { membership, self } = this.#modules;
+    const behind = layout
+      .others(self)
+      .filter((id) => (membership.answerOf(id)?.documentVersion ?? 0) < version);
+    const which = isInDoubt
+      ? "the change"
+      : "the previous change (or an earlier attempt of this one)";
+    const within = `within ${LAPSE_MS / 1_000} s`;
+    const wait =
+      behind.length === 0
+        ? `a coordinator-only node (a node without data) has vanished without confirming it. It takes effect ${within}, when that node's configuration lease expires`
+        : `${behind.join(", ")} did not confirm it. It takes effect ${within} if a majority of the members is up`;
+    return `${which} is stored, but ${wait}. It is safe to repeat the command then`;
   }
 
   /** How long it takes until the right to act has ended of all nodes that have not taken the document. */

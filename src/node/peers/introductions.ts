@@ -42,6 +42,7 @@ export class Introductions {
       identity: documents.current.finality?.identity,
       directoryId: directory.state.directoryId,
       remembered: this.#remembered(peer),
+      established: documents.current.layout.isEstablished(peer),
       zone: this.#modules.zone,
     };
   }

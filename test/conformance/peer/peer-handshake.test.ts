@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parseClusterId, parseNodeId } from "../../../src/core/ids.ts";
+import { refusalKindOf } from "../../../src/core/membership/refusal-kind.ts";
 import { PROTOCOL_VERSION } from "../../../src/core/messages/request.ts";
 import { proofOf } from "../../../src/node/io/peer/handshake.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";
@@ -92,6 +93,40 @@ describe("a connection is refused, and the dialler's peerState says why", () => 
     await refused("right", 2);
     await refused("right", 2);
     expect(heard).toBe(1);
+  });
+
+  test.each([
+    ["only asks this node to join", { established: false }, 0],
+    ["counts this node as a member", { established: true }, 1],
+    ["runs 0.5.0 and has never met this node", {}, 0],
+    ["runs 0.5.0 and remembers this node", { remembered: ["c".repeat(16)] }, 1],
+  ])("the dialler is of another cluster and %s", async (_name, fields, stops) => {
+    const { members, one, two } = await pair();
+    let heard = 0;
+    await using _two = await openPeer(two, [two], {
+      onLaterEpoch: () => void (heard += 1),
+      finality: () => ({ release: "0.5.0", identity: "b".repeat(16) }),
+    });
+    const said = { release: "0.5.0", features: [], since: 0, identity: "a".repeat(16), ...fields };
+    await using dialler = await openPeer(one, members, { epoch: 2, introduction: () => said });
+    const kind = () => refusalKindOf(reasonOf(dialler.transport, TWO));
+    await until("it is refused", () => kind() === "other-cluster");
+    expect(heard).toBe(stops);
+  });
+
+  test.each([
+    ["secret", { secret: "another" }],
+    ["other-cluster", { clusterId: parseClusterId("another") }],
+    ["other-node", { id: parseNodeId("n9") }],
+    ["peer-list", { weight: 2 }],
+  ] as const)("the reason decodes as '%s'", async (kind, differing) => {
+    const { members, one, two } = await pair();
+    const other = { ...two, ...("id" in differing || "weight" in differing ? differing : {}) };
+    const options = "secret" in differing || "clusterId" in differing ? differing : {};
+    await using _two = await openPeer(other, [one, other], options);
+    await using dialler = await openPeer(one, members);
+    await until("it is refused", () => reasonOf(dialler.transport, TWO).startsWith("refused"));
+    expect(refusalKindOf(reasonOf(dialler.transport, TWO))).toBe(kind);
   });
 
   test("the dialler is no member", async () => {

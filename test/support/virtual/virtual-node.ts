@@ -143,8 +143,8 @@ export class VirtualNode extends Machine {
     return this.#running.document;
   }
 
-  change(change: DocumentChange): Promise<ClusterDocument> {
-    return this.#running.change(change);
+  change(change: DocumentChange, timeoutMs?: number): Promise<ClusterDocument> {
+    return this.#running.change(change, timeoutMs);
   }
 
   sees(peer: VirtualNode): boolean {

@@ -76,10 +76,10 @@ describe("kv status notes of an upgrade", () => {
     const rest = { n1: "0.2.0", n2: "0.2.0", n3: "0.2.0" };
     const due = { ...OPEN, finalAt: "2999-01-02T03:04:05.678Z" };
     expect(notesOf(told("n1", rest, due))).toEqual([
-      "All members run 0.2.0. Any of them can go back to the release before until 2999-01-02 03:04 UTC, when the upgrade becomes final by itself; `kv upgrade finalise` makes it final now.",
+      "All members run 0.2.0. Any of them can go back to the release before until 2999-01-02 03:04 UTC, when the upgrade becomes final by itself; `kv upgrade finalise --yes` makes it final now.",
     ]);
     expect(notesOf(told("n2", rest))).toEqual([
-      "All members run 0.2.0. Any of them can go back to the release before until `kv upgrade finalise` makes the upgrade final.",
+      "All members run 0.2.0. Any of them can go back to the release before until `kv upgrade finalise --yes` makes the upgrade final.",
     ]);
     const next = { ...OPEN, release: "0.3.0", final: "0.2.0" };
     expect(notesOf(told("n2", rest, next))[0]).toContain("can go back to 0.2.0 until");

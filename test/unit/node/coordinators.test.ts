@@ -108,3 +108,19 @@ describe("a change of a bucket counts", () => {
     expect(await changeMs(cluster, cluster.node(1), 61)).toBeLessThan(100);
   });
 });
+
+test.each([
+  ["a coordinator-only node", "a coordinator-only node (a node without data) has vanished"],
+  ["a member", "n3 did not confirm it"],
+])("a change that waits for %s that was killed says so, and can be repeated", async (who, why) => {
+  const cluster = await VirtualCluster.open();
+  const n1 = cluster.node(1);
+  // The changes with which a new cluster begins have to take effect first.
+  await cluster.time.advance(1_000);
+  (who === "a member" ? cluster.node(3) : await cluster.coordinator()).kill();
+  const first = await cluster.errorOf(n1.change(withTtl(60), 1_500));
+  expect(first.message).toContain(`the change is stored, but ${why}`);
+  const second = await cluster.errorOf(n1.change(withTtl(60), 1_500));
+  expect(second.message).toContain(`(or an earlier attempt of this one) is stored, but ${why}`);
+  expect(await changeMs(cluster, n1, 60)).toBeLessThan(10_000);
+});

@@ -2,7 +2,7 @@ import type { ClusterSecret, Secret } from "../../../core/access/cluster-secret.
 import { hex, utf8 } from "../../../core/encoding/bytes.ts";
 import { equalMacs, Mac } from "../../../core/encoding/hash.ts";
 import type { ClusterId, NodeId } from "../../../core/ids.ts";
-import { areCompatible, OTHER_PEER_LIST } from "../../../core/layout/layout.ts";
+import { areCompatible } from "../../../core/layout/layout.ts";
 import type { Epoch } from "../../../core/layout/layout.ts";
 import { PROTOCOL_VERSION } from "../../../core/messages/request.ts";
 
@@ -74,7 +74,7 @@ export function helloHeaders(hello: Hello): Record<string, string> {
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
 
-/** @returns why this hello is refused, as a sentence for both sides' logs, or undefined. */
+/** @returns why this hello is refused, as a sentence for both sides' logs that `refusalKindOf` decodes, or undefined. */
 export function refusalOf(headers: Headers, self: PeerIdentity): string | undefined {
   if (headers["kv-peer-version"] !== String(PROTOCOL_VERSION)) {
     return `protocol version ${String(headers["kv-peer-version"])} is not ${PROTOCOL_VERSION}`;
@@ -87,7 +87,7 @@ export function refusalOf(headers: Headers, self: PeerIdentity): string | undefi
   }
   const epoch = parseEpoch(headers["kv-peer-epoch"]);
   if (epoch === undefined || !areCompatible(epoch, self.epoch)) {
-    return `epoch ${String(headers["kv-peer-epoch"])} is not ${epochText(self.epoch)}: ${OTHER_PEER_LIST}`;
+    return `epoch ${String(headers["kv-peer-epoch"])} is not ${epochText(self.epoch)}: the peer lists differ`;
   }
   return undefined;
 }

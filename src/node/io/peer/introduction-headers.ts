@@ -13,6 +13,7 @@ const DIRECTORY = "kv-peer-directory";
 const ZONE = "kv-peer-zone";
 const ROLE = "kv-peer-role";
 const REMEMBERED = "kv-peer-remembered";
+const ESTABLISHED = "kv-peer-established";
 
 /** All that a peer can say of its features; a later release may know many more. */
 const FEATURES_LENGTH_MAX = 4 * 1024;
@@ -21,7 +22,8 @@ type Headers = Readonly<Record<string, string | string[] | undefined>>;
 
 export function introductionHeaders(said: Introduction | undefined): Record<string, string> {
   if (said === undefined) return {};
-  const { release, features, since, identity, directoryId, remembered, role, zone } = said;
+  const { release, features, since, identity, directoryId, established, remembered, role, zone } =
+    said;
   return {
     [RELEASE]: release,
     [FEATURES]: features.join(),
@@ -31,6 +33,7 @@ export function introductionHeaders(said: Introduction | undefined): Record<stri
     ...(zone !== undefined && { [ZONE]: zone }),
     ...(role !== undefined && { [ROLE]: role }),
     ...(remembered !== undefined && { [REMEMBERED]: remembered.join() }),
+    ...(established !== undefined && { [ESTABLISHED]: String(established) }),
   };
 }
 
@@ -38,6 +41,7 @@ export function introductionHeaders(said: Introduction | undefined): Record<stri
 export function introductionIn(headers: Headers): Introduction | undefined {
   const release = headers[RELEASE];
   const since = matching(headers[SINCE], /^\d{1,15}$/);
+  const established = matching(headers[ESTABLISHED], /^(true|false)$/);
   if (!isRelease(release) || since === undefined) return undefined;
   return {
     release,
@@ -48,6 +52,7 @@ export function introductionIn(headers: Headers): Introduction | undefined {
     zone: matching(headers[ZONE], /^[a-zA-Z0-9][\w.-]{0,62}$/),
     ...(headers[ROLE] === "coordinator" && { role: "coordinator" }),
     remembered: matching(headers[REMEMBERED], /^[0-9a-f]{16}(,[0-9a-f]{16}){0,63}$/)?.split(","),
+    ...(established !== undefined && { established: established === "true" }),
   };
 }
 

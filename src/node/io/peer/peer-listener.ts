@@ -7,7 +7,7 @@ import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
 import type { Introduction } from "../../../core/releases/features.ts";
 import { isNodeId, parseNodeId } from "../../../core/ids.ts";
-import { isRemovalOf } from "../../../core/membership/refused-peer.ts";
+import { claimsAsMember, isToldToStranger } from "../../../core/membership/refused-peer.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { NOT_IN_FLIGHT } from "../../../core/bounds/in-flight.ts";
 import type { Clock, Instant } from "../../../ports/clock.ts";
@@ -233,7 +233,7 @@ export class PeerListener {
     }
     if (!isNodeId(from)) return strangerOf(from);
     const refusal = this.#modules.refusalOfPeer?.(from, said);
-    return refusal !== undefined && isRemovalOf(from, refusal) ? refusal : strangerOf(from);
+    return refusal !== undefined && isToldToStranger(from, refusal) ? refusal : strangerOf(from);
   }
 
   /**
@@ -245,6 +245,7 @@ export class PeerListener {
     const { identity } = this.#options;
     if (url !== PEER_PATH || refusalOf(headers, identity) !== undefined) return false;
     if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
+    if (!claimsAsMember(introductionIn(headers))) return false;
     return number > identity.epoch.number && number > this.#strangersEpoch;
   }
 

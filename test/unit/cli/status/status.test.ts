@@ -113,7 +113,7 @@ describe("the verdict", () => {
       node: id,
       what: `${id} takes no requests: its --peers list is older than the last change of the members`,
       advice:
-        "Stop it, then start it with an empty --data directory and --peers n2=n2:1,n3=n3:1,n4=n4:1",
+        "Keep its data directory, in case it holds keys of another cluster. Stop it, then start it with a new --data directory and --peers n2=n2:1,n3=n3:1,n4=n4:1",
     });
     expect(judge([n2, n3, n4]).problems).toEqual([advice("n2"), advice("n3")]);
     // One that it knows will tell it.
@@ -139,18 +139,11 @@ describe("the verdict", () => {
     expect(problems.map(({ what }) => what)).toEqual([
       "n1 cannot reach n3 at 10.0.0.3:7180: timeout",
     ]);
-    expect(problems[0]?.advice).toContain(
+    // n2 reaches it, so it is not to be replaced.
+    expect(problems[0]?.advice).toMatch(/^n3 is running: check .* peer list\.$/);
+    expect(judge([report("n1", { members })]).problems[0]?.advice).toContain(
       "start another node under its id with an empty directory.",
     );
-    const upgrade = {
-      release: "0.3.0",
-      final: "0.3.0",
-      identity: "",
-      awaited: null,
-      finalAt: null,
-    };
-    const final = judge([report("n1", { members, upgrade, version: "0.3.0" })]);
-    expect(final.problems[0]?.advice).toContain("or remove it: `kv member rm n3 --dead`");
   });
 
   test("a member that is being removed as dead is no problem any more", () => {
@@ -212,13 +205,10 @@ describe("the verdict", () => {
   test("a joining member that is not reached, as by a mistyped address, can be taken back", () => {
     const transfer = { stage: "planned", from: ["n1", "n2"], to: ["n1", "n2", "n3"] };
     const members = statusOf("n1").members.map((member) =>
-      member.id === "n1" ? member : { ...member, state: "unreachable" },
+      member.id === "n3" ? { ...member, state: "unreachable" } : member,
     );
     const { problems } = judge([report("n1", { members, transfer })]);
-    expect(problems.map(({ advice }) => advice.includes("`kv member rm n3 --yes`"))).toEqual([
-      false,
-      true,
-    ]);
+    expect(problems[0]?.advice).toContain("`kv member rm n3 --yes`");
   });
 
   test("a member that several do not reach is told once, with each reason", () => {

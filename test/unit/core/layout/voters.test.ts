@@ -39,13 +39,14 @@ test("members that leave keep their votes while those that stay cannot decide wi
 });
 
 test("a member is not taken for dead while its vote is needed", () => {
+  const { layout } = documentOf(IDS.slice(0, 3));
   const two = new Map(["n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
   const three = new Map(["n1", "n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
-  expect(() => checkVotesWithout([parseNodeId("n3")], { voters: two })).toThrow(
+  expect(() => checkVotesWithout([parseNodeId("n3")], { layout, voters: two })).toThrow(
     "without n3 too few members",
   );
-  expect(() => checkVotesWithout([parseNodeId("n3")], { voters: three })).not.toThrow();
-  expect(() => checkVotesWithout([], { voters: two })).not.toThrow();
+  expect(() => checkVotesWithout([parseNodeId("n3")], { layout, voters: three })).not.toThrow();
+  expect(() => checkVotesWithout([], { layout, voters: two })).not.toThrow();
 });
 
 test("no living member loses its vote so that a dead one would be needed", () => {
@@ -65,4 +66,12 @@ test("no living member loses its vote so that a dead one would be needed", () =>
   }
   const without = changedDocument(document, { kind: "retire", id: N3 });
   expect(changedDocument(without, { kind: "retire", id: N2 }).voters?.size).toBe(1);
+});
+
+test("removing 2 of 3 members as dead is refused with the way out, not with advice to wait", () => {
+  const ids = IDS.slice(0, 3);
+  const document = { ...documentOf(ids), voters: new Map(ids.map((id) => [id, "0".repeat(16)])) };
+  expect(() => changedDocument(document, { ...NO_PLAN, dead: [N2, N3] })).toThrow(
+    /^removing n2, n3 needs a majority of the 3 members, and only 1 would be left.*empty data directory/,
+  );
 });

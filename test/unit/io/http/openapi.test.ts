@@ -72,7 +72,7 @@ function bodyOf({ method, path }: Operation): string | undefined {
   if (method === "POST") return '{"operations": []}';
   if (method !== "PUT") return undefined;
   if (path.includes("{release}")) return undefined;
-  if (path.includes("{id}")) return '{"address": "127.0.0.1:1"}';
+  if (path.includes("{id}")) return '{"address": "127.0.0.1:2"}';
   return path.includes("{key}") ? "value" : "{}";
 }
 

@@ -31,7 +31,12 @@ test("a change counts only after a while if the member that made it cannot store
     clock: time.clock(),
     documents: { current, adopt: () => Promise.reject(full) },
     // Everybody has the document that this member still goes by.
-    membership: { counts: () => undefined, isAtLeast: () => true, isSpread: true },
+    membership: {
+      answerOf: () => undefined,
+      counts: () => undefined,
+      isAtLeast: () => true,
+      isSpread: true,
+    },
     rng: new SeededRng(1),
     store: { directory: { state: { startEpoch: 1 } } } as unknown as ConstructorParameters<
       typeof MajorityChanges

@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
-import { parseZone } from "../../../../src/core/ids.ts";
+import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
 import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
-import { additionOf } from "../../../../src/simulation/founders.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
+import { additionOf, documentOf } from "../../../../src/simulation/founders.ts";
+import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const A = parseZone("a");
 
@@ -30,4 +31,38 @@ test("a node that stands in another zone than the one it is added in is refused 
   const member = { id: n4.id, zone: A, address: { host: "n4", port: 1 } };
   await cluster.run(n1.change({ kind: "add-member", member }));
   await cluster.time.runUntil(() => n1.document.layout.isFullMember(n4.id));
+});
+
+test("a node of another cluster is not added, and keeps serving its own keys", async () => {
+  const cluster = await VirtualCluster.open();
+  await cluster.coordinator();
+  const [n1, n4] = [cluster.node(1), cluster.machine()];
+  n4.toldDocument = documentOf([n4.id]);
+  await cluster.run(n4.start());
+  await cluster.time.runUntil(() => n4.document.finality !== undefined);
+  await cluster.run(n4.put("k", "mine"));
+  const error = await cluster.errorOf(n1.change(additionOf(n4)));
+  expect(error.code).toBe("members-refused");
+  expect(error.message).toContain("the node at n4:1 belongs to another cluster");
+  expect(n1.document.layout.transfer).toBeUndefined();
+  // The members go on dialling a node for a while after it has left.
+  await cluster.time.advance(5_000);
+  expect(valueOf(await cluster.run(n4.get("k")))).toBe("mine");
+});
+
+test("the peer address of a member is refused for another node, unless that member is dead", async () => {
+  const cluster = await VirtualCluster.open();
+  const [n1, n3] = [cluster.node(1), cluster.node(3)];
+  const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "n3", port: 1 } };
+  for (const change of [
+    { kind: "add-member", member } as const,
+    { ...NO_PLAN, join: [member], leave: [n3.id] },
+  ]) {
+    const { code, message } = await cluster.errorOf(n1.change(change));
+    expect(code).toBe("members-refused");
+    expect(message).toContain("n3:1 is already the peer address of n3");
+  }
+  n3.kill();
+  const { layout } = await cluster.run(n1.change({ ...NO_PLAN, join: [member], dead: [n3.id] }));
+  expect(layout.transfer?.to.map(({ id }) => id)).toEqual(["n1", "n2", "n4"]);
 });

@@ -6,6 +6,7 @@ import { isFinal } from "../../../../core/layout/finality.ts";
 import { epochHashText } from "../../../../core/layout/layout.ts";
 import type { Member } from "../../../../core/layout/layout.ts";
 import { obstacleTo } from "../../../../core/layout/programs.ts";
+import { refusalKindOf } from "../../../../core/membership/refusal-kind.ts";
 import { wantedBy } from "../../../../core/plans/wanted.ts";
 import { FINAL_RELEASE } from "../../../../core/releases/features.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
@@ -44,6 +45,7 @@ export function clusterJson(view: NodeView): object {
         releaseSince: timeText(since.get(member.id)),
         state: state.kind,
         reason: "reason" in state ? state.reason : null,
+        refusal: state.kind === "unreachable" ? (refusalKindOf(state.reason) ?? null) : null,
         suspectMs: state.kind === "suspect" ? Math.round(state.forMs) : null,
         clockOffsetMs: clockOffset === undefined ? null : Math.round(clockOffset.offsetMs),
       };

@@ -17,7 +17,11 @@ const OUT_OF_SERVICE: ReadonlyMap<NodeView["state"], string> = new Map([
  */
 export function objectionTo(view: NodeView): KvError | undefined {
   const why = OUT_OF_SERVICE.get(view.state);
-  if (why !== undefined) return new KvError("starting-or-draining", why);
+  if (why !== undefined) {
+    // A wrong secret or peer list keeps a node in `starting` for ever, and only this detail names the cause.
+    const cause = view.state === "starting" && view.cutOff !== undefined ? `: ${view.cutOff}` : "";
+    return new KvError("starting-or-draining", `${why}${cause}`);
+  }
   if (view.clockProblem !== undefined) return new KvError("clock-unsafe", view.clockProblem);
   if (view.cutOff !== undefined) return new KvError("cut-off", view.cutOff);
   return undefined;

@@ -1,0 +1,30 @@
+import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import { refusalKindOf } from "../core/membership/refusal-kind.ts";
+import type { RefusalKind } from "../core/membership/refusal-kind.ts";
+
+type MemberStatus = ClusterStatus["members"][number];
+
+/** Why the process at the member's address refuses the connection; undefined: it does not, as far as is known. */
+export function refusalOf({ reason, refusal }: MemberStatus): string | undefined {
+  if (refusal !== undefined) return refusal ?? undefined;
+  // Releases up to 0.5.0 report only the sentence.
+  return refusalKindOf(reason ?? "");
+}
+
+const REMEDIES: Readonly<Record<RefusalKind, (node: string) => string>> = {
+  secret: (node) =>
+    `The secrets differ: restart ${node} with the cluster's current secret (--secret-file).`,
+  "other-cluster": (node) =>
+    `The --peers list of ${node} leads to another cluster: restart it with the right --peers and --cluster-id.`,
+  "other-node": (node) =>
+    `The --peers list of ${node} has wrong ids or addresses: restart it with the members that \`kv member ls\` shows.`,
+  "peer-list": (node) =>
+    `The --peers list of ${node} differs from the members' list: restart it with the members that \`kv member ls\` shows.`,
+};
+
+/** What to correct on a node that the members refuse. @returns undefined if none refuses it */
+export function remedyForRefused({ members, node }: ClusterStatus): string | undefined {
+  const kinds = new Set(members.map(refusalOf));
+  const remedies = Object.entries(REMEDIES).filter(([kind]) => kinds.has(kind));
+  return remedies.length === 0 ? undefined : remedies.map(([, remedy]) => remedy(node)).join(" ");
+}

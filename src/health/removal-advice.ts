@@ -1,0 +1,79 @@
+import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import { newBucket } from "../core/buckets/bucket-properties.ts";
+import { majority } from "../core/buckets/bucket.ts";
+import { parseBucketName, parseNodeId } from "../core/ids.ts";
+import { dataAtStake, goesOnWithoutQuorum, movesWithoutSource } from "../core/layout/at-stake.ts";
+import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import { mayPlan } from "./may-plan.ts";
+import { namesText } from "./names.ts";
+import { layoutOf } from "./placement.ts";
+
+/** The most buckets that an advised command names. */
+const BUCKETS_NAMED_MAX = 8;
+
+/** Whether enough members are up to change the cluster configuration, as this node sees them. */
+export function canChange(status: ClusterStatus): boolean {
+  const { members, transfer } = status;
+  const voters = members.filter(
+    ({ id }) => (transfer?.from.includes(id) ?? true) && transfer?.dead?.includes(id) !== true,
+  );
+  const up = voters.filter(({ state }) => state !== "unreachable").length;
+  return up >= (mayPlan(status) ? majority(voters.length) : voters.length);
+}
+
+/** What to do if a member is gone for good. It names only a command that the cluster accepts in this state. */
+export function goneAdvice(id: string, status: ClusterStatus): string {
+  const replace = "If it is gone for good, start another node under its id with an empty directory";
+  if (!mayPlan(status)) return `${replace}.`;
+  if (!canChange(status)) return `${replace}; no member can be removed while a majority is down.`;
+  const document = documentOf(status);
+  if (document === undefined || movesWithoutSource(document)) return `${replace}.`;
+  const isLossy = dataAtStake(document, [parseNodeId(id)]).length > 0;
+  const flags = isLossy ? "--accept-data-loss --yes" : "--yes";
+  const loss = isLossy ? ", which loses the writes that only dead members acknowledged" : "";
+  const { left, tooLarge } = without(id, status);
+  if (tooLarge.length === 0) {
+    return `${replace}, or remove it${loss}: \`kv member rm ${id} --dead ${flags}\`.`;
+  }
+  if (left === 0 || tooLarge.length > BUCKETS_NAMED_MAX) return `${replace}.`;
+  const names = namesText(tooLarge.map((name) => `'${name}'`));
+  const sizes = tooLarge.map((name) => `${name}=${left}`).join(",");
+  return `${replace}, or remove it and lower N of ${names} to ${left}${loss}: \`kv plan make --dead ${id} --n ${sizes} ${flags}\`.`;
+}
+
+/** What to do if a joining node should not join. It names only a command that the cluster accepts in this state. */
+export function cancelJoinAdvice(id: string, status: ClusterStatus): string {
+  const unwanted = "If it should not join, or not at this address,";
+  if (!canChange(status)) return `${unwanted} the change can be cancelled once the members are up.`;
+  const document = documentOf(status);
+  const isLocked = (holds: (document: ClusterDocument) => boolean): boolean =>
+    document !== undefined && holds(document);
+  if (without(id, status).tooLarge.length === 0 && !isLocked(movesWithoutSource)) {
+    return `${unwanted} \`kv member rm ${id} --yes\` cancels its join.`;
+  }
+  return isLocked(goesOnWithoutQuorum)
+    ? "The plan cannot be cancelled any more: if the node is gone, start another one under its id with an empty directory."
+    : `${unwanted} \`kv plan cancel\` cancels the whole plan.`;
+}
+
+/** How many members would be left without this one, and which buckets keep more replicas than that. */
+function without(
+  id: string,
+  { buckets, members, transfer }: ClusterStatus,
+): { readonly left: number; readonly tooLarge: readonly string[] } {
+  const staying = transfer?.to ?? members.map((member) => member.id);
+  const left = staying.filter((other) => other !== id).length;
+  const tooLarge = buckets.filter(({ n, next }) => (next?.n ?? n) > left).map(({ name }) => name);
+  return { left, tooLarge };
+}
+
+/** The cluster configuration with one bucket of each size. @returns undefined if the placement is not known */
+function documentOf(status: ClusterStatus): ClusterDocument | undefined {
+  const layout = layoutOf(status);
+  if (layout === undefined) return undefined;
+  const sizes = new Map(status.buckets.map((one) => [`${one.n} ${one.r} ${one.w}`, one]));
+  const buckets = [...sizes.values()].map(
+    ({ n, name, r, w }) => [parseBucketName(name), { ...newBucket({}, n), n, r, w }] as const,
+  );
+  return { version: status.documentVersion, layout, buckets: new Map(buckets), removed: new Set() };
+}

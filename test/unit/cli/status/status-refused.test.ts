@@ -1,0 +1,99 @@
+import { expect, test } from "vitest";
+import type { ClusterStatus } from "../../../../src/client/client.ts";
+import { judge } from "../../../../src/health/judge.ts";
+import type { EndpointReport } from "../../../../src/health/report.ts";
+import { statusOf } from "../../../support/processes/cluster-status.ts";
+
+type Member = ClusterStatus["members"][number];
+
+const SECRET = "refused: the peer does not accept this node's secret";
+const PEER_LIST = "refused: epoch 1-fdaee8a5 is not 1-16d9f090: the peer lists differ";
+
+function report(node: string, fields: Partial<ClusterStatus> = {}): EndpointReport {
+  const status = statusOf(node, { documentVersion: 3, ...fields });
+  const isReady = status.state === "ready" && typeof status.cutOff !== "string";
+  return { endpoint: node, state: isReady ? "ready" : "not-ready", status, reason: null };
+}
+
+/** The members as a node sees them that reaches none of the others. */
+function unreachable(node: string, fields: Partial<Member>): readonly Member[] {
+  return statusOf(node).members.map((member) =>
+    member.id === node ? member : { ...member, state: "unreachable", ...fields },
+  );
+}
+
+function finalWith(identity: string): Partial<ClusterStatus> {
+  return {
+    upgrade: { release: "0.1.0", final: "0.1.0", identity, awaited: null, finalAt: null },
+  };
+}
+
+test.each([
+  ["the old secret", "starting", { refusal: "secret" }, "current secret"],
+  ["a secret that was retired while it ran", "ready", { refusal: "secret" }, "current secret"],
+  ["the old secret (0.5.0)", "starting", { reason: SECRET }, "current secret"],
+  ["a stale --peers", "starting", { refusal: "peer-list" }, "--peers list of c1 differs"],
+  ["a stale --peers (0.5.0)", "starting", { reason: PEER_LIST }, "--peers list of c1 differs"],
+  ["wrong ids in --peers", "starting", { refusal: "other-node" }, "wrong ids or addresses"],
+])(
+  "a coordinator-only node with %s is one problem that names the cause",
+  (_name, state, seen, cause) => {
+    const members = unreachable("c1", seen);
+    const c1 = report("c1", {
+      role: "coordinator",
+      state,
+      documentVersion: 1,
+      members,
+      cutOff: "",
+    });
+    for (const reports of [[c1], [report("n1"), report("n2"), c1]]) {
+      const { problems } = judge(reports);
+      expect(problems).toEqual([
+        expect.objectContaining({ node: "c1", advice: expect.stringContaining(cause) as unknown }),
+      ]);
+      expect(problems[0]?.advice).not.toContain("network");
+    }
+  },
+);
+
+test("a coordinator-only node with stale addresses is given the present list", () => {
+  const members = unreachable("c1", { peerAddress: "gone:1", reason: "ECONNREFUSED" });
+  const c1 = report("c1", { role: "coordinator", state: "starting", members });
+  expect(judge([report("n1"), c1]).problems.map(({ advice }) => advice)).toEqual([
+    expect.stringContaining("--peers n1=10.0.0.1:7180,n2=10.0.0.2:7180,n3=10.0.0.3:7180"),
+  ]);
+});
+
+test("a member with the old secret is told so, and nobody is told to replace it", () => {
+  const seen = { reason: SECRET, refusal: "secret" };
+  const members = statusOf("n1").members.map((member) =>
+    member.id === "n3" ? { ...member, state: "unreachable", ...seen } : member,
+  );
+  const n3 = report("n3", { members: unreachable("n3", seen), cutOff: "it reaches 1 of 3" });
+  const advice = judge([report("n1", { members }), n3]).problems.map((problem) => problem.advice);
+  expect(advice.join()).toContain("restart n3 with the cluster's current secret");
+  expect(advice.join()).not.toMatch(/network|empty directory/);
+});
+
+test("the refusal field decides whether a new node is refused, whatever the reason says", () => {
+  const verdictOn = (seen: Partial<Member>) =>
+    judge([report("n3", { state: "starting", members: unreachable("n3", seen) })]).problems[0]
+      ?.what;
+  expect(verdictOn({ reason: "reworded", refusal: "peer-list" })).toContain("is not a member");
+  expect(verdictOn({ reason: PEER_LIST, refusal: null })).not.toContain("is not a member");
+});
+
+test("a node of another cluster of the same name is one problem, and is to keep its data", () => {
+  const members = statusOf("n1")
+    .members.slice(0, 1)
+    .map((member) => ({ ...member, id: "n4" }));
+  const n4 = report("n4", { ...finalWith("b"), members, epochHash: "0", documentVersion: 9 });
+  const { problems } = judge([n4, report("n1", finalWith("a")), report("n2", finalWith("a"))]);
+  expect(problems).toEqual([
+    {
+      node: "n4",
+      what: "n4 belongs to another cluster of the same name (its identity is b, not a)",
+      advice: expect.stringContaining("Keep the data directory of n4") as unknown,
+    },
+  ]);
+});
