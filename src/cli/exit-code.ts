@@ -47,10 +47,13 @@ export class Interrupted extends Error {
   override readonly name = "Interrupted";
   /** Id of the write that was under way. */
   readonly writeId: string | undefined;
+  /** What becomes of the cluster change that was under way. */
+  readonly consequence: string | undefined;
 
-  constructor(cause: string, writeId?: string) {
+  constructor(cause: string, pending: Partial<Pick<Interrupted, "consequence" | "writeId">> = {}) {
     super(cause);
-    this.writeId = writeId;
+    this.writeId = pending.writeId;
+    this.consequence = pending.consequence;
   }
 }
 

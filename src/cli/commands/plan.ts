@@ -7,6 +7,7 @@ import type { KvCommand } from "../kv-command.ts";
 import { nodeIds, peers, replicaCounts, weights, zones } from "../member/arguments.ts";
 import type { Pairs } from "../member/arguments.ts";
 import { look } from "../status/follow.ts";
+import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import { makePlan, planned } from "../plan/make.ts";
 import type { PlanFlags } from "../plan/make.ts";
@@ -142,7 +143,7 @@ function addCancel(group: KvCommand, shell: Shell, exits: Exits): void {
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
       const { plan } = await planned(() => client.plan(options));
-      const status = await client.cancelPlan(options);
+      const status = await sentChange(client.cancelPlan(options), "kv plan show");
       await showPlan(output, status);
       await output.note(
         plan === null ? "nothing was under way" : `taken back: ${plannedText(plan)}`,

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { KvError } from "../../core/errors.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import { CliError, EXIT } from "../exit-code.ts";
+import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
@@ -78,7 +79,7 @@ function addFinalise(group: KvCommand, shell: Shell, exits: Exits): void {
       // The others may run a release that does not know the question.
       await using client = await openClient({ ...flags, endpoints: endpoint });
       const options = { timeoutMs: givenTimeout(self), signal: shell.signal };
-      await client.finaliseUpgrade(release, options);
+      await sentChange(client.finaliseUpgrade(release, options), "kv upgrade status");
       await output.note(`the upgrade to ${release} is final`);
       return EXIT.ok;
     }),

@@ -5,6 +5,7 @@ import { addressText } from "../../core/address.ts";
 import type { MemberChange } from "../../core/layout/member-change.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { CHANGE_MS_MAX } from "../key-options.ts";
+import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
@@ -51,7 +52,8 @@ export async function changeMembers(
     return EXIT.ok;
   }
   const deadline = performance.now() + (flags.timeout ?? Infinity);
-  const begun = await make(client, asked, { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal });
+  const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal };
+  const begun = await sentChange(make(client, asked, options), "kv member ls");
   const id = asked.kind === "add-member" ? asked.member.id : asked.id;
   await output.note(`the cluster has accepted the change: ${standing(begun, id)}`);
   if (begun.transfer === null || flags.wait !== true) {

@@ -133,7 +133,7 @@ export function errorLine(error: unknown): string {
 
 interface Described {
   readonly line: string;
-  /** How to repeat a write that is in doubt. `-q` does not silence it, because it is told nowhere else. */
+  /** What became of a write or a change that is in doubt. `-q` does not silence it, because it is told nowhere else. */
   readonly again?: readonly string[];
   readonly advice: readonly string[];
 }
@@ -143,7 +143,8 @@ function describe(error: unknown): Described {
     return { line: error.message, advice: error.advice === undefined ? [] : [error.advice] };
   }
   if (error instanceof Interrupted) {
-    const again = error.writeId === undefined ? [] : [repetition(error.writeId)];
+    const { consequence, writeId } = error;
+    const again = [writeId && repetition(writeId), consequence].filter((it) => it !== undefined);
     return { line: `interrupted (${error.message})`, again, advice: [] };
   }
   if (!(error instanceof KvError)) {

@@ -12,7 +12,7 @@ export async function underWriteId(
   try {
     return await write({ writeId, repeats: given !== undefined });
   } catch (error) {
-    throw error instanceof Interrupted ? new Interrupted(error.message, writeId) : error;
+    throw error instanceof Interrupted ? new Interrupted(error.message, { writeId }) : error;
   }
 }
 

@@ -5,6 +5,7 @@ import { isReached } from "../../health/plans/reached.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { CHANGE_MS_MAX } from "../key-options.ts";
 import { follow } from "../status/follow.ts";
+import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
@@ -43,7 +44,7 @@ export async function makePlan(
     return EXIT.ok;
   }
   checkConfirmed(given, flags);
-  const begun = await client.makePlan(given, options);
+  const begun = await sentChange(client.makePlan(given, options), "kv plan show");
   if (output.forPrograms) await showPlan(output, begun);
   if (begun.plan === null) {
     await output.note("the cluster is as you want it, and nothing is under way");

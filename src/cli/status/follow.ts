@@ -2,13 +2,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { KvClient } from "../../client/client.ts";
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import { CliError, EXIT } from "../exit-code.ts";
+import { PLAN_CONTINUES, withConsequence } from "../interrupted-change.ts";
 import type { Output } from "../output/output.ts";
 import { examine } from "./examine.ts";
+import { mayPlan } from "../../health/may-plan.ts";
 import { newestOf, progressOf, progressText } from "../../health/progress.ts";
 
 const LOOK_EVERY_MS = 1_000;
 /** Longest wait for one endpoint. */
 const LOOK_MS_MAX = 2_000;
+const CONTINUES = "The change continues by itself; `kv status` shows the progress.";
 
 interface FollowOptions {
   readonly endpoints: readonly string[];
@@ -28,21 +31,26 @@ export async function follow(
   { endpoints, since, deadline, signal, isBrief = false }: FollowOptions,
 ): Promise<ClusterStatus> {
   let noted = "";
-  for (;;) {
-    const statuses = await look(client, endpoints, signal);
-    const newest = newestOf(statuses);
-    const progress = isBrief ? progressOf(statuses)?.standing : progressText(statuses);
-    if (newest !== undefined && newest.documentVersion >= since && progress === undefined) {
-      return newest;
+  let hasPlans = true;
+  try {
+    for (;;) {
+      const statuses = await look(client, endpoints, signal);
+      const newest = newestOf(statuses);
+      if (newest !== undefined) hasPlans = mayPlan(newest);
+      const progress = isBrief ? progressOf(statuses)?.standing : progressText(statuses);
+      if (newest !== undefined && newest.documentVersion >= since && progress === undefined) {
+        return newest;
+      }
+      const news = progress ?? "no endpoint that answers knows of the change";
+      if (news !== noted) await output.note(news);
+      noted = news;
+      if (performance.now() + LOOK_EVERY_MS > deadline) {
+        throw new CliError(EXIT.unknown, `--timeout has passed: ${news}`, CONTINUES);
+      }
+      await sleep(LOOK_EVERY_MS, undefined, { signal });
     }
-    const news = progress ?? "no endpoint that answers knows of the change";
-    if (news !== noted) await output.note(news);
-    noted = news;
-    if (performance.now() + LOOK_EVERY_MS > deadline) {
-      const advice = "The change continues by itself; `kv status` shows the progress.";
-      throw new CliError(EXIT.unknown, `--timeout has passed: ${news}`, advice);
-    }
-    await sleep(LOOK_EVERY_MS, undefined, { signal });
+  } catch (error) {
+    throw withConsequence(error, hasPlans ? PLAN_CONTINUES : CONTINUES);
   }
 }
 

@@ -6,6 +6,7 @@ import { parseFileJson } from "../../../core/encoding/file-json.ts";
 import { fieldsOf } from "../../../core/encoding/json-fields.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { fileError } from "../../files/file-error.ts";
+import { sentChange } from "../../interrupted-change.ts";
 import { openClient } from "../../open-client.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout } from "../../key-options.ts";
@@ -47,7 +48,8 @@ export function addBucketRestore(group: KvCommand, shell: Shell, exits: Exits): 
       const restored: Bucket[] = [];
       for (const { name, given } of buckets) {
         const wanted = flags.ttl ? given : { ...given, ttlSeconds: null };
-        restored.push(await named(name, client.putBucket(name, wanted, options)));
+        const response = sentChange(client.putBucket(name, wanted, options), "kv bucket ls");
+        restored.push(await named(name, response));
         await output.note(`the cluster has the bucket '${name}'`);
       }
       await output.list({ buckets: restored }, restored, () => Promise.resolve());

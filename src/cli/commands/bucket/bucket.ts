@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { hasProperty, PROPERTIES } from "../../../core/buckets/bucket-properties.ts";
 import type { Bucket, BucketExpectation, BucketGiven } from "../../../client/client.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
+import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-change.ts";
 import { openClient } from "../../open-client.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout, CHANGE_MS_MAX } from "../../key-options.ts";
@@ -94,13 +95,18 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell, exits: E
       const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
       if (!isNew) await previewResize(client, output, { name, given, ...options });
       const expect: BucketExpectation = isNew ? "absent" : "present";
-      const bucket = await client.putBucket(name, given, { expect, ...options });
+      const bucket = await sentChange(
+        client.putBucket(name, given, { expect, ...options }),
+        `kv bucket show ${name}`,
+      );
       const isResizing = !isNew && given.n !== undefined && bucket.n !== given.n;
       const until = isResizing ? `; it keeps n=${bucket.n} until n=${given.n} is reached` : "";
       await output.note(`the cluster has the bucket '${name}'${until}`);
       await show(output, bucket);
       if (isResizing) {
-        const begun = await client.plan(options);
+        const begun = await client.plan(options).catch((error: unknown) => {
+          throw withConsequence(error, PLAN_CONTINUES);
+        });
         return await followPlan(client, begun, { flags, output, shell }, deadline);
       }
       return EXIT.ok;
@@ -166,10 +172,8 @@ function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
         );
       }
       await using client = await openClient(flags);
-      await client.removeBucket(name, {
-        timeoutMs: flags.timeout ?? CHANGE_MS_MAX,
-        signal: shell.signal,
-      });
+      const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
+      await sentChange(client.removeBucket(name, options), "kv bucket ls");
       if (output.forPrograms) await output.json({ name, removed: true });
       await output.note(`the cluster has removed the bucket '${name}'`);
       return EXIT.ok;
