@@ -1,12 +1,35 @@
+// The test suites, in three tiers:
+//   npm test          projects unit, conformance and *-quick
+//   .ci/run           those, and the projects *-ci
+//   npm run test:all  every project
+// A new test file belongs to `unit`, `conformance`, `sim` or `e2e` by its folder. The lists below move files to another tier.
 import { availableParallelism } from "node:os";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer } from "vitest/node";
 import type { TestSpecification } from "vitest/node";
 
-/** All of them: by default vitest leaves one idle. */
-const CORES = availableParallelism();
-/** Tests that measure how many requests a cluster serves, or how soon it does. A second cluster beside theirs would be measured, too. */
-const ALONE = [
+/** Unit tests that take seconds of CPU time: mostly long scenarios of whole clusters on virtual time. */
+const UNIT_CI = [
+  "test/unit/coordinator/minting/crowded-keys.test.ts",
+  "test/unit/core/layout/replica-set.test.ts",
+  "test/unit/node/document/{buckets,removed}.test.ts",
+  "test/unit/node/forgetting/forgetting-hazards.test.ts",
+  "test/unit/node/membership/{membership,sick-peers}.test.ts",
+  "test/unit/node/repair/{anti-entropy,crowded-repairs,returned-node}.test.ts",
+  "test/unit/node/resync/resync.test.ts",
+  "test/unit/node/stopping.test.ts",
+  "test/unit/node/transfer/*.test.ts",
+  "test/unit/node/upgrade/gone-back.test.ts",
+];
+
+const SIM_QUICK = ["test/sim/{clients,first,scenario,states,world}/*.test.ts"];
+const SIM_CI = ["test/sim/directed/directed.test.ts"];
+
+const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/one-fault.test.ts"];
+/** None of these may assert on elapsed time or throughput. */
+const E2E_CI = ["test/e2e/released.test.ts"];
+/** These assert on a cluster's availability or latency under load, so nothing else may run beside them. */
+const E2E_ALONE = [
   "test/e2e/members-under-load.test.ts",
   "test/e2e/upgrade.test.ts",
   "test/jepsen-like/pause-and-kill.test.ts",
@@ -14,13 +37,10 @@ const ALONE = [
   "test/jepsen-like/upgrade.test.ts",
 ];
 
-/** This file is short, but its faults take minutes. */
+/** A short file that runs for minutes. */
 const LONGEST = "test/jepsen-like/smoke.test.ts";
 
-/**
- * Starts the longest file first. On a fresh machine vitest starts with the largest files, and in the
- * end one core would be idle while the other runs the longest.
- */
+/** Without timings from an earlier run vitest orders files by size, and the longest would run last, on one core. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const sorted = await super.sort(files);
@@ -29,99 +49,62 @@ class LongestFirst extends BaseSequencer {
   }
 }
 
-/** What `npm test` plays of the simulator, and which real processes it starts: some of every kind, within a minute. */
-const FIRST_SIM = ["test/sim/first/*.test.ts"];
-const FIRST_E2E = [
-  "test/e2e/kv/kv.test.ts",
-  "test/e2e/released.test.ts",
-  "test/jepsen-like/one-fault.test.ts",
-];
+const IN_PROCESS = {
+  // By default vitest leaves one core idle.
+  maxWorkers: availableParallelism(),
+  setupFiles: ["test/support/seed.ts"],
+  // Timeouts only end a hang. They are far above what any test needs on a busy machine.
+  testTimeout: 120_000,
+  hookTimeout: 120_000,
+};
+
+const UNIT = {
+  ...IN_PROCESS,
+  // Unit tests mock no modules, so all files of a worker share one module graph.
+  isolate: false,
+  // The heap settings of `kv`, which suit virtual clusters too.
+  execArgv: ["--max-semi-space-size=32", "--no-allocation-site-pretenuring"],
+};
 
 const SIM = {
-  maxWorkers: CORES,
-  // How many processes a file starts at once.
+  maxWorkers: IN_PROCESS.maxWorkers,
+  // The number of simulator processes that one file starts at a time.
   maxConcurrency: 2,
   testTimeout: 1_800_000,
 };
 
-/** For tests that start real processes. */
+/** Tests that start real processes. Two files at a time keep two cores busy. */
 const E2E = {
-  // A run that cannot be repeated must show its values in full. Projects do not inherit this.
+  maxWorkers: 2,
+  sequence: { groupOrder: 1 },
+  // Such a run cannot be replayed, so a failure must print its values in full.
   chaiConfig: { truncateThreshold: 0 },
   globalSetup: ["test/support/processes/leftovers.ts"],
   testTimeout: 300_000,
   hookTimeout: 120_000,
 };
 
-/**
- * unit and conformance run in every `npm run verify`; sim runs whole clusters on virtual time; e2e starts
- * real processes, two files at a time, which keeps two cores busy; e2e-alone does so one file at a time.
- * `npm test` runs unit, conformance and what ends in -first, `npm run test:all` everything.
- */
+const PROJECTS = [
+  { ...UNIT, name: "unit", include: ["test/unit/**/*.test.ts"], exclude: UNIT_CI },
+  { ...UNIT, name: "unit-ci", include: UNIT_CI },
+  { ...IN_PROCESS, name: "conformance", include: ["test/conformance/**/*.test.ts"] },
+  { ...SIM, name: "sim-quick", include: SIM_QUICK },
+  { ...SIM, name: "sim-ci", include: SIM_CI },
+  { ...SIM, name: "sim", include: ["test/sim/**/*.test.ts"], exclude: [...SIM_QUICK, ...SIM_CI] },
+  { ...E2E, name: "e2e-quick", include: E2E_QUICK },
+  { ...E2E, name: "e2e-ci", include: E2E_CI },
+  {
+    ...E2E,
+    name: "e2e",
+    include: ["test/e2e/**/*.test.ts", "test/jepsen-like/**/*.test.ts"],
+    exclude: [...E2E_QUICK, ...E2E_CI, ...E2E_ALONE],
+  },
+  { ...E2E, name: "e2e-alone", include: E2E_ALONE, maxWorkers: 1, sequence: { groupOrder: 2 } },
+];
+
 export default defineConfig({
   test: {
     sequence: { sequencer: LongestFirst },
-    projects: [
-      {
-        test: {
-          name: "unit",
-          include: ["test/unit/**/*.test.ts"],
-          // These tests use pure functions and fakes of their own, so all files can share modules that are loaded once.
-          isolate: false,
-          setupFiles: ["test/support/seed.ts"],
-          maxWorkers: CORES,
-          // Some tests run whole clusters on virtual time, which takes seconds on a busy machine.
-          testTimeout: 30_000,
-        },
-      },
-      {
-        test: {
-          name: "conformance",
-          include: ["test/conformance/**/*.test.ts"],
-          setupFiles: ["test/support/seed.ts"],
-          maxWorkers: CORES,
-          testTimeout: 20_000,
-        },
-      },
-      {
-        test: { ...SIM, name: "sim-first", include: FIRST_SIM },
-      },
-      {
-        test: {
-          ...SIM,
-          name: "sim",
-          include: ["test/sim/**/*.test.ts"],
-          exclude: FIRST_SIM,
-        },
-      },
-      {
-        test: {
-          ...E2E,
-          name: "e2e-first",
-          include: FIRST_E2E,
-          maxWorkers: 2,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        test: {
-          ...E2E,
-          name: "e2e",
-          include: ["test/e2e/**/*.test.ts", "test/jepsen-like/**/*.test.ts"],
-          exclude: [...ALONE, ...FIRST_E2E],
-          maxWorkers: 2,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        test: {
-          ...E2E,
-          name: "e2e-alone",
-          include: ALONE,
-          fileParallelism: false,
-          sequence: { groupOrder: 2 },
-        },
-      },
-    ],
+    projects: PROJECTS.map((test) => ({ test })),
   },
 });

@@ -4,38 +4,35 @@ import { connect } from "node:net";
 import type { AddressInfo } from "node:net";
 import { TLSSocket } from "node:tls";
 import { Client } from "undici";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import type { HttpApi, HttpApiOptions } from "../../src/node/io/http/http-api.ts";
 import { send } from "../support/http/raw-http.ts";
 import { needs } from "../support/needs.ts";
 import { fetchFrom, openApi } from "../unit/io/http/api.ts";
 import { certified } from "./support/certified.ts";
 
-const HEADERS_TIMEOUT_MS = 300;
-
 describe.skipIf(!needs("openssl"))("a server that takes connections with and without TLS", () => {
-  let server: Server;
-  let port: number;
-  let ca: string;
-
-  beforeAll(async () => {
+  async function listen(
+    headersTimeout = 60_000,
+  ): Promise<{ server: Server; port: number; ca: string }> {
     const [certificates] = await certified("IP:127.0.0.1");
-    ca = certificates.credentials.ca ?? "";
-    server = certificates.createServer({ headersTimeout: HEADERS_TIMEOUT_MS, plainToo: true });
+    const server = certificates.createServer({ headersTimeout, plainToo: true });
     server.on("request", (request, response) => {
       response.setHeader("tls", String(request.socket instanceof TLSSocket));
       request.pipe(response);
     });
     server.listen(0, "127.0.0.1");
     await once(server, "listening");
-    port = (server.address() as AddressInfo).port;
-  });
-  afterAll(() => {
-    server.closeAllConnections();
-    server.close();
-  });
+    onTestFinished(() => {
+      server.closeAllConnections();
+      server.close();
+    });
+    const { port } = server.address() as AddressInfo;
+    return { server, port, ca: certificates.credentials.ca ?? "" };
+  }
 
   test("tells them apart, and loses no byte of either", async () => {
+    const { port, ca } = await listen();
     const body = Buffer.alloc(3 * 1024 * 1024, "quorate");
     for (const [protocol, isSecure] of [
       ["http", "false"],
@@ -52,6 +49,7 @@ describe.skipIf(!needs("openssl"))("a server that takes connections with and wit
   });
 
   test("takes a request that comes byte by byte", async () => {
+    const { port } = await listen();
     const socket = connect(port, "127.0.0.1");
     for (const byte of "GET / HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\r\n") {
       socket.write(byte);
@@ -63,6 +61,7 @@ describe.skipIf(!needs("openssl"))("a server that takes connections with and wit
   });
 
   test("ends connections that say nothing", async () => {
+    const { server, port } = await listen(100);
     const [silent, ended] = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
     ended.end();
     await Promise.all([silent, ended].map((socket) => once(socket.resume(), "close")));

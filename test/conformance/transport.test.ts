@@ -17,6 +17,7 @@ import { drain } from "../support/virtual/virtual-cluster.ts";
 import { membersOnLoopback, openPeer, until } from "./support/peers.ts";
 import { transportSuite } from "./transport.suite.ts";
 import type { TransportLimits, TransportWorld } from "./transport.suite.ts";
+import { tickClock } from "./support/tick-clock.ts";
 
 transportSuite("in process", async (nodes, limits) => {
   const address = { host: "localhost", port: 1 };
@@ -81,7 +82,7 @@ async function socketWorld(
       return transport;
     },
     refusals: (node, bound) => telemetries.get(node)?.count("refused", bound) ?? 0,
-    now: () => systemClock.now(),
+    now: () => tickClock.now(),
     until,
     close: async () => {
       for (const transport of opened) await transport.close();

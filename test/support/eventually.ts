@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-const POLL_MS = 5;
+const POLL_MS = 2;
 /** Counts polls, not time: a machine that stalls uses none of them up. */
-const POLLS_MAX = 3_000;
+const POLLS_MAX = 6_000;
 
 /** Retries an assertion until it passes. The limit only ends a hang, with the assertion's own message. */
 export async function eventually<T>(assertion: () => T | Promise<T>): Promise<T> {

@@ -10,7 +10,6 @@ import { payloadBytesMax } from "../../../src/core/messages/request.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";
 import type { PeerTransport } from "../../../src/node/io/peer/peer-transport.ts";
-import { systemClock } from "../../../src/node/io/system-clock.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 import {
   ask,
@@ -38,6 +37,7 @@ import {
   requestText,
   upgradeText,
 } from "../support/raw-peer.ts";
+import { tickClock } from "../support/tick-clock.ts";
 
 const MiB = 1024 * 1024;
 const PAYLOAD_BYTES_MAX = payloadBytesMax(VALUE_BYTES_MAX);
@@ -254,7 +254,7 @@ describe("connections", () => {
     const dribble = async (socket: Socket, answer: Buffer): Promise<void> => {
       for (const byte of answer) {
         socket.write(Buffer.of(byte));
-        await sleep(systemClock, 30);
+        await sleep(tickClock, 30);
       }
     };
     await using slow = await openFakePeer({
@@ -277,8 +277,8 @@ describe("connections", () => {
     });
     await connected(dialler.transport, TWO);
     expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
-    const quietUntil = systemClock.now() + 200;
-    await until("it was quiet", () => systemClock.now() > quietUntil);
+    const quietUntil = tickClock.now() + 200;
+    await until("it was quiet", () => tickClock.now() > quietUntil);
     expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
     expect(fake.sockets).toHaveLength(1);
   });
@@ -455,13 +455,13 @@ describe("connections", () => {
   test("whoever goes by a member's name and is refused for ever new reasons does not fill the log", async () => {
     const { members, two } = await pair();
     await using listener = await openPeer(two, members);
-    const begun = systemClock.now();
+    const begun = tickClock.now();
     for (let i = 0; i < 20; i++) {
       using raw = await RawDialler.open(two.address);
       const said = { ...hello(ONE, TWO, members), "kv-peer-cluster": `cluster-${i}` };
       expect((await raw.upgrade(said, "no proof")).status).toBe(403);
     }
-    const seconds = Math.ceil((systemClock.now() - begun) / 1_000);
+    const seconds = Math.ceil((tickClock.now() - begun) / 1_000);
     const refusals = listener.telemetry.lines.filter(({ message }) => message === "peer refused");
     expect(refusals.length).toBeLessThanOrEqual(seconds);
   });

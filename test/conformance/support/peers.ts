@@ -1,4 +1,3 @@
-import { vi } from "vitest";
 import { ClusterSecret } from "../../../src/core/access/cluster-secret.ts";
 import type { Secret } from "../../../src/core/access/cluster-secret.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
@@ -14,14 +13,11 @@ import type { Reply, RequestHandler } from "../../../src/ports/transport.ts";
 import type { Certificates } from "../../../src/node/io/certificates.ts";
 import { PeerTransport } from "../../../src/node/io/peer/peer-transport.ts";
 import type { PeerTransportOptions } from "../../../src/node/io/peer/peer-transport.ts";
-import { systemClock } from "../../../src/node/io/system-clock.ts";
 import { systemRng } from "../../../src/node/io/system-rng.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
-
-/** The longest wait for something that happens on real sockets; far more than it takes. */
-const SOCKET_WAIT_MS = 8_000;
-const POLL_MS = 2;
+import { eventually } from "../../support/eventually.ts";
+import { tickClock } from "./tick-clock.ts";
 
 export const ONE = parseNodeId("n1");
 export const TWO = parseNodeId("n2");
@@ -36,10 +32,9 @@ export const VALUE_BYTES_MAX = 1024 * 1024;
 
 /** Waits for what real sockets will bring about. */
 export async function until(what: string, condition: () => boolean): Promise<void> {
-  const check = (): void => {
-    if (!condition()) throw new Error(`it did not come about that ${what}`);
-  };
-  await vi.waitFor(check, { timeout: SOCKET_WAIT_MS, interval: POLL_MS });
+  await eventually(() => {
+    if (!condition()) throw new Error(`timed out waiting until ${what}`);
+  });
 }
 
 /** Members on free ports of loopback. */
@@ -112,7 +107,7 @@ export async function openPeer(
       ...options,
     },
     {
-      clock: systemClock,
+      clock: tickClock,
       rng: systemRng(),
       telemetry,
       certificates,
@@ -132,7 +127,7 @@ export async function openPeer(
 export function ask(transport: PeerTransport, to: NodeId, payload: Uint8Array | string): Reply[] {
   const replies: Reply[] = [];
   transport.send(to, {
-    deadline: systemClock.now() + LONG_MS,
+    deadline: tickClock.now() + LONG_MS,
     encode: (writer) => writer.bytes(typeof payload === "string" ? utf8(payload) : payload),
     onReply: (reply) => replies.push(reply),
   });

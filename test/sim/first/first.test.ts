@@ -4,11 +4,11 @@ import { hunt, playable } from "../campaigns/mutants.ts";
 import { sim } from "../campaigns/sim-process.ts";
 
 /** For each mode. The suites beside this folder play hundreds. */
-const SEEDS = 10;
+const SEEDS = 5;
 /** Of all modes. */
 const UPGRADES = 8;
-/** Mutants that are caught within so few seeds are caught within seconds. */
-const BUDGET_MAX = 20;
+/** One for each mode, caught within seconds. ../mutants.test.ts plays all of them. */
+const QUICK_MUTANTS = ["replica-keeps-the-older", "context-ignored", "condition-checked-before"];
 
 describe("whole clusters on virtual time", () => {
   test.concurrent.for(["lww", "siblings", "strong"])(
@@ -31,7 +31,7 @@ describe.skipIf(!needsFormer())("clusters of two releases", () => {
 });
 
 describe("builds that are broken on purpose are caught", () => {
-  const quick = playable().filter(([, { seeds = Infinity }]) => seeds <= BUDGET_MAX);
+  const quick = playable().filter(([name]) => QUICK_MUTANTS.includes(name));
 
   test.concurrent.for(quick)("%s", async ([name, mutant], { expect }) => {
     const { caught, output } = await hunt(name, mutant);

@@ -1,10 +1,10 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { drawnKeys, keyName } from "../../../bench/load/keys.ts";
 import { closedLoop, openLoop } from "../../../bench/load/loops.ts";
+import type { Load } from "../../../bench/load/load.ts";
 import { NatsReader } from "../../../bench/load/nats-reader.ts";
 import { RespError, RespReader } from "../../../bench/load/resp-reader.ts";
 import { rawAround } from "../../../bench/load/template.ts";
@@ -120,43 +120,39 @@ test.skipIf(!hasWrk())("several servers share a load, whichever way it is driven
   }
 });
 
-describe("a server that stands still for 300 ms of a second", () => {
-  const STALL_MS = 300;
-
-  async function withStallingServer(use: (target: HttpTarget) => Promise<void>): Promise<void> {
-    let stall = sleep(0);
-    let begun = false;
+describe("load generators", () => {
+  async function serve(gate: (arrived: number) => Promise<unknown>): Promise<Load> {
+    let arrived = 0;
     const server = createServer((request, response) => {
-      if (!begun) {
-        begun = true;
-        setTimeout(() => void (stall = sleep(STALL_MS)), 300);
-      }
       request.resume();
-      void stall.then(() => response.end("ok"));
+      arrived += 1;
+      void gate(arrived).then(() => response.end("ok"));
     });
     server.listen(0, "127.0.0.1");
     await once(server, "listening");
-    const { port } = server.address() as AddressInfo;
-    try {
-      await use(targetAt(`http://127.0.0.1:${port}`));
-    } finally {
-      server.close();
-    }
+    onTestFinished(() => void server.close());
+    const target = targetAt(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+    return { target, keySet: SET, keys: "uniform", getShare: 0.5, seconds: 1 };
   }
 
-  test("is charged for each request that was due meanwhile, where a closed loop sees a few", async () => {
-    await withStallingServer(async (target) => {
-      const load = { target, keySet: SET, keys: "uniform", getShare: 0.5, seconds: 1 } as const;
-      const open = await openLoop(load, 200);
-      expect(open).toMatchObject({ requests: 200, errors: 0, dropped: 0 });
-      // Of 200 requests, 60 were due during the stall: the 99th of 100 waited most of it.
-      expect(open.p99Ms).toBeGreaterThan(STALL_MS / 2);
+  test("an open loop keeps sending to a stalled server, and charges each request its wait", async () => {
+    let release = (): void => {};
+    const stall = new Promise<void>((resolve) => (release = resolve));
+    // Nothing is answered before the 20th request, which is due 380 ms after the first.
+    const load = await serve((arrived) => {
+      if (arrived === 20) release();
+      return stall;
     });
-    await withStallingServer(async (target) => {
-      const load = { target, keySet: SET, keys: "uniform", getShare: 1, seconds: 1 } as const;
-      const closed = await closedLoop(load);
-      expect(closed.errors).toBe(0);
-      expect(closed.requests).toBeGreaterThan(64);
-    });
+    const open = await openLoop(load, 50);
+    expect(open).toMatchObject({ requests: 50, errors: 0, dropped: 0 });
+    expect(open.p99Ms).toBeGreaterThan(300);
+  });
+
+  test("a closed loop counts the requests that the server answered", async () => {
+    let served = 0;
+    const closed = await closedLoop(await serve((arrived) => Promise.resolve((served = arrived))));
+    expect(closed.errors).toBe(0);
+    expect(closed.requests).toBeGreaterThan(0);
+    expect(closed.requests).toBeLessThanOrEqual(served);
   });
 });

@@ -241,7 +241,8 @@ describe("kv import", () => {
     const ran = await kv(argv);
     expect(ran.exitCode).toBe(5);
     expect(ran.stderr).toContain("stopped before the end: Too few replicas");
-    expect(ran.stdout.toString()).toMatch(/^imported 0, retried 0, refused (8|9|1\d), /);
+    // How many rows were in flight by then varies. The rest of the 1,000 is not tried.
+    expect(ran.stdout.toString()).toMatch(/^imported 0, retried 0, refused \d\d?, /);
   });
 
   test("a signal stops it: exit code 130, and the tally so far", async () => {

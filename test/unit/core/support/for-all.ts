@@ -32,7 +32,7 @@ function command(): string {
   const { testPath = "", currentTestName = "" } = expect.getState();
   const name = currentTestName.split(" > ").at(-1) ?? "";
   const pattern = name.replace(/[^\w -]/g, ".");
-  return `npx vitest run --project unit ${relative(process.cwd(), testPath)} -t '${pattern}'`;
+  return `npx vitest run ${relative(process.cwd(), testPath)} -t '${pattern}'`;
 }
 
 function commit(): string {

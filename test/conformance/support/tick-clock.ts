@@ -1,0 +1,21 @@
+import { systemClock } from "../../../src/node/io/system-clock.ts";
+import type { Clock } from "../../../src/ports/clock.ts";
+import { EventHeap } from "../../../src/testing/event-heap.ts";
+
+const timers = new EventHeap();
+let now = 0;
+
+setInterval(() => {
+  now += 1;
+  while ((timers.nextAt ?? Infinity) <= now) timers.take()?.();
+}, 1).unref();
+
+/**
+ * A clock for peers that share this process and talk over real sockets. It advances 1 ms per tick of the event loop,
+ * and sockets are polled between ticks. A stall of the machine counts as one tick, so it cannot cause a timeout.
+ */
+export const tickClock: Clock = {
+  ...systemClock,
+  now: () => now,
+  after: (delayMs, action) => timers.add(now + Math.max(0, delayMs), action),
+};
