@@ -93,16 +93,16 @@ export class Coordinator implements Operations {
     this.#writeRoom = new WriteRoom(options, modules);
     const shared = { ...modules, admission: this.#admission, writeRoom: this.#writeRoom };
     this.#listings = new Listings(shared);
+    const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
+    const write = (request: WriteRequest): Promise<WriteResult> => this.#write(request, request);
+    this.#batches = new Batches(options, { ...shared, operations: { read, write } });
     this.#followers = new Followers({
       ...shared,
-      operations: this,
+      batches: this.#batches,
       settle: (key, replicas) => this.#bringTogether(key, replicas),
       isEnding: () => modules.watches.isEnded,
     });
     this.#watcher = new Watcher({ ...shared, operations: this });
-    const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
-    const write = (request: WriteRequest): Promise<WriteResult> => this.#write(request, request);
-    this.#batches = new Batches(options, { ...shared, operations: { read, write } });
   }
 
   /** To be called before the first operation. */

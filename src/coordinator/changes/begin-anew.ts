@@ -16,7 +16,7 @@ import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { isLive } from "../../core/version/view.ts";
-import { askAll } from "./ask-all.ts";
+import { askAll, isLogStarting } from "./ask-all.ts";
 import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
 import { countsIn } from "./read-logs.ts";
 import { tell } from "./tell.ts";
@@ -39,6 +39,7 @@ export async function beginning(
   const request = { ...followed, since, fence: NO_STAMP, entriesMax: 0, withOutlines: false };
   const answers = await askAll<LogAnswer>(
     {
+      isRetried: isLogStarting,
       nodes,
       deadline,
       ask: (replica, _, onAnswer) =>
@@ -98,11 +99,13 @@ export async function tellAll(
     const merged = mergedOf(held);
     return anew.hasCopy || (merged !== undefined && isLive(merged, now));
   };
-  const { changes, open } = await tell(helds.filter(isNews), { replicasOf, now }, modules);
+  const { changes: all, open } = await tell(helds.filter(isNews), { replicasOf, now }, modules);
   const [failure] = open.values();
   if (failure !== undefined) throw failure;
-  const isOver = through === undefined && some.length === entries.length;
-  const after = some.length < entries.length ? some.at(-1)?.key : through;
+  const changes = await plan.fill(all);
+  const lastListed = some.length < entries.length ? some.at(-1)?.key : through;
+  const after = changes.length < all.length ? changes.at(-1)?.key : lastListed;
+  const isOver = after === undefined;
   return {
     changes,
     cursor: isOver

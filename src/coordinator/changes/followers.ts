@@ -1,17 +1,24 @@
-import { cursorText, cursorTooOld, parseCursor } from "../../core/changes/change-cursor.ts";
+import {
+  cursorText,
+  cursorTooOld,
+  isSnapshotCursor,
+  parseCursor,
+} from "../../core/changes/change-cursor.ts";
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import { KvError } from "../../core/errors.ts";
 import { stampOfMs } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
 import type { Instant } from "../../ports/clock.ts";
-import type { Change, ChangesRequest, ChangesResult, Operations } from "../../ports/operations.ts";
+import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission, AdmissionModules } from "../admission/admission.ts";
 import { stillRight } from "../admission/still-right.ts";
 import { Slots } from "../admission/slots.ts";
+import type { ReadValuesModules } from "../batching/read-values.ts";
 import { propertiesOf } from "../target.ts";
 import { beginning, canTellAll, tellAll } from "./begin-anew.ts";
+import { withValues } from "./change-values.ts";
 import type { News } from "./news.ts";
 import { planOf } from "./plan.ts";
 import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
@@ -21,22 +28,24 @@ import { Tails } from "./tails.ts";
 
 /** How many followers may wait on this node. */
 const FOLLOWERS_MAX = 10_000;
+/** Pages made at a time: each may ask every member for a thousand keys. Other subscribers wait. */
+const LOG_PAGES_MAX = 64;
+/**
+ * Pages of snapshots have a queue of their own. A replica lists four pages at a time, so further ones would only use up
+ * their timeout waiting there.
+ */
+const SNAPSHOT_PAGES_MAX = 4;
 /** All replicas get a write within moments. Who waits for them hears of it once. */
 const GATHER_MS = 20;
 /** A member that restarts is back by then. One that is away for longer is done without. */
 const RESTART_MS_MAX = 60_000;
 /** Nodes may disagree by so much on what has been forgotten. */
 const FORGOTTEN_MARGIN_MS = 60_000;
-/** Values read at a time. */
-const READS_MAX = 16;
-/** Bytes of the values in one answer, which has at least one. */
-const VALUES_BYTES_MAX = 2 * 1024 * 1024;
 
-interface FollowersModules extends Omit<ChangesModules, "settle"> {
+interface FollowersModules extends Omit<ChangesModules, "settle">, ReadValuesModules {
   readonly admission: Admission;
   readonly document: () => ClusterDocument;
   readonly news: News;
-  readonly operations: Pick<Operations, "read">;
   readonly rightToAct: AdmissionModules["rightToAct"];
   readonly settle: ChangesModules["settle"];
   readonly telemetry: Telemetry;
@@ -48,7 +57,8 @@ interface FollowersModules extends Omit<ChangesModules, "settle"> {
 export class Followers {
   readonly #modules: FollowersModules;
   readonly #slots: Slots;
-  readonly #answers: SharedAnswers;
+  readonly #logPages: SharedAnswers;
+  readonly #snapshotPages: SharedAnswers;
   readonly #tails: Tails;
   /** Since when members have been silent. */
   readonly #silentSince = new Map<NodeId, Instant>();
@@ -59,7 +69,8 @@ export class Followers {
       { bound: "followersMax", max: FOLLOWERS_MAX, what: "followers" },
       modules,
     );
-    this.#answers = new SharedAnswers(modules);
+    this.#logPages = new SharedAnswers(LOG_PAGES_MAX, modules);
+    this.#snapshotPages = new SharedAnswers(SNAPSHOT_PAGES_MAX, modules);
     this.#tails = new Tails(modules);
   }
 
@@ -80,7 +91,9 @@ export class Followers {
         // Before the logs are read, which may not show what changes meanwhile.
         heard.reset();
         const asked = { ...request, since };
-        const page = await this.#answers.answer(asked, gatherMs, () => this.#page(asked));
+        const isSnapshot = since === undefined || (since !== "now" && isSnapshotCursor(since));
+        const pages = isSnapshot ? this.#snapshotPages : this.#logPages;
+        const page = await pages.answer(asked, gatherMs, () => this.#page(asked));
         startCursor ??= page.startCursor;
         const result = { ...page, startCursor };
         const leftMs = until - clock.now();
@@ -112,10 +125,10 @@ export class Followers {
     return admission.run(asked, async (deadline) => {
       const followed = { bucket, prefix: request.prefix };
       const { version } = document();
-      const plan = planOf(document(), { followed, limit: request.limit, deadline });
-      const { changes, cursor, start, isCurrent } = await (request.withValues
-        ? this.#withValues(request, plan)
-        : this.#next(request.since, plan));
+      const fill: ChangesPlan["fill"] = async (changes) =>
+        request.withValues ? withValues(changes, { request, deadline }, this.#modules) : changes;
+      const plan = planOf(document(), { followed, limit: request.limit, deadline, fill });
+      const { changes, cursor, start, isCurrent } = await this.#next(request.since, plan);
       const outcome = "not-applied";
       await stillRight({ version, outcome, until: deadline.endsAt }, this.#modules);
       const startCursor = start && cursorText(plan, start);
@@ -179,38 +192,4 @@ export class Followers {
     const forgotten = Math.min(horizon(), kept);
     if (fence < forgotten) throw cursorTooOld("deletes since then may have been forgotten");
   }
-
-  /** As many changes as have room in an answer with their values. */
-  async #withValues(request: ChangesRequest, plan: ChangesPlan): Promise<ChangesPage> {
-    for (let { limit } = plan; ;) {
-      const page = await this.#next(request.since, { ...plan, limit });
-      const changes: Change[] = [];
-      let bytes = 0;
-      for (let at = 0; at < page.changes.length && bytes < VALUES_BYTES_MAX; at += READS_MAX) {
-        const some = page.changes.slice(at, at + READS_MAX);
-        for (const change of await Promise.all(some.map((one) => this.#valueOf(one, request)))) {
-          if (bytes < VALUES_BYTES_MAX) changes.push(change);
-          bytes += bytesOf(change);
-        }
-      }
-      // The cursor stands behind the whole page, so what has no room must not be in it.
-      if (changes.length === page.changes.length) return { ...page, changes };
-      limit = changes.length;
-    }
-  }
-
-  /** The key as a reader finds it now, which may be newer. */
-  async #valueOf(change: Change, request: ChangesRequest): Promise<Change> {
-    const { key, version, expired, siblings } = change;
-    if (siblings.length === 0 && (version?.content === undefined || expired)) return change;
-    const { bucket, timeoutMs, requestId, traceparent } = request;
-    const asked = { bucket, key, timeoutMs, requestId, traceparent, r: undefined };
-    const found = await this.#modules.operations.read(asked);
-    return { key, version: found.version, expired: found.expired, siblings: found.siblings };
-  }
-}
-
-function bytesOf({ version, siblings }: Change): number {
-  const all = siblings.length > 0 ? siblings : [version];
-  return all.reduce((sum, one) => sum + (one?.content?.value.length ?? 0), 0);
 }

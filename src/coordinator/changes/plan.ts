@@ -23,6 +23,8 @@ export interface ChangesPlan extends CursorScope {
   /** Deletes are remembered for so long. */
   readonly deletesKeptMs: number;
   readonly deadline: Deadline;
+  /** Adds values if they were requested. Returns the first changes, as many as fit into the page: at least one. */
+  readonly fill: (changes: readonly Change[]) => Promise<readonly Change[]>;
 }
 
 export interface ChangesModules extends TellModules {
@@ -50,7 +52,7 @@ const PLACES = new WeakMap<ClusterDocument, Map<BucketName, Places>>();
 /** @throws KvError `bucket-not-found`, `changes-off` */
 export function planOf(
   document: ClusterDocument,
-  { followed, ...bounds }: Pick<ChangesPlan, "followed" | "limit" | "deadline">,
+  { followed, ...bounds }: Pick<ChangesPlan, "followed" | "limit" | "deadline" | "fill">,
 ): ChangesPlan {
   const { bucket } = followed;
   const { changesSince: since, deletesKeptSeconds } = propertiesOf(document, bucket);

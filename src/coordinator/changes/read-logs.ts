@@ -13,7 +13,7 @@ import type { LogAnswer, LogPosition } from "../../core/messages/changes.ts";
 import { keyOfRecordKey, partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { askAll } from "./ask-all.ts";
+import { askAll, isLogStarting } from "./ask-all.ts";
 import { lookUp } from "./look-up.ts";
 import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
 import { tell } from "./tell.ts";
@@ -47,11 +47,15 @@ export async function readLogs(
   const told = await tell(helds, { replicasOf: plan.replicasOf, now }, modules);
   const [failure] = told.open.values();
   if (told.changes.length === 0 && failure !== undefined) throw failure;
-  const open = new Set([...told.open.keys()].map((key) => latin1Text(keyOfRecordKey(key))));
+  const changes = await plan.fill(told.changes);
+  // The cursor must not pass a key that is left out of the page.
+  const unread = [...told.open.keys()].map(keyOfRecordKey);
+  const excess = told.changes.slice(changes.length).map(({ key }) => key);
+  const open = new Set([...unread, ...excess].map((key) => latin1Text(key)));
   const done = new Map([...shares].map(([node, share]) => [node, without(share, open)]));
   const isCurrent = [...done.values()].every(({ ended }) => ended);
   return {
-    changes: told.changes,
+    changes,
     cursor: {
       since: plan.since,
       fence: isCurrent && horizon > cursor.fence ? horizon : cursor.fence,
@@ -78,6 +82,7 @@ function askForLogs(
   const entriesMax = Math.min(limit, LOG_ENTRIES_MAX);
   return askAll<LogAnswer>(
     {
+      isRetried: isLogStarting,
       nodes: members,
       deadline,
       ask: (replica, node, onAnswer) => {
@@ -122,15 +127,18 @@ async function holdings(
   const { answers, plan, modules } = given;
   const { bucket } = plan.followed;
   const known = new Map<string, Known>();
-  for (const [node, { entries }] of shares) {
-    for (const { key, outline } of entries) {
-      const id = latin1Text(key);
-      const one = known.get(id) ?? { key: recordKey(bucket, key), outlines: new Map() };
-      known.set(id, one);
-      // A node that held the partition once may still have what is out of date.
-      const isReplica = plan.replicasOf(partitionOfRecordKey(one.key)).list.includes(node);
-      if (isReplica && outline !== "unknown") one.outlines.set(node, outline);
-    }
+  // The logs take turns, so that a page that is cut short advances in all of them.
+  const interleaved = [...shares]
+    .flatMap(([node, { entries }]) => entries.map((entry, rank) => ({ node, entry, rank })))
+    .toSorted((a, b) => a.rank - b.rank);
+  for (const { node, entry } of interleaved) {
+    const { key, outline } = entry;
+    const id = latin1Text(key);
+    const one = known.get(id) ?? { key: recordKey(bucket, key), outlines: new Map() };
+    known.set(id, one);
+    // A node that held the partition once may still have what is out of date.
+    const isReplica = plan.replicasOf(partitionOfRecordKey(one.key)).list.includes(node);
+    if (isReplica && outline !== "unknown") one.outlines.set(node, outline);
   }
   const wanted = new Map<NodeId, RecordKey[]>();
   for (const { key, outlines } of known.values()) {

@@ -4,20 +4,18 @@ import { sleep } from "../../ports/clock.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 
-/** Answers made at a time: each may ask every member for a thousand keys. Others wait, as many as there are followers. */
-const ANSWERS_MAX = 64;
-
 /**
  * Makes the answers for followers. Most of them follow alike, and a change wakes them all. Whoever asks the same as another
  * one whose answer has yet to begin gets that answer too.
  */
 export class SharedAnswers {
   readonly #clock: Clock;
-  readonly #room = new Room(ANSWERS_MAX);
+  readonly #room: Room;
   readonly #due = new Map<string, Promise<ChangesResult>>();
 
-  constructor({ clock }: { readonly clock: Clock }) {
+  constructor(concurrencyMax: number, { clock }: { readonly clock: Clock }) {
     this.#clock = clock;
+    this.#room = new Room(concurrencyMax);
   }
 
   /** @param gatherMs how long others may join */

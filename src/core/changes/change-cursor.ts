@@ -186,3 +186,9 @@ function hashOf(id: NodeId): string {
 function seedOf({ bucket, prefix }: Followed): number {
   return crc32(prefix, crc32(utf8(`${bucket}\0`)));
 }
+
+/** Whether the cursor is in the middle of a snapshot. It does not validate the cursor. */
+export function isSnapshotCursor(text: string): boolean {
+  const flags = fromBase64url(text)?.[1] ?? 0;
+  return (flags & ANEW) !== 0;
+}

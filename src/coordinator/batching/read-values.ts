@@ -1,0 +1,58 @@
+import { BATCH_ITEMS_MAX } from "../../core/bounds/batch-bounds.ts";
+import { KvError } from "../../core/errors.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { BatchItem, BatchResult, ReadResult } from "../../ports/operations.ts";
+import { sizeOf } from "./batch.ts";
+import type { Batches } from "./batches.ts";
+
+/** The size of the first batch, when the size of the values is still unknown. */
+const FIRST_READS = 4;
+
+interface PageLimits {
+  /** The page ends before the value that would exceed this, unless that is its first one. */
+  readonly bytesMax: number;
+  /** No further batch starts after this: a short page is a success, a late one is a failure. */
+  readonly lastBatchAt: Instant;
+  readonly endsAt: Instant;
+}
+
+export interface ReadValuesModules {
+  readonly batches: Pick<Batches, "run">;
+  readonly clock: Clock;
+}
+
+/**
+ * Reads the values of one page, as many at a time as will probably fit. It stops at the first value that does not fit,
+ * or cannot be read in time.
+ *
+ * @returns the results of the first reads, in order; at least one, unless there are no reads
+ * @throws KvError when the first read fails
+ */
+export async function readValues(
+  reads: readonly Extract<BatchItem, { kind: "read" }>[],
+  { bytesMax, lastBatchAt, endsAt }: PageLimits,
+  { batches, clock }: ReadValuesModules,
+): Promise<readonly ReadResult[]> {
+  const page: ReadResult[] = [];
+  let [bytes, largest, batchSize] = [0, 1, FIRST_READS];
+  while (page.length < reads.length && (page.length === 0 || clock.now() <= lastBatchAt)) {
+    const items = reads.slice(page.length, page.length + batchSize);
+    const timeoutMs = Math.max(1, endsAt - clock.now());
+    for (const read of await batches.run({ items, timeoutMs }).catch(asFailure)) {
+      if (read.kind === "failed" && page.length === 0) throw read.error;
+      if (read.kind !== "read") return page;
+      const size = sizeOf(read.result);
+      if (bytes > 0 && bytes + size > bytesMax) return page;
+      page.push(read.result);
+      bytes += size;
+      largest = Math.max(largest, size);
+    }
+    batchSize = Math.min(BATCH_ITEMS_MAX, Math.max(1, Math.floor((bytesMax - bytes) / largest)));
+  }
+  return page;
+}
+
+function asFailure(error: unknown): readonly BatchResult[] {
+  if (error instanceof KvError) return [{ kind: "failed", error }];
+  throw error;
+}

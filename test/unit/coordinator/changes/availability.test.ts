@@ -1,0 +1,94 @@
+import { describe, expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { decodeRequest } from "../../../../src/core/messages/request.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
+import { Copy } from "../../../support/virtual/copy.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+
+async function enableChanges(cluster: VirtualCluster): Promise<void> {
+  const given = { changes: "on" } as const;
+  const change = { kind: "put", name: DEFAULT_BUCKET, given, expect: "any" } as const;
+  await cluster.run(cluster.node(1).change(change));
+}
+
+/** Writes `count` values of `bytes` bytes each. @returns their keys, sorted */
+async function fill(cluster: VirtualCluster, count: number, bytes: number): Promise<string[]> {
+  const keys = Array.from({ length: count }, (_, at) => `key-${100 + at}`);
+  for (const key of keys) await cluster.run(cluster.node(1).put(key, "x".repeat(bytes)));
+  return keys;
+}
+
+/** Each disk operation takes `ms` from now on. */
+function slowDisks({ nodes, time }: VirtualCluster, ms: number): void {
+  for (const { disk } of nodes) disk.pause = () => sleep(time.clock(), ms);
+}
+
+describe("the change feed with all nodes up", () => {
+  test.each(["now", undefined])(
+    "responds on every node right after changes=on is acknowledged (since=%s)",
+    async (since) => {
+      const cluster = await VirtualCluster.open();
+      slowDisks(cluster, 100);
+      await enableChanges(cluster);
+      const pages = await cluster.run(
+        Promise.all(cluster.nodes.map((node) => node.changes({ since }))),
+      );
+      expect(pages.map(({ isCurrent }) => isCurrent)).toEqual([true, true, true]);
+    },
+  );
+
+  test("queues 40 overlapping snapshots, which together take longer than one timeout", async () => {
+    const cluster = await VirtualCluster.open();
+    await enableChanges(cluster);
+    await fill(cluster, 2, 10);
+    await cluster.time.advance(1_000);
+    slowDisks(cluster, 150);
+    const begun = cluster.time.now();
+    // Equal requests would share one page.
+    const requests = Array.from({ length: 40 }, (_, at) => ({ limit: 2 + at, withValues: true }));
+    const pages = await cluster.run(
+      Promise.all(requests.map((request) => cluster.node(1).changes(request))),
+    );
+    expect(pages.map(({ changes }) => changes.length)).toEqual(requests.map(() => 2));
+    expect(cluster.time.now() - begun).toBeGreaterThan(2_000);
+  });
+
+  describe.each(["initial snapshot", "change log"])("from the %s", (source) => {
+    async function subscriber(cluster: VirtualCluster): Promise<Copy> {
+      const copy = new Copy(cluster);
+      await enableChanges(cluster);
+      await cluster.time.advance(1_000);
+      if (source === "change log") await copy.follow([cluster.node(1)]);
+      return copy;
+    }
+
+    test("delivers all of 60 values of 50 kB once, although each read takes 900 ms", async () => {
+      const cluster = await VirtualCluster.open();
+      const copy = await subscriber(cluster);
+      const keys = await fill(cluster, 60, 50_000);
+      cluster.fate = ({ leg, payload }) => {
+        const kind = leg === "request" ? decodeRequest(payload).request.kind : undefined;
+        return [kind === "read" || kind === "digest" ? 900 : 1];
+      };
+      await copy.follow([cluster.node(1)]);
+      expect(copy.told.toSorted()).toEqual(keys);
+      expect([...copy.values.values()].every(({ length }) => length === 50_000)).toBe(true);
+    });
+
+    test("ends each page at 2 MiB, although five logs begin with five values of 1 MiB (N=1)", async () => {
+      const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 1, r: 1, w: 1 } });
+      const copy = await subscriber(cluster);
+      const keys = cluster.nodes.map((node) => cluster.keyOf(node));
+      for (const key of keys) await cluster.run(cluster.node(1).put(key, "x".repeat(2 ** 20)));
+      const sizes: number[] = [];
+      for (let pages = 0; pages < 3; pages++) {
+        const asked = { since: copy.cursor, withValues: true };
+        const page = await cluster.run(cluster.node(1).changes(asked));
+        copy.take(page);
+        sizes.push(page.changes.length);
+      }
+      expect(sizes).toEqual([2, 2, 1]);
+      expect(copy.told.toSorted()).toEqual(keys.toSorted());
+    });
+  });
+});
