@@ -444,7 +444,8 @@ paths:
 
         With `Accept: text/event-stream` the answer is a stream of server-sent events without an end, which takes
         neither `limit` nor `wait` nor `timeout`. The data of each event is an item of `changes`. An event `current`
-        says that nothing else had changed, and an event `problem` why the stream ends.
+        says that nothing else had changed, and an event `problem` why the stream ends. A temporary failure is such an
+        event with status 200 even at the start, because any other status closes an `EventSource` for good.
       parameters:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/Since"

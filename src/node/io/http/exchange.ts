@@ -58,6 +58,7 @@ export class Exchange {
   /** The request has no body, or all of it was taken. */
   #bodyTaken: boolean;
   #stream: AnswerStream | undefined;
+  #isStreamEnded = false;
 
   constructor(opts: {
     request: IncomingMessage | WholeRequest;
@@ -253,6 +254,7 @@ export class Exchange {
       socket: this.request.socket,
       clientBytes: this.#clientBytes,
     });
+    if (this.#isStreamEnded) this.#stream.end();
     return this.#stream;
   }
 
@@ -263,6 +265,7 @@ export class Exchange {
 
   /** The node stops: a stream would go on for as long as its client likes. */
   endStream(): void {
+    this.#isStreamEnded = true;
     this.#stream?.end();
   }
 

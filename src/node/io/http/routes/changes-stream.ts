@@ -43,19 +43,24 @@ export async function streamChanges(
   const { request, requestId } = exchange;
   const lastId = String(request.headers["last-event-id"] ?? "");
   const since = lastId === "" ? asked.since : lastId;
-  // Without a wait, so that the answer begins at once. Until then a failure has a status of its own.
-  let page = await nextPage(exchange, { ...asked, since, waitMs: 0 }, modules);
   const headers = ["Content-Type", STREAM_TYPE, "Cache-Control", "no-store"];
   // nginx would keep small events back.
   headers.push("X-Accel-Buffering", "no");
-  if (request.method === "HEAD") return exchange.answer(200, headers);
+  // Without a wait, so that the response begins at once.
+  const first = nextPage(exchange, { ...asked, since, waitMs: 0 }, modules);
+  if (request.method === "HEAD") return first.then(() => exchange.answer(200, headers));
+  // Any status but 200 closes an EventSource for good, so only a permanent failure gets a status of its own.
+  const firstPage = await first.catch((error: unknown) => {
+    if (isTransient(error)) return undefined;
+    throw error;
+  });
   const stream = exchange.openStream(headers);
   const events = new ChangeEvents(asked.withValues);
   // The first event takes this id, so that a client that reconnects during the first page misses no delete.
-  const firstId = since === "now" ? page.cursor : (since ?? page.startCursor);
+  const firstId = since === "now" ? firstPage?.cursor : (since ?? firstPage?.startCursor);
   await stream.send(`retry: ${RECONNECT_MS}\n${firstId === undefined ? "" : `id: ${firstId}\n`}`);
   try {
-    for (;;) {
+    for (let page = await first; ;) {
       for (const piece of events.of(page)) {
         await stream.send(piece);
         await nextTurn();
@@ -67,10 +72,14 @@ export async function streamChanges(
     }
   } catch (error) {
     if (!(error instanceof KvError)) throw error;
-    // A client that connects again gets the status.
+    // The client reconnects, and then gets the status if the failure is permanent.
     await stream.send(eventText({ type: "problem", data: problemJson(error, requestId) }));
     stream.end();
   }
+}
+
+function isTransient(error: unknown): boolean {
+  return error instanceof KvError && error.retry === "after";
 }
 
 /** @throws KvError what does not pass within {@link PATIENCE_MS}; `forbidden`, `unauthenticated` */
@@ -89,9 +98,8 @@ async function nextPage(
       if (users !== undefined) checkAllowed(users.userOf(request), "reader", asked.bucket);
       return page;
     } catch (error) {
-      const passes = error instanceof KvError && error.retry === "after";
       const isLate = performance.now() - begun + AGAIN_MS > PATIENCE_MS;
-      if (!passes || isLate || exchange.hasClientClosed) throw error;
+      if (!isTransient(error) || isLate || exchange.hasClientClosed) throw error;
     }
     await sleep(AGAIN_MS);
   }

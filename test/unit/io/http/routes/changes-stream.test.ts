@@ -1,6 +1,6 @@
 import { request } from "node:http";
 import type { IncomingMessage } from "node:http";
-import { afterEach, describe, expect, test, vi } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { parseKey } from "../../../../../src/core/ids.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
@@ -132,6 +132,37 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     const follower = await follow();
     await follower.ended;
     expect(follower.text()).toMatch(/event: problem\ndata: {.*"code":"cursor-too-old".*}\n\n$/);
+  });
+
+  test.each(["read-unavailable", "read-timeout", "starting-or-draining", "overloaded"] as const)(
+    "reports a persistent %s as an event with status 200, so that an EventSource reconnects",
+    async (code) => {
+      vi.useFakeTimers({ toFake: ["performance"] });
+      onTestFinished(() => void vi.useRealTimers());
+      const changes = (): Promise<ChangesResult> => {
+        vi.advanceTimersByTime(5_000);
+        return Promise.reject(new KvError(code, "an outage"));
+      };
+      api = await openApi({ operations: { changes } });
+      const follower = await follow("/v1/changes/b?since=now", { "last-event-id": "c7" });
+      await follower.ended;
+      expect(follower.answer.statusCode).toBe(200);
+      expect(follower.text()).toMatch(
+        new RegExp(`^retry: 1000\nid: c7\nevent: problem\ndata: {.*"code":"${code}".*}\n\n$`),
+      );
+    },
+  );
+
+  test("ends if the node began to drain while it made the first page", async () => {
+    let drained: Promise<void> | undefined;
+    const changes = ({ since }: ChangesRequest): Promise<ChangesResult> => {
+      drained ??= api?.drain();
+      return since === undefined ? Promise.resolve(page("c1")) : new Promise(() => {});
+    };
+    api = await openApi({ operations: { changes } });
+    const follower = await follow();
+    await Promise.all([follower.ended, drained]);
+    expect(follower.answer.complete).toBe(true);
   });
 
   test("outlives what passes by itself", async () => {
