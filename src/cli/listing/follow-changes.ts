@@ -77,7 +77,13 @@ function lasting(
   return async (asked) => {
     for (;;) {
       try {
-        const options = { ...asked, timeoutMs, signal };
+        // The client retries a long poll for as long as it may wait, which would hide that no node is running.
+        const options = {
+          ...asked,
+          waitMs: hasBegun ? asked.waitMs : undefined,
+          timeoutMs,
+          signal,
+        };
         const page = await (values
           ? client.changesPage(bucket, { ...options, values: true })
           : client.changesPage(bucket, options));

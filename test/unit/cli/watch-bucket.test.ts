@@ -88,9 +88,22 @@ describe("kv watch without KEY", () => {
     ]);
   });
 
-  test("tells at once that no node can be reached, before anything was printed", async () => {
-    const { exitCode } = await kv(["watch", "--timeout", "200", "-e", await FakeNode.closedUrl()]);
+  test("exits with 8 if no node is running", async () => {
+    const { exitCode } = await kv(["watch", "-e", await FakeNode.closedUrl()]);
     expect(exitCode).toBe(8);
+  });
+
+  test("gives up its first request after 4 attempts, like any other command", async () => {
+    const reset = () => "reset" as const;
+    await using node = await FakeNode.open(reset, reset, reset, reset, isOver);
+    const { exitCode } = await kv(["watch", "-e", node.url]);
+    expect([exitCode, node.requests.length]).toEqual([8, 4]);
+  });
+
+  test("long-polls from its second request on", async () => {
+    await using node = await FakeNode.open(() => page("c1"), isOver);
+    await kv(["watch", "-e", node.url]);
+    expect(node.requests.map(({ query }) => query.has("wait"))).toEqual([false, true]);
   });
 
   test("ends with an interrupt, and then with 130", async () => {
