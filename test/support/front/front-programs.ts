@@ -42,7 +42,7 @@ export const HAPROXY: FrontProgram = {
     ["log stdout format raw ", 1, `log 127.0.0.1:${logPort} len 8192 format raw `],
     ["bind :8080 ", 1, `bind 127.0.0.1:${port} `],
     ["timeout server 2500ms ", 1, `timeout server ${readTimeoutMs}ms `],
-    ["set-timeout server 31s ", 3, `set-timeout server ${longReadTimeoutMs}ms `],
+    ["set-timeout server 31s ", 4, `set-timeout server ${longReadTimeoutMs}ms `],
     ...upstreams.map((address, index) => [` kv${index + 1}:7080\n`, 2, ` ${address}\n`] as const),
   ],
   args: (directory, conf) => ["-db", "-C", directory, "-f", join(directory, conf)],

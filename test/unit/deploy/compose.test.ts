@@ -160,7 +160,9 @@ describe("docker-compose.yml", () => {
   test("services get longer to stop than they take to drain", () => {
     const patience = allOf(/proxy_read_timeout (\w+);/g, NGINX_CONF).map(milliseconds);
     const grace = milliseconds(serviceNamed("nginx").stop_grace_period);
-    expect(grace).toBeGreaterThan(Math.max(...patience));
+    const shutdown = milliseconds(oneOf(/^worker_shutdown_timeout (\w+);/, NGINX_CONF));
+    expect(shutdown).toBeGreaterThan(Math.max(...patience));
+    expect(grace).toBeGreaterThan(shutdown);
     for (const [, service] of NODES) {
       const { drainNoticeMs, drainTimeoutMs } = configOf(service);
       const drain = drainNoticeMs + drainTimeoutMs;
@@ -310,6 +312,11 @@ describe("nginx.conf", () => {
 });
 
 describe("haproxy.cfg", () => {
+  test("forwards each event of a stream without delay, on every hop", () => {
+    const sections = HAPROXY_CFG.split(/^(?=\w)/m).filter((text) => text.startsWith("defaults"));
+    expect(sections.map((text) => /^ {4}option http-no-delay/m.test(text))).toEqual([true, true]);
+  });
+
   test("asks each node of the compose file whether it is ready, and hands reads and writes to all", () => {
     const addresses = NODES.map(
       ([host, service]) => `${host} ${host}:${configOf(service).listen.port}`,
@@ -323,6 +330,8 @@ describe("haproxy.cfg", () => {
     expect(allOf(/^ {4}server (\S+ unix@.+)$/gm, HAPROXY_CFG)).toEqual([
       ...ofWrites,
       ...whileNoneIsReady,
+      ...ofWrites,
+      ...NODES.map(([name], at) => `any${at + 1} unix@${name}.sock backup`),
     ]);
     expect(allOf(/^ {4}option httpchk (.+)$/gm, HAPROXY_CFG)).toEqual(["GET /readyz"]);
   });
@@ -331,7 +340,7 @@ describe("haproxy.cfg", () => {
     const usual = milliseconds(oneOf(/^ {4}timeout server (\w+) # \[edit\]/, HAPROXY_CFG));
     expect(usual).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
     const long = allOf(/set-timeout server (\w+) /g, HAPROXY_CFG).map(milliseconds);
-    expect(long).toHaveLength(3);
+    expect(long).toHaveLength(4);
     expect(Math.min(...long)).toBeGreaterThan(OPTIONS.requestTimeoutMaxMs.default ?? Infinity);
     const inner = milliseconds(oneOf(/^ {4}timeout server (\w+) # `write`/, HAPROXY_CFG));
     expect(inner).toBeGreaterThan(Math.max(...long));
