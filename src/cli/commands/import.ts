@@ -70,7 +70,8 @@ stands for a delete:
 A row replaces what its key holds, including siblings, so importing a file
 again changes nothing. In a bucket that keeps siblings, values that others
 write meanwhile are kept beside it. A bucket that keeps a single version
-refuses a row with several siblings.
+refuses a row with several siblings. There the write is unconditional: it also
+overwrites a value that a client wrote during the import.
 
 Other files are understood too: CSV whose header names the columns key and
 value, lists of JSON objects, and what etcdctl get -w json prints; packed by
@@ -101,7 +102,7 @@ async function importFrom(
   const onNote = (text: string) => void (bar?.print(() => note(text)) ?? note(text));
   const choice = choiceOf(flags);
   await using rows = await openRowFile(file, { choice, keysOnly: false, shell, onNote });
-  if (rows.isEmpty) throw emptyError(file);
+  if (rows.isEmpty) await output.warn(emptyWarning(file));
   if (rows.readAs !== undefined) await output.note(rows.readAs);
   await using client = dryRun ? undefined : await RowClient.open(flags, { concurrency, signal });
   const quiet = flags.quiet === true || dryRun;
@@ -129,13 +130,9 @@ async function importFrom(
   return exitCodeAfter(tally);
 }
 
-/** An export without rows has a line, so that a restore can tell it from a file into which nothing was written. */
-function emptyError(file: string): CliError {
-  return new CliError(
-    EXIT.usage,
-    `${nameOf(file)} is empty: there is nothing to import`,
-    "Did the command fail that should have written it? An export of no keys is a single blank line.",
-  );
+/** Not an error: an export of no keys has 0 bytes if it was written to stdout, or by release 0.1.0. */
+function emptyWarning(file: string): string {
+  return `${nameOf(file)} is empty, so there is nothing to import; if you expected rows, check the command that wrote it`;
 }
 
 async function tell(

@@ -98,14 +98,18 @@ describe("kv import", () => {
     expect(writes(node)).toHaveLength(0);
   });
 
-  test("an empty file is no success, an export without rows is", async () => {
+  test("an empty export of release 0.1.0 has 0 bytes, and is imported with a warning", async () => {
     await using node = await FakeNode.open(takes(() => WRITTEN));
     const env = { KV_ENDPOINTS: node.url };
-    const empty = await kv(["import", "-"], { env, stdin: "" });
-    expect(empty.exitCode).toBe(2);
-    expect(empty.stderr).toContain("stdin is empty: there is nothing to import");
+    await writeFile(file, "");
+    for (const source of [file, "-"]) {
+      expect(await kv(["import", source, "-q"], { env })).toMatchObject({
+        exitCode: 0,
+        stderr: expect.stringContaining("is empty, so there is nothing to import"),
+      });
+    }
     await kv(["export", file, "--keys", "-"], { env, stdin: "" });
-    expect((await kv(["import", file], { env })).exitCode).toBe(0);
+    expect(await kv(["import", file], { env })).toMatchObject({ exitCode: 0, stderr: "" });
   });
 
   test("--dry-run stores nothing, asks no node and shows the first rows", async () => {
