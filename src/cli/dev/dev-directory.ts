@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
+import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { makePrivateFolder } from "../../node/io/files/private-folder.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
@@ -73,8 +74,11 @@ export class DevDirectory {
   async #found(nodes: number): Promise<DevIdentity> {
     const identity = { clusterId: `dev-${randomBytes(4).toString("hex")}`, nodes };
     // The identity is written last: where it exists, the secret exists too.
-    await writeFile(this.secretFile, randomBytes(32).toString("base64url"), { mode: 0o600 });
-    await writeFile(this.#identityFile, `${JSON.stringify(identity)}\n`);
+    const secret = randomBytes(32).toString("base64url");
+    await writeFile(this.secretFile, secret, { mode: 0o600, flush: true });
+    await syncDirectory(this.path);
+    await writeFile(this.#identityFile, `${JSON.stringify(identity)}\n`, { flush: true });
+    await syncDirectory(this.path);
     return identity;
   }
 }

@@ -3,6 +3,7 @@ import type { FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { makeFolder } from "../../node/io/files/make-folder.ts";
+import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "./file-error.ts";
 
@@ -38,6 +39,10 @@ export async function changeFile(
     await rm(draft, { force: true });
     throw error instanceof CliError ? error : fileError("write", path, error);
   }
+  // Outside the try block: after the rename, a draft belongs to the next writer and must not be removed.
+  await syncDirectory(dirname(target)).catch((error: unknown) => {
+    throw fileError("write", path, error);
+  });
 }
 
 /** A link is followed, not replaced: some users keep their files elsewhere. */

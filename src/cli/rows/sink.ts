@@ -1,6 +1,8 @@
 import { open, realpath, rename, rm, stat } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
+import { dirname } from "node:path";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
+import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import { write } from "../shell.ts";
@@ -57,7 +59,7 @@ export async function openSink(
     const target = direct || old === undefined ? file : await realpath(file);
     const path = direct ? file : `${target}${PART_SUFFIX}`;
     // With the old file's mode: what only its owner could read stays so.
-    const handle = isNew && !direct ? await openNew(path) : await open(path, "w", old?.mode);
+    const handle = isNew && !direct ? await openNew(file, path) : await open(path, "w", old?.mode);
     if (!direct && old !== undefined) await handle.chmod(old.mode);
     const append = async (data: string | Uint8Array): Promise<void> => {
       try {
@@ -72,10 +74,10 @@ export async function openSink(
       append,
       async commit() {
         await rows.flush();
-        // Otherwise the new name could survive a power cut without the rows, and the older copy is gone.
-        if (!direct) await handle.sync();
-        await handle.close();
-        if (!direct) await rename(path, target);
+        if (direct) return handle.close();
+        await publish(handle, { part: path, target }).catch((error: unknown) => {
+          throw fileError("write", file, error);
+        });
       },
       part: direct ? undefined : path,
       async keepPart() {
@@ -99,17 +101,32 @@ function takenError(file: string): CliError {
   );
 }
 
-async function openNew(part: string): Promise<FileHandle> {
-  try {
-    return await open(part, "wx", 0o600);
-  } catch (error) {
+/** Renames a complete file to its final name. Both the content and the name survive a power cut afterwards. */
+async function publish(
+  handle: FileHandle,
+  { part, target }: { readonly part: string; readonly target: string },
+): Promise<void> {
+  // Otherwise the new name could survive a power cut without the rows, and the older copy is gone.
+  await handle.sync();
+  await handle.close();
+  await rename(part, target);
+  await syncDirectory(dirname(target));
+}
+
+async function openNew(file: string, part: string): Promise<FileHandle> {
+  const handle = await open(part, "wx", 0o600).catch((error: unknown) => {
     if (!hasErrno(error, "EEXIST")) throw error;
     throw new CliError(
       EXIT.usage,
       `another kv is writing '${part}', or was killed while it did`,
       "If no other kv is running, remove this file and try again.",
     );
-  }
+  });
+  // The part is the lock on the name. Another kv may have finished the file just before it was taken.
+  if ((await stat(file).catch(() => undefined)) === undefined) return handle;
+  await handle.close();
+  await rm(part);
+  throw takenError(file);
 }
 
 function gather(write: (text: string) => Promise<void>, gatheredMax: number) {

@@ -1,8 +1,9 @@
 import { mkdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
+import { syncDirectory } from "./sync-directory.ts";
 
 /**
- * Makes a folder and its missing parents, one by one. The recursive `mkdir` of Node.js tries for
+ * Makes a folder and its missing parents durably, one by one. The recursive `mkdir` of Node.js tries for
  * ever where a folder exists and none can be made in it, as in /proc.
  *
  * @param mode of the folders that are made
@@ -17,6 +18,7 @@ export async function makeFolder(path: string, mode?: number): Promise<void> {
     // Another process may have been faster.
     if (!(await isFolder(path))) throw error;
   }
+  await syncDirectory(parent);
 }
 
 async function isFolder(path: string): Promise<boolean> {

@@ -1,4 +1,4 @@
-import { open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+import { readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { KvError } from "../../../core/errors.ts";
 import { StorageError, storageErrorKind } from "../../../ports/storage.ts";
@@ -11,6 +11,7 @@ import { diesCompacting } from "./level-child.ts";
 import { ENDING_CODES, storageError } from "./level-errors.ts";
 import { LevelStorage } from "./level-storage.ts";
 import { closeToOthers, makePrivateFolder } from "../files/private-folder.ts";
+import { syncDirectory } from "../files/sync-directory.ts";
 
 /** Where LevelDB lives within the data directory. */
 const DATABASE = "db";
@@ -102,11 +103,13 @@ async function openOrSalvage(
     }
     await refuseIfCrowded(data);
     await rename(path, join(data, DAMAGED));
-    await syncFolder(data);
+    await syncDirectory(data);
   }
   const count = await salvage(options, modules);
   await rm(join(data, MARKER), { force: true });
   await rename(join(data, UNFINISHED), join(data, DATABASE));
+  // If only the next rename survived a power cut, the node would start with an empty database.
+  await syncDirectory(data);
   const setAside = await keepDamaged(data);
   telemetry.log.warn({ ...count, setAside }, "the database was salvaged");
   return LevelStorage.open(join(data, DATABASE));
@@ -143,7 +146,7 @@ async function isDeadly(path: string, { telemetry }: DatabaseModules): Promise<b
 /** Makes the next start salvage the database before it uses it. */
 export async function markForSalvage(data: string, how = ""): Promise<void> {
   await writeFile(join(data, MARKER), how, { flush: true });
-  await syncFolder(data);
+  await syncDirectory(data);
 }
 
 /** @returns undefined when there is no marker. */
@@ -164,6 +167,7 @@ async function salvage(options: DatabaseOptions, modules: DatabaseModules): Prom
   } catch (error) {
     await rm(join(data, UNFINISHED), { recursive: true, force: true });
     await rename(join(data, DAMAGED), join(data, DATABASE));
+    await syncDirectory(data);
     throw error;
   }
 }
@@ -262,7 +266,7 @@ async function refuseIfCrowded(data: string): Promise<void> {
 async function keepDamaged(data: string): Promise<string> {
   const name = `${DAMAGED}-${Math.max(0, ...(await damagedNumbers(data))) + 1}`;
   await rename(join(data, DAMAGED), join(data, name));
-  await syncFolder(data);
+  await syncDirectory(data);
   return name;
 }
 
@@ -279,15 +283,5 @@ async function exists(path: string): Promise<boolean> {
   } catch (error) {
     if (hasErrno(error, "ENOENT")) return false;
     throw error;
-  }
-}
-
-/** Makes a rename durable: it is on the disk only when the folder is. */
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, "r");
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
   }
 }

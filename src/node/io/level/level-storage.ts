@@ -16,6 +16,7 @@ import { spaceOf } from "./disk-space.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
 import { makePrivateFolder } from "../files/private-folder.ts";
+import { syncDirectory } from "../files/sync-directory.ts";
 
 declare module "level" {
   /** On Node.js it also has these, which its types leave out because browsers have neither. */
@@ -58,6 +59,11 @@ export class LevelStorage implements Storage {
         valueEncoding: "buffer",
       });
       await db.open();
+      // LevelDB has just renamed CURRENT into place, and does not fsync the directory after that.
+      await syncDirectory(path).catch(async (error: unknown) => {
+        await db.close();
+        throw error;
+      });
       return new LevelStorage(path, db);
     } catch (error) {
       const cause = storageError(error);
