@@ -13,6 +13,11 @@ const MANIFEST_BYTES_MAX = 512 * 1024 * 1024;
 /** A block ends with the row that makes it long enough. One has up to 32 values of a MiB, whose bytes JSON may write as six. */
 const BLOCK_BYTES_MAX = 256 * 1024 * 1024;
 
+export interface OpenFile {
+  readonly handle: FileHandle;
+  readonly bytes: number;
+}
+
 /** What is in a backup cannot be trusted. */
 export class Damaged extends CliError {
   constructor(message: string, advice?: string) {
@@ -39,7 +44,11 @@ export class BackupFile implements AsyncDisposable {
 
   /** @throws CliError that tells whether it is no backup, cut short, damaged, or written by a later kv */
   static async open(path: string): Promise<BackupFile> {
-    const { handle, bytes } = await opened(path);
+    return BackupFile.from(path, await opened(path));
+  }
+
+  /** Like {@link open}, for a file that is open already. It takes over the handle. @param path for messages */
+  static async from(path: string, { handle, bytes }: OpenFile): Promise<BackupFile> {
     try {
       const manifest = await manifestIn(path, { handle, bytes });
       return new BackupFile(path, { bytes, manifest, handle });
@@ -74,11 +83,17 @@ export class BackupFile implements AsyncDisposable {
   }
 }
 
-async function opened(path: string): Promise<{ handle: FileHandle; bytes: number }> {
+async function opened(path: string): Promise<OpenFile> {
   try {
     const found = await stat(path);
     if (found.isDirectory()) {
       throw new CliError(EXIT.usage, `'${path}' is a folder: name a backup in it`);
+    }
+    if (!found.isFile()) {
+      throw new CliError(
+        EXIT.usage,
+        `'${path}' is a pipe or a device: save the backup to a file first`,
+      );
     }
     return { handle: await open(path), bytes: found.size };
   } catch (error) {
@@ -86,10 +101,7 @@ async function opened(path: string): Promise<{ handle: FileHandle; bytes: number
   }
 }
 
-async function manifestIn(
-  path: string,
-  { handle, bytes }: { handle: FileHandle; bytes: number },
-): Promise<Manifest> {
+async function manifestIn(path: string, { handle, bytes }: OpenFile): Promise<Manifest> {
   const begin = await read(path, handle, { at: 0, bytes: Math.min(bytes, BEGIN.length) });
   if (bytes === 0 || !begin.equals(BEGIN.subarray(0, bytes))) {
     throw new CliError(EXIT.usage, `'${path}' is no backup that kv backup has written`);

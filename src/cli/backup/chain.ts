@@ -1,6 +1,9 @@
 import { dirname, join } from "node:path";
-import { CliError } from "../exit-code.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import type { Shell } from "../shell.ts";
 import { BackupFile, Damaged } from "./backup-file.ts";
+import { newestAt } from "./folder.ts";
+import { isStream, spool } from "./spool.ts";
 
 /** A backup and all that it needs, the oldest first. */
 export class Chain implements AsyncDisposable {
@@ -26,6 +29,20 @@ export class Chain implements AsyncDisposable {
       await closeAll([...needed, last]);
       throw error;
     }
+  }
+
+  /** Opens what a user named: a file, a folder for its newest backup, a pipe, or `-` for stdin. */
+  static async named(path: string, shell: Shell): Promise<Chain> {
+    if (!(await isStream(path))) return Chain.open(await newestAt(path));
+    const last = await BackupFile.from(path, await spool(path, shell));
+    const needed = last.manifest.needs.map(({ file }) => `'${file}'`);
+    if (needed.length === 0) return new Chain([], last);
+    await last[Symbol.asyncDispose]();
+    throw new CliError(
+      EXIT.usage,
+      `'${path}' is an incremental backup, and a pipe cannot supply the earlier backups that it needs`,
+      `Save it to a file in one folder with ${needed.join(", ")}, and name that file.`,
+    );
   }
 
   [Symbol.asyncDispose](): Promise<void> {

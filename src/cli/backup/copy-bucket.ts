@@ -142,7 +142,7 @@ export class BucketCopier {
 }
 
 /** So many replicas know of every acknowledged write, also where usual reads ask fewer. @returns undefined: all reads do */
-function readQuorum({ mode, n, r, w }: Bucket): number | undefined {
+export function readQuorum({ mode, n, r, w }: Bucket): number | undefined {
   return mode === "strong" ? undefined : Math.max(r, n - w + 1);
 }
 

@@ -15,23 +15,27 @@ export interface Listed {
   readonly manifest: Manifest | CliError;
 }
 
+/** Inspects a backup further than its manifest. @throws CliError if it cannot be used */
+type Check = (file: BackupFile) => Promise<void>;
+
 /** All backups in a folder, whatever their names are, the oldest first. */
-export async function backupsIn(folder: string): Promise<readonly Listed[]> {
+export async function backupsIn(folder: string, check?: Check): Promise<readonly Listed[]> {
   const names = await readdir(folder).catch((error: unknown) => {
     throw fileError("read", folder, error);
   });
   const found: Listed[] = [];
   for (const name of names) {
-    const backup = await listed(join(folder, name));
+    const backup = await listed(join(folder, name), check);
     if (backup !== undefined) found.push(backup);
   }
   return found.toSorted((a, b) => (timeOf(a) < timeOf(b) ? -1 : 1));
 }
 
 /** @returns undefined for other files */
-async function listed(path: string): Promise<Listed | undefined> {
+async function listed(path: string, check: Check | undefined): Promise<Listed | undefined> {
   try {
     await using file = await BackupFile.open(path);
+    await check?.(file);
     return { path, bytes: file.bytes, manifest: isPart(path) ? unfinished(path) : file.manifest };
   } catch (error) {
     if (!(error instanceof CliError)) throw error;

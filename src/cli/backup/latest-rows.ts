@@ -19,6 +19,15 @@ export interface BackupEntry extends Entry {
   readonly part: number;
 }
 
+interface Selection {
+  /** The first part to be read, from 1. */
+  readonly from?: number;
+  /** Only this bucket. */
+  readonly bucket?: string;
+  /** Called for each key that is skipped because it was deleted or had expired in the end. */
+  readonly onDelete?: (bucket: string) => void;
+}
+
 /**
  * The rows that a chain of backups comes to: each key once, with what it held last. A key that was deleted in the end has
  * none, so a restore never shows what had been replaced or deleted.
@@ -73,21 +82,24 @@ export class LatestRows {
     }
   }
 
-  /** @param from the first part to be read, from 1 */
-  async *entries(from: number): AsyncGenerator<BackupEntry> {
+  async *entries({ from = 1, bucket, onDelete }: Selection = {}): AsyncGenerator<BackupEntry> {
     let [number, begin] = [0, 0];
     for (const [index, { file, block }] of this.#parts.entries()) {
       const [part, first] = [index + 1, number];
       number += block.rows;
       const before = begin;
       begin += block.bytes;
-      if (part < from) continue;
+      if (part < from || (bucket !== undefined && block.bucket !== bucket)) continue;
       const lastOf = this.#lastOf.get(block.bucket);
       for (const [at, line] of (await file.rowsOf(block)).entries()) {
         const fields = fieldsIn(line, file);
         const last = lastOf?.get(nameOf(fields));
         const counts = block.isNews ? last === first + at : last === undefined;
-        if (!counts || isDelete(fields)) continue;
+        if (!counts) continue;
+        if (isDelete(fields)) {
+          onDelete?.(block.bucket);
+          continue;
+        }
         const where = `${file.path}, part ${part}, row ${at + 1}`;
         const end = before + (block.bytes * (at + 1)) / block.rows;
         yield { part, where, end, fields: () => fields };

@@ -3,7 +3,11 @@ import { hasCode } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { CHANGE_MS_MAX } from "../key-options.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
+import { parseRow } from "../rows/row.ts";
+import { readQuorum } from "./copy-bucket.ts";
+import type { LatestRows } from "./latest-rows.ts";
 import type { BucketCopy } from "./manifest.ts";
+import { Provenance } from "./provenance.ts";
 
 export type BucketState = "new" | "empty" | "has keys";
 
@@ -13,38 +17,47 @@ export interface BucketPlan {
   /** Its name in the cluster. */
   readonly name: string;
   readonly state: BucketState;
-  /** What it gets before its keys; undefined: it stays as it is. */
+  readonly provenance: Provenance;
+  /** The properties that it gets before its keys; undefined: it stays as it is. */
   readonly before: BucketGiven | undefined;
-  /** What it gets after its keys. */
-  readonly after: Late;
+  /** The TTL that it gets only after its keys, because values that never expire would otherwise inherit it. */
+  readonly deferredTtlSeconds: number | undefined;
   /** Each key has fewer copies than it had in the cluster of the backup. */
   readonly hasFewerCopies: boolean;
   /** It has a time to live now, which its values get unless they are given one. */
   readonly expires: boolean;
-  /** What stays other than it was. */
-  readonly note?: string | undefined;
+  /** With this R a read sees every acknowledged write. undefined: the bucket's own R. */
+  readonly readQuorum: number | undefined;
+  /** Says which properties differ from the backup's and stay so. */
+  readonly warning?: string | undefined;
 }
 
-/**
- * Properties that wait for the keys: values that never expired would take over a time to live, and to remember the changes
- * of a restore would make it slower.
- */
-type Late = Pick<BucketGiven, "ttlSeconds" | "changes" | "deletesKeptSeconds">;
-
+type Change = Omit<BucketPlan, "copy" | "name" | "state" | "provenance">;
 type Client = Pick<KvClient, "buckets" | "members" | "list" | "putBucket">;
 
 interface PlanOptions {
   readonly nameOf: (bucket: string) => string;
-  /** An earlier restore has begun already. */
-  readonly isResumed: boolean;
+  /** Of the cluster of which the backup was taken. */
+  readonly clusterId: string;
+  readonly rows: Pick<LatestRows, "entries">;
   readonly signal: AbortSignal;
 }
 
-/** Asks the cluster, and changes nothing. @throws CliError for a bucket of another mode */
+interface Limits {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Asks the cluster, and changes nothing. The plan depends only on the backup and on what the cluster holds, so it is the
+ * same whether an earlier restore was interrupted or killed, and whatever `--from` says.
+ *
+ * @throws CliError for a bucket of another mode
+ */
 export async function planBuckets(
   client: Client,
   copies: readonly BucketCopy[],
-  { nameOf, isResumed, signal }: PlanOptions,
+  { nameOf, clusterId, rows, signal }: PlanOptions,
 ): Promise<readonly BucketPlan[]> {
   const options = { timeoutMs: ROW_TIMEOUT_MS, signal };
   const { buckets, removed } = await client.buckets(options);
@@ -62,14 +75,19 @@ export async function planBuckets(
         "--only NAME --as OTHER restores it under another name.",
       );
     }
-    const state =
-      present === undefined ? "new" : (await isEmpty(client, name, options)) ? "empty" : "has keys";
-    plans.push({
-      copy,
-      name,
-      state,
-      ...changeOf(properties, { present, state, members, isResumed }),
-    });
+    const provenance = new Provenance({ clusterId, bucket: properties.name });
+    const deferredTtlSeconds = await ttlToDefer(properties, { rows, signal });
+    if (present === undefined || (await isEmpty(client, name, options))) {
+      const change = changeOfEmpty(properties, { present, members, deferredTtlSeconds });
+      plans.push({ copy, name, state: present ? "empty" : "new", provenance, ...change });
+      continue;
+    }
+    const isUnfinished =
+      deferredTtlSeconds !== undefined &&
+      present.ttlSeconds === null &&
+      (await hasOnlyRestoredKeys(client, { bucket: name, provenance }, options));
+    const change = changeOfUsed(properties, present, isUnfinished ? deferredTtlSeconds : undefined);
+    plans.push({ copy, name, state: "has keys", provenance, ...change });
   }
   return plans;
 }
@@ -82,71 +100,130 @@ function removedError(name: string): CliError {
   );
 }
 
+/** @returns the bucket's TTL if the backup has a value in it that never expires */
+async function ttlToDefer(
+  { name, ttlSeconds }: Bucket,
+  { rows, signal }: Pick<PlanOptions, "rows" | "signal">,
+): Promise<number | undefined> {
+  if (ttlSeconds === null) return undefined;
+  for await (const entry of rows.entries({ bucket: name })) {
+    signal.throwIfAborted();
+    const { contents } = parseRow(entry.fields());
+    if (contents.some(({ value, expiresAt }) => value !== null && expiresAt === undefined)) {
+      return ttlSeconds;
+    }
+  }
+  return undefined;
+}
+
 interface Found {
   readonly present: Bucket | undefined;
-  readonly state: BucketState;
   readonly members: number;
-  readonly isResumed: boolean;
+  readonly deferredTtlSeconds: number | undefined;
 }
 
-/** The properties that a new or empty bucket gets. One with keys keeps its own. */
-function changeOf(
-  { name: _name, ttlSeconds, changes, deletesKeptSeconds, ...properties }: Bucket,
-  { present, state, members, isResumed }: Found,
-): Omit<BucketPlan, "copy" | "name" | "state"> {
-  const late: Late = {
-    ...(ttlSeconds !== null && { ttlSeconds }),
+/** A new or empty bucket gets the backup's properties before its first key, so that no interruption can lose them. */
+function changeOfEmpty(backedUp: Bucket, { present, members, deferredTtlSeconds }: Found): Change {
+  const { name: _name, r, w, changes, deletesKeptSeconds, ...properties } = backedUp;
+  const n = present?.n ?? Math.min(properties.n, members);
+  const before = {
+    ...properties,
+    n,
+    // Quorums of another n would mean something else: the bucket gets those that are usual.
+    ...(n === properties.n && { r, w }),
+    ...(deferredTtlSeconds !== undefined && { ttlSeconds: null }),
     ...(changes === "on" && { changes, deletesKeptSeconds }),
   };
-  if (present !== undefined && state === "has keys") {
-    const expires = present.ttlSeconds !== null;
-    const isOurs = isResumed && !expires && present.changes !== "on";
-    const isSame =
-      present.ttlSeconds === ttlSeconds && (present.changes === "on") === (changes === "on");
-    return {
-      before: undefined,
-      after: isOurs ? late : {},
-      hasFewerCopies: false,
-      expires,
-      note:
-        isOurs || isSame
-          ? undefined
-          : `keeps its properties; in the backup it has ttlSeconds=${ttlSeconds ?? "none"} and changes=${changes}`,
-    };
-  }
-  const n = present?.n ?? Math.min(properties.n, members);
-  const { r: _r, w: _w, ...others } = properties;
-  // Quorums of another n would mean something else: the bucket gets those that are usual.
-  const before = { ...(n === properties.n ? properties : { ...others, n }), ttlSeconds: null };
-  return { before, after: late, hasFewerCopies: n < properties.n, expires: false };
+  return {
+    before,
+    deferredTtlSeconds,
+    hasFewerCopies: n < properties.n,
+    expires: false,
+    // A larger R would stop a restore into a new cluster while one member is down.
+    readQuorum: undefined,
+  };
 }
 
-/** Gives the buckets what had to wait for their keys. */
-export async function finishBuckets(
+/** A bucket with keys keeps its own properties. */
+function changeOfUsed(
+  { ttlSeconds, changes }: Bucket,
+  present: Bucket,
+  deferredTtlSeconds: number | undefined,
+): Change {
+  const hasSameTtl = (deferredTtlSeconds ?? present.ttlSeconds) === ttlSeconds;
+  const hasSameChanges = (present.changes === "on") === (changes === "on");
+  const flags = [
+    ...(hasSameTtl ? [] : [`--ttl-seconds ${ttlSeconds ?? "none"}`]),
+    ...(hasSameChanges ? [] : [`--changes ${changes}`]),
+  ];
+  const advice = `kv bucket set ${present.name} ${flags.join(" ")}`;
+  return {
+    before: undefined,
+    deferredTtlSeconds,
+    hasFewerCopies: false,
+    expires: present.ttlSeconds !== null,
+    readQuorum: readQuorum(present),
+    warning:
+      flags.length === 0
+        ? undefined
+        : `bucket '${present.name}' has keys, so it keeps its properties, which differ from the backup's; to use those, run this after the restore: ${advice}`,
+  };
+}
+
+/** Creates the missing buckets, and sets the properties that come before the keys. */
+export async function prepareBuckets(
   plans: readonly BucketPlan[],
   client: Pick<KvClient, "putBucket">,
-  { signal, onNote }: { signal: AbortSignal; onNote: (text: string) => Promise<void> },
+  { signal, onWarning }: { signal: AbortSignal; onWarning: (text: string) => Promise<void> },
 ): Promise<void> {
   const options = { timeoutMs: CHANGE_MS_MAX, signal };
-  for (const { name, after } of plans) {
-    const { ttlSeconds, ...followed } = after;
-    if (ttlSeconds !== undefined) await client.putBucket(name, { ttlSeconds }, options);
-    if (followed.changes === undefined) continue;
+  for (const { name, before, warning } of plans) {
+    if (warning !== undefined) await onWarning(warning);
+    if (before === undefined) continue;
     try {
-      await client.putBucket(name, followed, options);
+      await client.putBucket(name, before, options);
     } catch (error) {
       // Nodes of an earlier release, or of an upgrade that is not final.
+      const { changes, deletesKeptSeconds: _kept, ...others } = before;
+      if (changes === undefined) throw error;
       if (!hasCode(error, "upgrade-incomplete", "bucket-property-invalid")) throw error;
-      await onNote(`bucket '${name}' does not remember changes here: ${error.message}`);
+      await client.putBucket(name, others, options);
+      await onWarning(`bucket '${name}' does not remember changes here: ${error.message}`);
     }
   }
 }
 
-async function isEmpty(
+/** Sets the TTLs that had to wait for the keys. */
+export async function finishBuckets(
+  plans: readonly BucketPlan[],
+  client: Pick<KvClient, "putBucket">,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const { name, deferredTtlSeconds: ttlSeconds } of plans) {
+    if (ttlSeconds === undefined) continue;
+    await client.putBucket(name, { ttlSeconds }, { timeoutMs: CHANGE_MS_MAX, signal });
+  }
+}
+
+/** Whether no client has written to the bucket. It stops at the first value that one has. */
+async function hasOnlyRestoredKeys(
   client: Client,
-  bucket: string,
-  options: { readonly timeoutMs: number; readonly signal: AbortSignal },
+  { bucket, provenance }: { readonly bucket: string; readonly provenance: Provenance },
+  options: Limits,
 ): Promise<boolean> {
+  try {
+    for await (const { entries } of client.list({ bucket, values: true, ...options })) {
+      if (!entries.every((entry) => provenance.isRestored(entry))) return false;
+    }
+    return true;
+  } catch (error) {
+    // Nodes before 0.4.0 list no values.
+    if (hasCode(error, "parameter-invalid")) return false;
+    throw error;
+  }
+}
+
+async function isEmpty(client: Client, bucket: string, options: Limits): Promise<boolean> {
   for await (const { keys } of client.list({ bucket, pageLimit: 1, ...options })) {
     if (keys.length > 0) return false;
   }

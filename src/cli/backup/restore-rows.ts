@@ -1,14 +1,15 @@
+import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
 import { importRows } from "../rows/import-rows.ts";
 import type { ImportTally } from "../rows/import-rows.ts";
 import type { Progress } from "../rows/progress.ts";
 import { RowBuckets } from "../rows/row-buckets.ts";
-import { ROW_TIMEOUT_MS, RowClient } from "../rows/row-client.ts";
+import type { RowClient } from "../rows/row-client.ts";
 import { RowErrors } from "../rows/row-errors.ts";
-import { RowWriter } from "../rows/row-writer.ts";
-import type { EndpointFlags } from "../settings/global-flags.ts";
+import type { BucketRow, RowResult } from "../rows/row-writer.ts";
 import type { BackupEntry, LatestRows } from "./latest-rows.ts";
 import { Places } from "./places.ts";
+import type { BucketPlan } from "./restore-buckets.ts";
 import { RestoreWriter } from "./restore-writer.ts";
 import type { Existing } from "./restore-writer.ts";
 
@@ -19,9 +20,7 @@ interface RestoreOptions {
   readonly from: number;
   /** The only bucket that the rows go into, whatever they name. */
   readonly as: string | undefined;
-  readonly flags: EndpointFlags;
-  /** Buckets whose values get a time to live unless they are given one. */
-  readonly expiring: ReadonlySet<string>;
+  readonly plans: readonly BucketPlan[];
 }
 
 interface Restored {
@@ -30,35 +29,58 @@ interface Restored {
   readonly kept: number;
   /** The part to go on with. */
   readonly next: number;
+  /** Keys that the backup records as deleted or expired, by their bucket in the backup. Nothing is written for them. */
+  readonly skippedDeletes: ReadonlyMap<string, number>;
+}
+
+interface RestoreModules {
+  readonly client: RowClient;
+  readonly output: Output;
+  readonly progress: Progress;
+  readonly signal: AbortSignal;
 }
 
 /** Writes the rows as an import does, and remembers how far it has come. */
 export async function restoreRows(
   rows: LatestRows,
-  { existing, concurrency, from, as, flags, expiring }: RestoreOptions,
-  { output, progress, signal }: { output: Output; progress: Progress; signal: AbortSignal },
+  { existing, concurrency, from, as, plans }: RestoreOptions,
+  { client, output, progress, signal }: RestoreModules,
 ): Promise<Restored> {
-  await using client = await RowClient.open(flags, { concurrency, signal });
-  const rowWriter = new RowWriter(client, { timeoutMs: ROW_TIMEOUT_MS });
-  const writer = new RestoreWriter({ client, writer: rowWriter }, { existing, expiring });
+  const writers = new Map(
+    plans.map((plan) => [plan.name, new RestoreWriter(client, plan, existing)]),
+  );
+  const write = (row: BucketRow): Promise<RowResult> => {
+    const writer = writers.get(row.bucket);
+    if (writer !== undefined) return writer.write(row);
+    throw new CliError(EXIT.checkFailed, `the backup's manifest lists no bucket '${row.bucket}'`);
+  };
   const errors = new RowErrors(output, progress);
   const places = new Places(from);
-  const tally = await importRows(taken(rows.entries(from), places), writer, {
-    buckets: new RowBuckets({ bucket: as ?? "default", isTyped: as !== undefined }),
-    concurrency,
-    signal,
-    onDone: (entry) => {
-      places.done(entry.part);
-      progress.row(entry);
+  const skippedDeletes = new Map<string, number>();
+  const onDelete = (bucket: string): void =>
+    void skippedDeletes.set(bucket, (skippedDeletes.get(bucket) ?? 0) + 1);
+  const entries = taken(rows.entries({ from, onDelete }), places);
+  const tally = await importRows(
+    entries,
+    { write },
+    {
+      buckets: new RowBuckets({ bucket: as ?? "default", isTyped: as !== undefined }),
+      concurrency,
+      signal,
+      onDone: (entry) => {
+        places.done(entry.part);
+        progress.row(entry);
+      },
+      onRefused: (entry, error) => {
+        places.failed(entry.part);
+        return errors.tell(entry, error);
+      },
     },
-    onRefused: (entry, error) => {
-      places.failed(entry.part);
-      return errors.tell(entry, error);
-    },
-  });
+  );
   progress.close();
   await errors.end();
-  return { tally, kept: writer.kept, next: places.next };
+  const kept = [...writers.values()].reduce((sum, writer) => sum + writer.kept, 0);
+  return { tally, kept, next: places.next, skippedDeletes };
 }
 
 async function* taken(

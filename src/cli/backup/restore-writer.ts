@@ -1,44 +1,69 @@
+import { contentsOf } from "../../client/answers/reading.ts";
+import type { Reading } from "../../client/answers/reading.ts";
+import { hasCode } from "../../core/errors.ts";
+import { TTL_SECONDS_MAX } from "../../core/version/version.ts";
 import type { RowClient } from "../rows/row-client.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
-import type { BucketRow, RowResult, RowWriter } from "../rows/row-writer.ts";
-import { TTL_SECONDS_MAX } from "../../core/version/version.ts";
+import { livingOf, RowWriter } from "../rows/row-writer.ts";
+import type { BucketRow, RowResult } from "../rows/row-writer.ts";
+import type { BucketPlan } from "./restore-buckets.ts";
 
 /** What becomes of a key that has a value already. */
 export type Existing = "replace" | "keep";
 
-interface Options {
-  readonly existing: Existing;
-  /** Buckets whose values get a time to live unless they are given one. */
-  readonly expiring: ReadonlySet<string>;
-}
-
-/** Writes the rows of a backup. */
+/** Writes the rows of a backup into one bucket. */
 export class RestoreWriter {
   kept = 0;
-  readonly #client: Pick<RowClient, "get">;
-  readonly #writer: Pick<RowWriter, "write">;
-  readonly #options: Options;
+  readonly #client: RowClient;
+  readonly #writer: RowWriter;
+  readonly #plan: BucketPlan;
+  readonly #existing: Existing;
 
-  constructor(
-    { client, writer }: { client: Pick<RowClient, "get">; writer: Pick<RowWriter, "write"> },
-    options: Options,
-  ) {
+  constructor(client: RowClient, plan: BucketPlan, existing: Existing) {
+    const newWriteId = (): string => plan.provenance.newWriteId();
     this.#client = client;
-    this.#writer = writer;
-    this.#options = options;
+    this.#writer = new RowWriter(client, { timeoutMs: ROW_TIMEOUT_MS, newWriteId });
+    this.#plan = plan;
+    this.#existing = existing;
   }
 
-  async write(row: BucketRow): Promise<RowResult> {
-    const { bucket, key } = row;
-    const { existing, expiring } = this.#options;
-    if (existing === "keep") {
-      const found = await this.#client.get(key, { bucket, timeoutMs: ROW_TIMEOUT_MS });
-      if (found.kind !== "absent") {
-        this.kept += 1;
-        return { retried: false, expired: false };
-      }
+  write(stored: BucketRow): Promise<RowResult> {
+    const row = this.#plan.expires ? lasting(stored) : stored;
+    if (this.#existing === "replace") return this.#writer.write(row);
+    const isStrong = this.#plan.copy.properties.mode === "strong";
+    return isStrong ? this.#createAtomically(row) : this.#createAfterRead(row);
+  }
+
+  async #createAtomically(row: BucketRow): Promise<RowResult> {
+    try {
+      return await this.#writer.writeGuarded(row, { ifAbsent: true });
+    } catch (error) {
+      if (!hasCode(error, "condition-unmet")) throw error;
+      return this.#keep();
     }
-    return this.#writer.write(expiring.has(bucket) ? lasting(row) : row);
+  }
+
+  /**
+   * With the causal context of this very read, a value that a client writes in between survives as a sibling. An lww
+   * bucket has no such guard, which the help states.
+   */
+  async #createAfterRead(row: BucketRow): Promise<RowResult> {
+    const { key, bucket } = row;
+    const options = { bucket, r: this.#plan.readQuorum, timeoutMs: ROW_TIMEOUT_MS };
+    const found = await this.#client.get(key, options);
+    if (found.kind !== "absent" && !this.#isPartlyRestored(found, row)) return this.#keep();
+    return this.#writer.writeGuarded(row, { context: found.context });
+  }
+
+  /** Siblings are written one by one, so an interrupted restore may have left only some of them. */
+  #isPartlyRestored(found: Reading, row: BucketRow): boolean {
+    const wanted = livingOf(row, this.#client.now()).filter(({ value }) => value !== null);
+    return contentsOf(found).length < wanted.length && this.#plan.provenance.isRestored(found);
+  }
+
+  #keep(): RowResult {
+    this.kept += 1;
+    return { retried: false, expired: false };
   }
 }
 

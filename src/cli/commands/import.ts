@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { CliError, EXIT, exitCodeOf, exitCodeOfAll } from "../exit-code.ts";
+import { CliError } from "../exit-code.ts";
 import { addBucketOptions, addWriteOptions, rowsAtOnce } from "../key-options.ts";
 import type { WriteFlags } from "../key-options.ts";
 import { errorLine } from "../output/output.ts";
@@ -9,7 +9,7 @@ import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts"
 import type { Exits } from "../exits.ts";
 import { givenTimeout, isBucketTyped } from "../settings/apply.ts";
 import { DryWriter } from "../rows/dry-writer.ts";
-import { importRows } from "../rows/import-rows.ts";
+import { exitCodeAfter, importRows } from "../rows/import-rows.ts";
 import type { ImportTally } from "../rows/import-rows.ts";
 import { Progress } from "../rows/progress.ts";
 import { nameOf } from "../rows/reading/foreign.ts";
@@ -167,8 +167,4 @@ async function tell(
 
 function isUntouched({ imported, expired, refused, inDoubt }: ImportTally): boolean {
   return imported + expired + refused + inDoubt === 0;
-}
-
-function exitCodeAfter({ stopped, exitCodes }: ImportTally): number {
-  return stopped === undefined ? exitCodeOfAll(exitCodes) : exitCodeOf(stopped);
 }

@@ -1,5 +1,5 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { exitCodeOf } from "../exit-code.ts";
+import { exitCodeOf, exitCodeOfAll } from "../exit-code.ts";
 import { Outage } from "./outage.ts";
 import type { RowBuckets } from "./row-buckets.ts";
 import type { Entry } from "./reading/entry.ts";
@@ -29,6 +29,10 @@ export class ImportTally {
   readonly exitCodes = new Set<number>();
   /** Why rows were left untried: the signal's reason, or that they would have failed, or could not be read. */
   stopped: unknown;
+}
+
+export function exitCodeAfter({ stopped, exitCodes }: ImportTally): number {
+  return stopped === undefined ? exitCodeOfAll(exitCodes) : exitCodeOf(stopped);
 }
 
 /**

@@ -23,7 +23,7 @@ const BATCHED_BYTES_MAX = 16 * 1024;
 /** Every call says how long it may take, retries included. */
 type Timed<Options> = Omit<Options, "timeoutMs" | "signal"> & { readonly timeoutMs: number };
 export type RowGetOptions = Timed<Pick<GetOptions, "bucket" | "r">>;
-export type RowPutOptions = Timed<Omit<PutOptions, "session" | "writeId" | "repeats">>;
+export type RowPutOptions = Timed<Omit<PutOptions, "session" | "repeats">>;
 
 interface Call {
   readonly operation: BatchOperation;
@@ -103,7 +103,7 @@ export class RowClient implements AsyncDisposable {
     { timeoutMs, ...others }: RowPutOptions,
   ): Promise<Written> {
     const deadline = performance.now() + timeoutMs;
-    const options = { ...others, writeId: crypto.randomUUID() };
+    const options = { ...others, writeId: others.writeId ?? crypto.randomUUID() };
     const operation: BatchOperation =
       value === null ? { op: "delete", key, ...options } : { op: "put", key, value, ...options };
     const result = await this.#inBatch({ operation, deadline }, value?.length ?? 0);

@@ -7,7 +7,12 @@ import type { Content, Row } from "./row.ts";
 export interface RowWriteOptions extends Pick<PutOptions, "w" | "durability"> {
   /** For all requests of a row together. */
   readonly timeoutMs: number;
+  /** Default: a random UUID. */
+  readonly newWriteId?: () => string;
 }
+
+/** Limits what the writes of a row may replace. */
+type Guard = Pick<RowPutOptions, "context" | "ifAbsent">;
 
 export type BucketRow = Row & { readonly bucket: string };
 
@@ -43,22 +48,31 @@ export class RowWriter {
     this.#options = options;
   }
 
-  async write(row: BucketRow): Promise<RowResult> {
+  write(row: BucketRow): Promise<RowResult> {
+    return this.#write(row, undefined);
+  }
+
+  /** Writes under the caller's guard, without reading the key. */
+  writeGuarded(row: BucketRow, guard: Guard): Promise<RowResult> {
+    return this.#write(row, guard);
+  }
+
+  async #write(row: BucketRow, given: Guard | undefined): Promise<RowResult> {
     const { bucket } = row;
     const contents = livingOf(row, this.#client.now());
     if (contents.length === 0) return { retried: false, expired: true };
     const deadline = performance.now() + this.#options.timeoutMs;
     const leftMs = () => Math.max(1, deadline - performance.now());
-    const context = await this.#contextOf(row, leftMs());
+    const guard = given ?? { context: await this.#contextOf(row, leftMs()) };
     const count = contents.length;
-    if (context === undefined && count > 1) {
+    if (guard.context === undefined && count > 1) {
       const detail = `bucket '${bucket}' keeps a single version of each key, but the row has ${count} siblings`;
       throw new KvError("bucket-mode-unfit", detail);
     }
     let retried = false;
     for (const [stored, content] of contents.entries()) {
       try {
-        const { attempts } = await this.#store(row, content, { context, timeoutMs: leftMs() });
+        const { attempts } = await this.#store(row, content, { ...guard, timeoutMs: leftMs() });
         retried ||= attempts > 1;
       } catch (error) {
         throw stored === 0 ? error : cutShort(error, `${stored} of ${count} siblings are stored`);
@@ -77,12 +91,13 @@ export class RowWriter {
   #store(
     { key, bucket }: BucketRow,
     { value, contentType, contentEncoding, expiresAt, ttlSeconds }: Content,
-    sent: Pick<RowPutOptions, "context" | "timeoutMs">,
+    sent: Guard & Pick<RowPutOptions, "timeoutMs">,
   ): Promise<Written> {
-    const { w, durability } = this.#options;
+    const { w, durability, newWriteId } = this.#options;
+    const writeId = newWriteId?.();
     const ttl = expiresAt === undefined ? ttlSeconds : this.#secondsUntil(expiresAt);
     const content = { contentType, contentEncoding, ttlSeconds: ttl };
-    return this.#client.put(key, value, { bucket, w, durability, ...content, ...sent });
+    return this.#client.put(key, value, { bucket, w, durability, writeId, ...content, ...sent });
   }
 
   /** At least one: the value was alive when its row was begun. */

@@ -98,11 +98,11 @@ async function restoreInTwo(cluster: Cluster, file: string): Promise<void> {
   first.child.kill("SIGINT");
   const { exitCode, stdout, stderr } = await first.ended;
   expect(exitCode).toBe(130);
-  const again = /goes on with (--existing replace --from (\d+))/.exec(stderr);
+  const again = /goes on with (--existing keep --from (\d+))/.exec(stderr);
   expect(Number(again?.[2])).toBeGreaterThan(1);
   const rest = await run(cluster, "backup", "restore", file, ...(again?.[1]?.split(" ") ?? []));
   const [before = 0, after = 0] = [stdout.toString(), rest].map((text) =>
-    Number(/^restored (\d+), kept 0, expired \d+, refused 0,/.exec(text)?.[1]),
+    Number(/^restored (\d+), kept \d+, expired \d+, refused 0,/.exec(text)?.[1]),
   );
   expect(before).toBeGreaterThan(0);
   expect(after).toBeGreaterThan(0);

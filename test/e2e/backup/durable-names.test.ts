@@ -9,7 +9,9 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const canTrace =
   needs("strace") &&
-  needsFeature("permission to trace processes", () => execFileSync("strace", ["-o/dev/null", "true"]));
+  needsFeature("permission to trace processes", () =>
+    execFileSync("strace", ["-o/dev/null", "true"]),
+  );
 
 /** Runs `kv` and returns its successful mkdir, rename and fsync calls in order, such as `fsync DIR/file`. */
 async function fileCalls(directory: string, argv: readonly string[]): Promise<readonly string[]> {
@@ -29,18 +31,18 @@ describe.skipIf(!canTrace)("a finished file survives a power cut", () => {
     const directory = await realpath(temporaryFolder());
     await using cluster = await startCluster({ nodes: 1 });
     const argv = ["backup", "create", join(directory, "b"), "-e", cluster.urls.join()];
-    expect(await fileCalls(directory, argv)).toEqual(["fsync DIR/b.part", "rename DIR/b", "fsync DIR"]);
+    expect(await fileCalls(directory, argv)).toEqual([
+      "fsync DIR/b.part",
+      "rename DIR/b",
+      "fsync DIR",
+    ]);
   });
 
   test("a profile: so is the parent of a new directory", async () => {
     const directory = await realpath(temporaryFolder());
     const calls = await fileCalls(directory, ["profile", "save", "p", "-e", "127.0.0.1:1"]);
-    expect(calls.map((call) => call.replace(/DIR\/[^/]+/, "NEW").replace(/\/.*/, "/FILE"))).toEqual([
-      "mkdir NEW",
-      "fsync DIR",
-      "fsync NEW/FILE",
-      "rename NEW/FILE",
-      "fsync NEW",
-    ]);
+    expect(calls.map((call) => call.replace(/DIR\/[^/]+/, "NEW").replace(/\/.*/, "/FILE"))).toEqual(
+      ["mkdir NEW", "fsync DIR", "fsync NEW/FILE", "rename NEW/FILE", "fsync NEW"],
+    );
   });
 });

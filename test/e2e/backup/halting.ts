@@ -18,7 +18,8 @@ export async function haltingWay(
   return { node, halted: once(halt.signal, "abort") };
 }
 
-async function pass(
+/** Forwards a request to the node at `url`. */
+export async function pass(
   { method, path, search, headers, body }: SeenRequest,
   url: string,
 ): Promise<Reply> {

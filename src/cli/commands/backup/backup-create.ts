@@ -1,10 +1,12 @@
 import type { Command } from "commander";
 import type { ClusterStatus, KvClient } from "../../../client/client.ts";
+import { Damaged } from "../../backup/backup-file.ts";
 import { Chain } from "../../backup/chain.ts";
 import { createBackup } from "../../backup/create.ts";
 import { checkNeighbours, newestOf, newPath, rowsBefore } from "../../backup/folder.ts";
 import { NodeTime } from "../../backup/node-time.ts";
 import { sizeText } from "../../backup/texts.ts";
+import { verifyShown } from "../../backup/verify.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Exits } from "../../exits.ts";
@@ -60,8 +62,9 @@ first moment is close to the end of the copy, in others it is the beginning.
 
 With --since the buckets with changes=on are copied only as far as they have
 changed, deletes included, and the others whole. Such a backup needs the earlier
-ones, which have to stay in the same folder. Each one makes a restore slower, so
-take a whole one now and then.`;
+ones, which have to stay in the same folder. Their checksums are verified first:
+if one is damaged, nothing is written and the exit code is 9. Each increment
+makes that check and a restore slower, so take a full backup now and then.`;
 
 async function create(
   path: string,
@@ -81,6 +84,7 @@ async function create(
   }
   const file = toStdout ? path : await newPath(path, clusterId, Date.now());
   await using earlier = await earlierOf(flags.since, { clusterId, file });
+  if (earlier !== undefined) await verifyParents(earlier, { quiet: flags.quiet === true, shell });
   const sink = await openSink(file, shell, { isNew: true });
   const before = earlier === undefined ? await rowsBefore(clusterId, file) : undefined;
   const bar = {
@@ -151,6 +155,22 @@ async function earlierOf(
   if (problem === undefined) return chain;
   await chain[Symbol.asyncDispose]();
   throw new CliError(EXIT.usage, problem, "Take a whole backup, without --since.");
+}
+
+/** An increment is only as good as the files that it needs. */
+async function verifyParents(
+  earlier: Chain,
+  options: { readonly quiet: boolean; readonly shell: Shell },
+): Promise<void> {
+  try {
+    await verifyShown(earlier, options);
+  } catch (error) {
+    if (!(error instanceof Damaged)) throw error;
+    throw new Damaged(
+      `${error.message}; no backup was written, because an increment on top of it could not be restored`,
+      "Take a full backup, without --since.",
+    );
+  }
 }
 
 async function clusterOf(

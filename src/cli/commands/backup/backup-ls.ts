@@ -1,26 +1,31 @@
 import type { Command } from "commander";
+import type { BackupFile } from "../../backup/backup-file.ts";
 import { backupsIn } from "../../backup/folder.ts";
 import type { Listed } from "../../backup/folder.ts";
 import { sizeText } from "../../backup/texts.ts";
+import { verifyChain } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Exits } from "../../exits.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { basename } from "node:path";
 
-export function addBackupList(group: KvCommand, _shell: Shell, exits: Exits): void {
+export function addBackupList(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("ls")
     .argument("[DIR]", "where the backups are", ".")
     .summary("list the backups in a folder")
     .description(
-      "Lists the backups in a folder, the oldest first, and which of them cannot be restored. It reads only their " +
-        "ends: kv backup verify reads all of a backup.",
+      "Lists the backups in a folder, the oldest first, and which of them cannot be restored. It reads each " +
+        "file once and verifies its checksums, unless --no-verify is given.",
     )
+    .option("--no-verify", "read only the manifests: fast, but damaged rows are not noticed")
     .examples("kv backup ls /backups");
   command.action(
-    exits(async (output, folder: string, _flags: unknown, _self: Command) => {
-      const found = await backupsIn(folder);
+    exits(async (output, folder: string, { verify }: { verify: boolean }, _self: Command) => {
+      const check = (file: BackupFile): Promise<void> =>
+        verifyChain({ files: [file] }, { signal: shell.signal, onRead: () => undefined });
+      const found = await backupsIn(folder, verify ? check : undefined);
       const ids = new Map(found.map(({ path, manifest }) => [basename(path), idOf(manifest)]));
       const items = found.map((listed) => itemOf(listed, ids));
       await output.list({ backups: items }, items, () =>
@@ -32,7 +37,7 @@ export function addBackupList(group: KvCommand, _shell: Shell, exits: Exits): vo
             String(rows ?? "-"),
             bytes === 0 ? "-" : sizeText(bytes),
             String(files ?? "-"),
-            problem ?? "ok",
+            problem ?? (verify ? "ok" : "not verified"),
           ]),
         ),
       );

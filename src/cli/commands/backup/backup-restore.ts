@@ -1,38 +1,30 @@
 import { Option } from "commander";
 import type { Command } from "commander";
 import { Chain } from "../../backup/chain.ts";
-import { newestAt } from "../../backup/folder.ts";
 import { LatestRows } from "../../backup/latest-rows.ts";
-import { finishBuckets, planBuckets } from "../../backup/restore-buckets.ts";
+import { finishBuckets, planBuckets, prepareBuckets } from "../../backup/restore-buckets.ts";
 import type { BucketPlan } from "../../backup/restore-buckets.ts";
-import { restoreRows } from "../../backup/restore-rows.ts";
-import type { Existing } from "../../backup/restore-writer.ts";
+import { previewDeletes, restoreKeys } from "../../backup/restore-keys.ts";
+import type { KeysFlags } from "../../backup/restore-keys.ts";
 import type { BucketCopy } from "../../backup/manifest.ts";
 import { verifyShown } from "../../backup/verify.ts";
-import { CliError, EXIT, exitCodeOf, exitCodeOfAll } from "../../exit-code.ts";
+import { CliError, EXIT } from "../../exit-code.ts";
 import type { Exits } from "../../exits.ts";
-import { CHANGE_MS_MAX, rowsAtOnce, wholeNumber } from "../../key-options.ts";
+import { rowsAtOnce, wholeNumber } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
-import { errorLine } from "../../output/output.ts";
 import type { Output } from "../../output/output.ts";
-import { Progress } from "../../rows/progress.ts";
-import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
-interface RestoreFlags extends GlobalFlags {
-  readonly existing?: Existing;
+interface RestoreFlags extends KeysFlags {
   readonly only?: string;
-  readonly as?: string;
-  readonly from: number;
-  readonly concurrency: number;
   readonly dryRun?: boolean;
 }
 
 export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("restore")
-    .argument("<FILE>", "a backup, or the newest of a folder")
+    .argument("<FILE>", "a backup, a folder for its newest one, or - for stdin")
     .summary("bring the buckets and keys of a backup into a cluster")
     .description(DESCRIPTION)
     .addOption(
@@ -41,6 +33,7 @@ export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): 
         "keep",
       ]),
     )
+    .option("--apply-deletes", "delete previously restored keys that the backup no longer has")
     .option("--only <BUCKET>", "restore only this bucket")
     .option("--as <NAME>", "with --only: restore it under this name")
     .option("--from <PART>", "go on with this part, after an interruption", wholeNumber, 1)
@@ -50,6 +43,7 @@ export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): 
       "kv backup restore /backups --dry-run",
       "kv backup restore /backups",
       "kv backup restore /backups --only carts --as carts-before",
+      "kv backup restore /backups --existing replace --apply-deletes   # update a standby",
     );
   command.action(
     exits((output, path: string, _flags: unknown, self: Command) =>
@@ -61,12 +55,25 @@ export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): 
 const DESCRIPTION = `Restores a backup into any cluster: the same one, or another with more or fewer
 nodes. First it reads all files that it needs, and changes nothing if one is
 missing or damaged. Each key gets what it held last, with its siblings and what
-is left of its time to live. Keys that had been deleted stay deleted.
+is left of its time to live. Keys that were deleted before the backup are not
+written.
 
-Buckets that are missing are created, and empty ones get their properties. If a
-bucket has keys already, --existing has to say what becomes of those that are in
-the backup too: replace writes what the backup has, keep leaves them as they
-are. Keys that the backup does not have always stay.
+Buckets that are missing are created, and empty ones get the backup's
+properties. A bucket that has keys keeps its properties, and needs --existing:
+  replace  overwrites every key that is in the backup, even if a client has
+           written it since
+  keep     writes only keys that have no value; this is also what happens to
+           keys that clients write into an empty bucket during the restore
+
+A restore deletes nothing unless you give --apply-deletes. Use it to restore a
+newer backup over an older one. It deletes the keys that an earlier restore of
+the same bucket wrote (with kv 0.6.0 or later) and that are deleted, expired or
+missing in this backup. Keys that clients wrote stay, and are counted.
+
+keep and --apply-deletes check a key and then write it. In a strong bucket the
+two are one atomic step. In a siblings bucket a concurrent client write survives
+as a sibling. An lww bucket has no conditional writes: a client write between
+the check and the write is lost, so stop its writers first.
 
 After an interruption the message names the part with which --from goes on.`;
 
@@ -81,7 +88,7 @@ async function restore(path: string, flags: RestoreFlags, means: Means): Promise
   if (flags.as !== undefined && flags.only === undefined) {
     throw new CliError(EXIT.usage, "--as goes with --only: it names a single bucket anew");
   }
-  await using chain = await Chain.open(await newestAt(path));
+  await using chain = await Chain.named(path, shell);
   const copies = wantedOf(chain, flags.only);
   await verifyShown(chain, { quiet: flags.quiet === true, shell });
   const rows = new LatestRows(
@@ -91,25 +98,25 @@ async function restore(path: string, flags: RestoreFlags, means: Means): Promise
   await rows.prepare(signal);
   await using client = await openClient(flags);
   const nameOf = (bucket: string) => flags.as ?? bucket;
-  const plans = await planBuckets(client, copies, { nameOf, isResumed: flags.from > 1, signal });
-  if (flags.dryRun === true) return await tellPlans(plans, rows, output);
+  const { clusterId } = chain.last.manifest;
+  const plans = await planBuckets(client, copies, { nameOf, clusterId, rows, signal });
+  checkFrom(plans, rows, flags);
+  const job = { rows, plans, flags, file: chain.last.path === path ? undefined : chain.last.path };
+  const modules = { lister: client, output, shell };
+  if (flags.dryRun === true) {
+    const deletes = flags.applyDeletes === true ? await previewDeletes(job, modules) : undefined;
+    return await tellPlans({ plans, rows, deletes }, output);
+  }
   checkExisting(plans, flags);
   await output.note(`restoring '${chain.last.path}'`);
-  for (const { name, before, note } of plans) {
-    if (before !== undefined) {
-      await client.putBucket(name, before, { timeoutMs: CHANGE_MS_MAX, signal });
-    }
-    if (note !== undefined) await output.note(`bucket '${name}' ${note}`);
-  }
+  await prepareBuckets(plans, client, { signal, onWarning: (text) => output.warn(text) });
   const fewer = plans.filter(({ hasFewerCopies }) => hasFewerCopies).map(({ name }) => `'${name}'`);
   if (fewer.length > 0) {
     await output.note(`keys have fewer copies here than in the backup: ${fewer.join(", ")}`);
   }
-  const isComplete = await restoreKeys(rows, { plans, flags }, means);
-  if (isComplete === true) {
-    await finishBuckets(plans, client, { signal, onNote: (text) => output.note(text) });
-  }
-  return isComplete === true ? EXIT.ok : isComplete;
+  const exitCode = await restoreKeys(job, modules);
+  if (exitCode === EXIT.ok) await finishBuckets(plans, client, signal);
+  return exitCode;
 }
 
 function wantedOf({ last }: Chain, only: string | undefined): readonly BucketCopy[] {
@@ -121,38 +128,20 @@ function wantedOf({ last }: Chain, only: string | undefined): readonly BucketCop
   throw new CliError(EXIT.notFound, `'${last.path}' has ${what}`);
 }
 
-/** @returns true, or the exit code of a restore that is not complete */
-async function restoreKeys(
-  rows: LatestRows,
-  { plans, flags }: { readonly plans: readonly BucketPlan[]; readonly flags: RestoreFlags },
-  { output, shell }: Means,
-): Promise<true | number> {
-  const { signal } = shell;
-  const quiet = flags.quiet === true;
-  const progress = await Progress.open({ bytes: rows.bytes, verb: "restore", quiet }, shell);
-  const { existing = "replace", concurrency, from } = flags;
-  const expiring = new Set(plans.filter(({ expires }) => expires).map(({ name }) => name));
-  const options = { existing, concurrency, from, as: flags.as, flags, expiring };
-  const { tally, kept, next } = await restoreRows(rows, options, { output, progress, signal });
-  const { imported, expired, refused, exitCodes, stopped } = tally;
-  const isComplete = stopped === undefined && refused === 0;
-  if (!isComplete) {
-    const why =
-      stopped === undefined ? `keys that could not be written: ${refused}` : errorLine(stopped);
-    await output.warn(
-      `the restore is not complete: ${why}; the same command goes on with --existing ${existing} --from ${next}`,
-    );
-  }
-  const restored = imported - kept;
-  if (output.forPrograms) {
-    const part = isComplete ? null : next;
-    await output.json({ restored, kept, expired, refused, complete: isComplete, from: part });
-  } else {
-    const counts = `restored ${restored}, kept ${kept}, expired ${expired}, refused ${refused}`;
-    await output.data(`${counts}, ${progress.rowsPerSecond()} rows/s\n`);
-  }
-  if (isComplete) return true;
-  return stopped === undefined ? exitCodeOfAll(exitCodes) : exitCodeOf(stopped);
+/** @throws CliError if `--from` would skip keys that no earlier run can have restored */
+function checkFrom(plans: readonly BucketPlan[], rows: LatestRows, { from }: RestoreFlags): void {
+  if (from === 1) return;
+  const missing = plans.find(({ state }) => state === "new");
+  if (from <= rows.parts && missing === undefined) return;
+  const why =
+    missing === undefined
+      ? `the last part of this restore is ${rows.parts}`
+      : `bucket '${missing.name}' does not exist, so no restore has begun here`;
+  throw new CliError(
+    EXIT.usage,
+    `cannot resume with --from ${from}: ${why}`,
+    "Run the command without --from to restore everything.",
+  );
 }
 
 /** @throws CliError unless it is clear what becomes of the keys that are there */
@@ -167,13 +156,16 @@ function checkExisting(plans: readonly BucketPlan[], { existing, from }: Restore
   );
 }
 
-async function tellPlans(
-  plans: readonly BucketPlan[],
-  rows: LatestRows,
-  output: Output,
-): Promise<number> {
+interface Preview {
+  readonly plans: readonly BucketPlan[];
+  readonly rows: LatestRows;
+  /** By bucket; undefined: without --apply-deletes. */
+  readonly deletes: ReadonlyMap<string, number> | undefined;
+}
+
+async function tellPlans({ plans, rows, deletes }: Preview, output: Output): Promise<number> {
   const keys = new Map<unknown, number>();
-  for await (const entry of rows.entries(1)) {
+  for await (const entry of rows.entries()) {
     const bucket = entry.fields().get("bucket");
     keys.set(bucket, (keys.get(bucket) ?? 0) + 1);
   }
@@ -182,12 +174,19 @@ async function tellPlans(
     mode: copy.properties.mode,
     copies: before?.n ?? null,
     keys: keys.get(copy.properties.name) ?? 0,
+    ...(deletes && { deletes: deletes.get(name) ?? 0 }),
     state,
   }));
   await output.list({ dryRun: true, buckets: items }, items, () =>
     output.table(
-      ["BUCKET", "MODE", "KEYS", "IN THE CLUSTER"],
-      items.map(({ bucket, mode, keys, state }) => [bucket, mode, String(keys), STATES[state]]),
+      ["BUCKET", "MODE", "KEYS", ...(deletes ? ["TO DELETE"] : []), "IN THE CLUSTER"],
+      items.map((item) => [
+        item.bucket,
+        item.mode,
+        String(item.keys),
+        ...(deletes ? [String(item.deletes)] : []),
+        STATES[item.state],
+      ]),
     ),
   );
   return EXIT.ok;

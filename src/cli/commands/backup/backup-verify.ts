@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 import { verifyShown } from "../../backup/verify.ts";
 import { Chain } from "../../backup/chain.ts";
-import { newestAt } from "../../backup/folder.ts";
 import { EXIT } from "../../exit-code.ts";
 import type { Exits } from "../../exits.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -11,16 +10,17 @@ import type { Shell } from "../../shell.ts";
 export function addBackupVerify(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("verify")
-    .argument("<FILE>", "a backup, or the newest of a folder")
+    .argument("<FILE>", "a backup, a folder for its newest one, or - for stdin")
     .summary("read a backup and all that it needs, and compare checksums")
     .description(
       "Reads a backup and the earlier ones that it needs, and compares each part with its checksum. It asks no node. " +
+        "A backup from a pipe must be a full one, and is buffered in TMPDIR. " +
         "Exit code 9: something is missing or damaged, and the backup cannot be restored.",
     )
-    .examples("kv backup verify /backups");
+    .examples("kv backup verify /backups", "ssh vault cat monday.backup.gz | kv backup verify -");
   command.action(
     exits(async (output, path: string, _flags: unknown, self: Command) => {
-      await using chain = await Chain.open(await newestAt(path));
+      await using chain = await Chain.named(path, shell);
       const { files, last } = chain;
       await verifyShown(chain, {
         quiet: self.optsWithGlobals<GlobalFlags>().quiet === true,
@@ -31,7 +31,7 @@ export function addBackupVerify(group: KvCommand, shell: Shell, exits: Exits): v
         await output.json({ file: last.path, from, to, files: files.map((file) => file.path) });
       } else {
         const read = files.length === 1 ? "" : `, with the ${files.length - 1} that it needs`;
-        await output.data(`${last.path} is as it was written${read}\n`);
+        await output.data(`${path === "-" ? "stdin" : last.path} is as it was written${read}\n`);
       }
       return EXIT.ok;
     }),

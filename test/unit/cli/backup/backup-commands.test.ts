@@ -1,6 +1,9 @@
+import { execFileSync } from "node:child_process";
 import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { PassThrough } from "node:stream";
 import { beforeEach, describe, expect, test } from "vitest";
+import { BEGIN } from "../../../../src/cli/backup/frame.ts";
 import { FakeNode, found } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
@@ -52,7 +55,60 @@ describe("kv backup create", () => {
   });
 });
 
+describe("a parent whose rows are damaged", () => {
+  async function damage(path: string): Promise<void> {
+    const bytes = await readFile(path);
+    await writeFile(path, bytes.fill(0, BEGIN.length + 12, BEGIN.length + 20));
+  }
+
+  test("gets no further increment, and no backup that needs it is listed as ok", async () => {
+    const first = await backUpTo(join(folder, "first"), [bucket], { clusterId: "own" });
+    await backUpTo(join(folder, "second"), [bucket], { clusterId: "own", since: first, atMs: 9 });
+    await damage(first);
+    await using node = await FakeNode.open(() => found(JSON.stringify(STATUS)));
+    expect(await kv(["backup", "create", folder, "--since", folder, "-e", node.url])).toMatchObject(
+      {
+        exitCode: 9,
+        stderr: expect.stringMatching(/first' is damaged.*Take a full backup/s),
+      },
+    );
+    expect(await readdir(folder)).toEqual(["first", "second"]);
+    const listed = (await kv(["backup", "ls", folder])).stdout.toString();
+    expect(listed).toMatch(/^first .* is damaged.*\nsecond .* it needs 'first'/m);
+    const quick = (await kv(["backup", "ls", folder, "--no-verify"])).stdout.toString();
+    expect(quick).toMatch(/^first .* not verified\nsecond .* not verified$/m);
+  });
+});
+
 describe("kv backup verify", () => {
+  test("reads a full backup from stdin, and says what is wrong with any other stream", async () => {
+    const piped = async (stdin: Uint8Array | PassThrough): Promise<readonly [number, string]> => {
+      const { exitCode, stdout, stderr } = await kv(["backup", "verify", "-"], { stdin });
+      return [exitCode, stdout.toString() + stderr];
+    };
+    const first = await backUpTo(join(folder, "first"), [bucket]);
+    const second = await backUpTo(join(folder, "second"), [bucket], { since: first });
+    const bytes = await readFile(first);
+    expect(await piped(bytes)).toEqual([0, "stdin is as it was written\n"]);
+    expect(await piped(bytes.subarray(0, -1))).toEqual([9, expect.stringContaining("cut short")]);
+    expect(await piped(await readFile(second))).toEqual([
+      2,
+      expect.stringContaining("in one folder with 'first'"),
+    ]);
+    const endless = new PassThrough();
+    endless.write("something else");
+    expect(await piped(endless)).toEqual([2, expect.stringContaining("is no backup")]);
+  });
+
+  test("reads a named pipe, and skips one in a folder", async () => {
+    const first = await backUpTo(join(folder, "first"), [bucket]);
+    const pipe = join(folder, "pipe");
+    execFileSync("mkfifo", [pipe]);
+    const [verified] = await Promise.all([verify(pipe), writeFile(pipe, await readFile(first))]);
+    expect(verified).toEqual([0, `${pipe} is as it was written\n`]);
+    expect(await verify(folder)).toEqual([0, `${first} is as it was written\n`]);
+  });
+
   test("tells a foreign file from a damaged backup", async () => {
     const foreign = join(folder, "foreign");
     await writeFile(foreign, '{"key":"a","value":"1"}\n');

@@ -30,7 +30,7 @@ async function restored(path: string, buckets: readonly string[]): Promise<reado
   const rows = new LatestRows(chain, buckets);
   await rows.prepare(SIGNAL);
   const found: unknown[] = [];
-  for await (const entry of rows.entries(1)) {
+  for await (const entry of rows.entries()) {
     const { bucket, key, contents } = parseRow(entry.fields());
     found.push([bucket, textIn(key), textIn(contents[0]?.value ?? null)]);
   }

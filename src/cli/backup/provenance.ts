@@ -1,0 +1,30 @@
+import { createHash, randomUUID } from "node:crypto";
+import type { KeyValue, Reading } from "../../client/client.ts";
+
+/**
+ * Tells restored values from those that clients wrote. Every write of a restore has a write id that names the bucket it
+ * came from, and the nodes store that id with the value. Timestamps cannot tell: a restored value is stamped with the
+ * time of the restore.
+ */
+export class Provenance {
+  readonly #prefix: string;
+
+  /** @param source the cluster and the bucket of which the backup was taken */
+  constructor(source: { readonly clusterId: string; readonly bucket: string }) {
+    const hash = createHash("sha256").update(`${source.clusterId}/${source.bucket}`);
+    // Later releases must recognise this prefix.
+    this.#prefix = `restore:${hash.digest("hex").slice(0, 10)}:`;
+  }
+
+  /** Unique among the writes of a key, and no longer than a UUID. */
+  newWriteId(): string {
+    return `${this.#prefix}${randomUUID().slice(-17)}`;
+  }
+
+  /** Whether the key has a value, and all its values were restored from a backup of this source. */
+  isRestored(held: Reading | KeyValue): boolean {
+    if (held.kind === "absent") return false;
+    const versions = held.kind === "siblings" ? held.siblings : [held];
+    return versions.every(({ writeId }) => writeId?.startsWith(this.#prefix) === true);
+  }
+}

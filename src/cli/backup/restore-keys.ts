@@ -1,0 +1,173 @@
+import type { KvClient } from "../../client/client.ts";
+import { EXIT } from "../exit-code.ts";
+import { errorLine } from "../output/output.ts";
+import type { Output } from "../output/output.ts";
+import { exitCodeAfter } from "../rows/import-rows.ts";
+import type { ImportTally } from "../rows/import-rows.ts";
+import { Progress } from "../rows/progress.ts";
+import { RowClient } from "../rows/row-client.ts";
+import { RowErrors } from "../rows/row-errors.ts";
+import type { GlobalFlags } from "../settings/global-flags.ts";
+import type { Shell } from "../shell.ts";
+import type { LatestRows } from "./latest-rows.ts";
+import type { BucketPlan } from "./restore-buckets.ts";
+import { applyDeletes } from "./restore-deletes.ts";
+import type { DeleteCounts } from "./restore-deletes.ts";
+import { restoreRows } from "./restore-rows.ts";
+import type { Existing } from "./restore-writer.ts";
+
+export interface KeysFlags extends GlobalFlags {
+  readonly existing?: Existing;
+  readonly applyDeletes?: boolean;
+  readonly as?: string;
+  readonly from: number;
+  readonly concurrency: number;
+}
+
+interface Job {
+  readonly rows: LatestRows;
+  readonly plans: readonly BucketPlan[];
+  readonly flags: KeysFlags;
+  /** The backup that was chosen from a folder; undefined: the user named the file. */
+  readonly file: string | undefined;
+}
+
+interface Modules {
+  readonly lister: Pick<KvClient, "list">;
+  readonly output: Output;
+  readonly shell: Shell;
+}
+
+/** Writes the backup's keys, applies its deletes if asked to, and reports the result. @returns the exit code */
+export async function restoreKeys(job: Job, modules: Modules): Promise<number> {
+  const { rows, plans, flags } = job;
+  const { output, shell } = modules;
+  const { signal } = shell;
+  // A bucket that was empty a moment ago may have writers too, and nobody has asked to overwrite their values.
+  const { existing = "keep", concurrency, from, as } = flags;
+  await announceLwwLimit(job, output);
+  await using client = await RowClient.open(flags, { concurrency, signal });
+  const quiet = flags.quiet === true;
+  const progress = await Progress.open({ bytes: rows.bytes, verb: "restore", quiet }, shell);
+  const options = { existing, concurrency, from, as, plans };
+  const written = await restoreRows(rows, options, { client, output, progress, signal });
+  const { tally, kept, next } = written;
+  const rowsPerSecond = progress.rowsPerSecond();
+  const deletes =
+    flags.applyDeletes === true && isComplete(tally)
+      ? await deleteInAll(job, client, modules)
+      : undefined;
+  const failed = isComplete(tally) ? deletes?.failed : tally;
+  if (failed !== undefined) await output.warn(resumeAdvice(failed, { ...job, existing, next }));
+  if (flags.applyDeletes !== true && existing === "replace") {
+    await warnOfSkippedDeletes(plans, written.skippedDeletes, output);
+  }
+  const counts = {
+    restored: tally.imported - kept,
+    kept,
+    expired: tally.expired,
+    refused: failed?.refused ?? 0,
+    ...(deletes && { deleted: deletes.deleted }),
+  };
+  if (output.forPrograms) {
+    const end = { complete: failed === undefined, from: failed === undefined ? null : next };
+    await output.json({ ...counts, notDeleted: deletes?.notDeleted, ...end });
+  } else {
+    const parts = Object.entries(counts).map(([name, count]) => `${name} ${count}`);
+    await output.data(`${parts.join(", ")}, ${rowsPerSecond} rows/s\n`);
+  }
+  return failed === undefined ? EXIT.ok : exitCodeAfter(failed);
+}
+
+/** How many keys `--apply-deletes` would delete, by bucket. It changes nothing. */
+export async function previewDeletes(
+  { rows, plans, flags }: Job,
+  { lister, shell: { signal } }: Modules,
+): Promise<ReadonlyMap<string, number>> {
+  const { concurrency } = flags;
+  await using client = await RowClient.open(flags, { concurrency, signal });
+  const counts = new Map<string, number>();
+  for (const plan of plans.filter(hasKeys)) {
+    const errors: unknown[] = [];
+    const onRefused = async (_entry: unknown, error: unknown): Promise<void> =>
+      void (errors[0] ??= error);
+    const modules = { rows, lister, client, signal, onRefused };
+    const { deleted, tally } = await applyDeletes(plan, { concurrency, dryRun: true }, modules);
+    if (!isComplete(tally)) throw tally.stopped ?? errors[0];
+    counts.set(plan.name, deleted);
+  }
+  return counts;
+}
+
+/** Stops after the first bucket in which a delete fails. */
+async function deleteInAll(
+  { rows, plans, flags: { concurrency } }: Job,
+  client: RowClient,
+  { lister, output, shell }: Modules,
+): Promise<DeleteCounts & { readonly failed?: ImportTally }> {
+  const progress = await Progress.open({ bytes: undefined, verb: "delete", quiet: true }, shell);
+  const sum: DeleteCounts = { deleted: 0, notDeleted: 0 };
+  for (const plan of plans.filter(hasKeys)) {
+    const errors = new RowErrors(output, progress);
+    const onRefused = errors.tell.bind(errors);
+    const modules = { rows, lister, client, signal: shell.signal, onRefused };
+    const { deleted, notDeleted, tally } = await applyDeletes(
+      plan,
+      { concurrency, dryRun: false },
+      modules,
+    );
+    await errors.end();
+    sum.deleted += deleted;
+    sum.notDeleted += notDeleted;
+    if (notDeleted > 0) {
+      await output.warn(
+        `bucket '${plan.name}': keys that are not in the backup but were not deleted, because a client (or a restore by kv 0.5.0 or earlier) wrote them: ${notDeleted}`,
+      );
+    }
+    if (!isComplete(tally)) return { ...sum, failed: tally };
+  }
+  return sum;
+}
+
+async function announceLwwLimit({ plans, flags }: Job, output: Output): Promise<void> {
+  if (flags.existing !== "keep" && flags.applyDeletes !== true) return;
+  const lww = plans.filter((plan) => hasKeys(plan) && plan.copy.properties.mode === "lww");
+  if (lww.length === 0) return;
+  const names = lww.map(({ name }) => `'${name}'`).join(", ");
+  await output.note(
+    `lww buckets have no conditional writes, so a client write at the moment its key is restored or deleted can be lost: ${names}`,
+  );
+}
+
+async function warnOfSkippedDeletes(
+  plans: readonly BucketPlan[],
+  skipped: ReadonlyMap<string, number>,
+  output: Output,
+): Promise<void> {
+  for (const { name, copy } of plans.filter(hasKeys)) {
+    const count = skipped.get(copy.properties.name);
+    if (count === undefined) continue;
+    await output.warn(
+      `bucket '${name}': deletes and expiries in the backup that were not applied: ${count}; if an earlier restore wrote these keys, --apply-deletes removes them`,
+    );
+  }
+}
+
+function resumeAdvice(
+  { stopped, refused }: ImportTally,
+  { file, existing, next }: Job & { readonly existing: Existing; readonly next: number },
+): string {
+  const why =
+    stopped === undefined ? `keys that could not be written: ${refused}` : errorLine(stopped);
+  // The folder may have a newer backup by then, whose parts are numbered differently.
+  const pinned = file === undefined ? "" : `, and with '${file}' in place of the folder`;
+  return `the restore is not complete: ${why}; the same command goes on with --existing ${existing} --from ${next}${pinned}`;
+}
+
+function hasKeys({ state }: BucketPlan): boolean {
+  return state === "has keys";
+}
+
+function isComplete({ stopped, refused }: ImportTally): boolean {
+  return stopped === undefined && refused === 0;
+}

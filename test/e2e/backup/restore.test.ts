@@ -1,0 +1,246 @@
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { contentsOf } from "../../../src/client/answers/reading.ts";
+import { KvClient } from "../../../src/client/client.ts";
+import type { BucketGiven } from "../../../src/client/client.ts";
+import { Interrupted } from "../../../src/cli/exit-code.ts";
+import { FakeNode } from "../../support/fakes/fake-node.ts";
+import { startCluster } from "../../support/processes/cluster.ts";
+import type { Cluster } from "../../support/processes/cluster.ts";
+import { kv } from "../../support/processes/shell.ts";
+import type { Ran } from "../../support/processes/shell.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { pass } from "./halting.ts";
+import { untilFinal } from "./until-final.ts";
+
+const MODES = ["lww", "siblings", "strong"] as const;
+const REPLACE_AND_DELETE = ["--existing", "replace", "--apply-deletes"];
+
+let cluster: Cluster;
+let client: KvClient;
+let url = "";
+let pairs = 0;
+
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 1 });
+  url = cluster.urls.join();
+  client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
+  await untilFinal(cluster, client);
+});
+
+afterAll(async () => {
+  await client.close();
+  await cluster.stop();
+});
+
+/** A bucket that is backed up, and the bucket into which it is restored. */
+class Pair {
+  readonly source = `source-${(pairs += 1)}`;
+  readonly target = `target-${pairs}`;
+  readonly #folder = temporaryFolder();
+  #backups = 0;
+
+  static async of(properties: BucketGiven, keys: readonly string[]): Promise<Pair> {
+    const pair = new Pair();
+    await client.putBucket(pair.source, properties);
+    for (const key of keys) await client.put(key, "old", { bucket: pair.source });
+    return pair;
+  }
+
+  /** Every backup but the first is incremental. */
+  async backUp(): Promise<void> {
+    const since = this.#backups === 0 ? [] : ["--since", this.#file()];
+    this.#backups += 1;
+    const ran = await kv(["backup", "create", this.#file(), ...since, "-e", url]);
+    if (ran.exitCode !== 0) throw new Error(`the backup failed: ${ran.stderr}`);
+  }
+
+  restore(...flags: readonly string[]): Promise<Ran> {
+    return kv([...this.#restoreArgv(flags), "-e", url]);
+  }
+
+  /** Holds back each write of the restore until `beforeWrite` has run, which may interrupt the restore. */
+  async restoreWith(
+    beforeWrite: (interrupt: () => void) => Promise<unknown> | void,
+    ...flags: readonly string[]
+  ): Promise<Ran> {
+    const abort = new AbortController();
+    await using proxy = await FakeNode.open(async (request) => {
+      const isWrite = request.method !== "GET" && !request.path.startsWith("/v1/buckets");
+      if (isWrite) await beforeWrite(() => abort.abort(new Interrupted("SIGINT")));
+      return abort.signal.aborted ? "hang" : pass(request, url);
+    });
+    const argv = [...this.#restoreArgv(flags), "--concurrency", "1", "-e", proxy.url];
+    return await kv(argv, { signal: abort.signal });
+  }
+
+  /** Interrupts the restore when one write is done. */
+  async restoreFirstWrite(): Promise<void> {
+    let writes = 0;
+    const ran = await this.restoreWith((interrupt) => {
+      if ((writes += 1) === 2) interrupt();
+    });
+    if (ran.exitCode !== 130) throw new Error(`the restore was not interrupted: ${ran.stderr}`);
+  }
+
+  /** The values of a key in the target. */
+  async values(key: string): Promise<readonly string[]> {
+    const contents = contentsOf(await client.get(key, { bucket: this.target }));
+    return contents.map(({ value }) => Buffer.from(value ?? []).toString()).toSorted();
+  }
+
+  #file(): string {
+    return join(this.#folder, String(this.#backups));
+  }
+
+  #restoreArgv(flags: readonly string[]): readonly string[] {
+    return [
+      "backup",
+      "restore",
+      this.#file(),
+      "--only",
+      this.source,
+      "--as",
+      this.target,
+      ...flags,
+    ];
+  }
+}
+
+describe("a client write just before the restore's own write survives", () => {
+  test.for([
+    { mode: "strong", flags: ["--existing", "keep"], expected: ["new"] },
+    { mode: "strong", flags: [], expected: ["new"] },
+    { mode: "siblings", flags: ["--existing", "keep"], expected: ["new", "old"] },
+  ] as const)("$mode, with $flags", async ({ mode, flags, expected }) => {
+    const pair = await Pair.of({ mode }, ["k"]);
+    await pair.backUp();
+    const write = () => client.put("k", "new", { bucket: pair.target });
+    expect(await pair.restoreWith(write, ...flags)).toMatchObject({ exitCode: 0 });
+    expect(await pair.values("k")).toEqual(expected);
+  });
+
+  test.for(["strong", "siblings"] as const)("%s, with --apply-deletes", async (mode) => {
+    const pair = await Pair.of({ mode, changes: "on" }, ["k"]);
+    await pair.backUp();
+    await pair.restore();
+    await client.delete("k", { bucket: pair.source });
+    await pair.backUp();
+    const write = () => client.put("k", "new", { bucket: pair.target });
+    expect(await pair.restoreWith(write, ...REPLACE_AND_DELETE)).toMatchObject({ exitCode: 0 });
+    expect(await pair.values("k")).toEqual(["new"]);
+  });
+});
+
+test.for(MODES)(
+  "a client write into a bucket that was empty at the start is kept (%s)",
+  async (mode) => {
+    const pair = await Pair.of({ mode }, ["a", "b"]);
+    await pair.backUp();
+    let written: Promise<unknown> | undefined;
+    const ran = await pair.restoreWith(
+      () => (written ??= client.put("b", "new", { bucket: pair.target })),
+    );
+    expect(ran.stdout.toString()).toContain("restored 1, kept 1");
+    expect([await pair.values("a"), await pair.values("b")]).toEqual([["old"], ["new"]]);
+  },
+);
+
+describe("a resumed restore", () => {
+  test("leaves the bucket with its TTL and change feed, also if a client wrote in between", async () => {
+    const properties = { ttlSeconds: 3_600, changes: "on" } as const;
+    const pair = await Pair.of(properties, ["a", "b"]);
+    await pair.backUp();
+    await pair.restoreFirstWrite();
+    await client.put("c", "new", { bucket: pair.target });
+    expect(await pair.restore("--existing", "replace")).toMatchObject({ exitCode: 0 });
+    expect(await client.bucket(pair.target)).toMatchObject(properties);
+  });
+
+  test("sets the TTL that waited for values without an expiry", async () => {
+    const pair = await Pair.of({}, ["a", "b"]);
+    await client.putBucket(pair.source, { ttlSeconds: 3_600 });
+    await pair.backUp();
+    await pair.restoreFirstWrite();
+    await pair.restore("--existing", "keep");
+    expect(await client.bucket(pair.target)).toMatchObject({ ttlSeconds: 3_600 });
+    const reading = await client.get("b", { bucket: pair.target });
+    expect(reading).toMatchObject({ kind: "value", expiresAt: undefined });
+  });
+
+  test("completes a key of which only one sibling was written", async () => {
+    const pair = await Pair.of({ mode: "siblings", blindWrites: "sibling" }, ["k"]);
+    await client.put("k", "other", { bucket: pair.source });
+    await pair.backUp();
+    await pair.restoreFirstWrite();
+    await pair.restore("--existing", "keep");
+    expect(await pair.values("k")).toEqual(["old", "other"]);
+  });
+
+  test("never changes the properties of a live bucket, and refuses a --from that cannot be right", async () => {
+    const pair = await Pair.of({ changes: "on" }, ["a"]);
+    await pair.backUp();
+    await client.put("b", "old", { bucket: pair.source });
+    await client.putBucket(pair.source, { ttlSeconds: 60 });
+    await pair.backUp();
+    const from = (part: string) => pair.restore("--existing", "keep", "--from", part);
+    expect(await from("2")).toMatchObject({
+      exitCode: 2,
+      stderr: expect.stringContaining("no restore has begun"),
+    });
+    await client.putBucket(pair.target, {});
+    await client.put("live", "new", { bucket: pair.target });
+    expect(await from("3")).toMatchObject({
+      exitCode: 2,
+      stderr: expect.stringContaining("last part of this restore is 2"),
+    });
+    expect(await from("2")).toMatchObject({
+      exitCode: 0,
+      stderr: expect.stringContaining(`kv bucket set ${pair.target} --ttl-seconds 60 --changes on`),
+    });
+    expect(await client.bucket(pair.target)).toMatchObject({ ttlSeconds: null, changes: "off" });
+  });
+});
+
+describe("an increment over its restored parent", () => {
+  test.for([
+    ...MODES.map((mode) => ({ mode, changes: "on" as const })),
+    { mode: "lww", changes: "off" },
+  ] as const)(
+    "deletes restored keys only with --apply-deletes, and never a client's ($mode, changes $changes)",
+    async (properties) => {
+      const keys = ["stays", "deleted", "rewritten"];
+      const pair = await Pair.of(properties, keys);
+      const values = () => Promise.all(keys.map((key) => pair.values(key)));
+      await pair.backUp();
+      await pair.restore();
+      for (const key of keys.slice(1)) await client.delete(key, { bucket: pair.source });
+      // The same bytes as the restored value, so only its origin tells them apart.
+      await client.put("rewritten", "old", { bucket: pair.target });
+      await pair.backUp();
+
+      const plain = await pair.restore("--existing", "replace", "-q");
+      expect(plain.stderr.includes("were not applied: 2;")).toBe(properties.changes === "on");
+      const preview = await pair.restore(...REPLACE_AND_DELETE, "--dry-run", "-o", "jsonl");
+      expect(JSON.parse(preview.stdout.toString())).toMatchObject({ keys: 1, deletes: 1 });
+      expect(await values()).toEqual([["old"], ["old"], ["old"]]);
+
+      const applied = await pair.restore(...REPLACE_AND_DELETE, "-o", "json");
+      expect(JSON.parse(applied.stdout.toString())).toMatchObject({
+        deleted: 1,
+        notDeleted: 1,
+        complete: true,
+      });
+      expect(await values()).toEqual([["old"], [], ["old"]]);
+    },
+  );
+
+  test("leaves the keys that were restored from another bucket", async () => {
+    // The backup has both buckets, and the later --only wins.
+    const [pair, other] = [await Pair.of({}, ["a"]), await Pair.of({}, ["b"])];
+    await pair.backUp();
+    await pair.restore("--only", other.source);
+    await pair.restore(...REPLACE_AND_DELETE);
+    expect([await pair.values("a"), await pair.values("b")]).toEqual([["old"], ["old"]]);
+  });
+});
