@@ -2,10 +2,14 @@ import { Option } from "commander";
 import type { Command } from "commander";
 import { Chain } from "../../backup/chain.ts";
 import { LatestRows } from "../../backup/latest-rows.ts";
-import { finishBuckets, planBuckets, prepareBuckets } from "../../backup/restore-buckets.ts";
-import type { BucketPlan } from "../../backup/restore-buckets.ts";
-import { previewDeletes, restoreKeys } from "../../backup/restore-keys.ts";
-import type { KeysFlags } from "../../backup/restore-keys.ts";
+import {
+  finishBuckets,
+  planBuckets,
+  prepareBuckets,
+} from "../../backup/restore/restore-buckets.ts";
+import type { BucketPlan } from "../../backup/restore/restore-buckets.ts";
+import { previewDeletes, restoreKeys } from "../../backup/restore/restore-keys.ts";
+import type { KeysFlags } from "../../backup/restore/restore-keys.ts";
 import type { BucketCopy } from "../../backup/manifest.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";

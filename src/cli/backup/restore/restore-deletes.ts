@@ -1,21 +1,21 @@
-import { etagOf } from "../../client/answers/reading.ts";
-import type { KvClient } from "../../client/client.ts";
-import { keyBytes } from "../../client/calls/target.ts";
-import { base64url } from "../../core/encoding/bytes.ts";
-import { hasCode } from "../../core/errors.ts";
-import { keyName } from "../output/json-bytes.ts";
-import { importRows } from "../rows/import-rows.ts";
-import type { ImportTally } from "../rows/import-rows.ts";
-import type { Entry } from "../rows/reading/entry.ts";
-import { RowBuckets } from "../rows/row-buckets.ts";
-import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
-import type { RowClient } from "../rows/row-client.ts";
-import { livingOf } from "../rows/row-writer.ts";
-import type { BucketRow, RowResult } from "../rows/row-writer.ts";
-import { parseRow } from "../rows/row.ts";
-import type { LatestRows } from "./latest-rows.ts";
+import { etagOf } from "../../../client/answers/reading.ts";
+import type { KvClient } from "../../../client/client.ts";
+import { keyBytes } from "../../../client/calls/target.ts";
+import { base64url } from "../../../core/encoding/bytes.ts";
+import { hasCode } from "../../../core/errors.ts";
+import { keyName } from "../../output/json-bytes.ts";
+import { importRows } from "../../rows/import-rows.ts";
+import type { ImportTally } from "../../rows/import-rows.ts";
+import type { Entry } from "../../rows/reading/entry.ts";
+import { RowBuckets } from "../../rows/row-buckets.ts";
+import { ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
+import type { RowClient } from "../../rows/row-client.ts";
+import { livingOf } from "../../rows/row-writer.ts";
+import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
+import { parseRow } from "../../rows/row.ts";
+import type { LatestRows } from "../latest-rows.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
-import { RowNumbers } from "./row-numbers.ts";
+import { RowNumbers } from "../row-numbers.ts";
 
 interface DeleteOptions {
   readonly concurrency: number;

@@ -1,12 +1,12 @@
-import type { Bucket, BucketGiven, KvClient } from "../../client/client.ts";
-import { hasCode } from "../../core/errors.ts";
-import { CliError, EXIT } from "../exit-code.ts";
-import { CHANGE_MS_MAX } from "../key-options.ts";
-import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
-import { parseRow } from "../rows/row.ts";
-import { readQuorum } from "./copy-bucket.ts";
-import type { LatestRows } from "./latest-rows.ts";
-import type { BucketCopy } from "./manifest.ts";
+import type { Bucket, BucketGiven, KvClient } from "../../../client/client.ts";
+import { hasCode } from "../../../core/errors.ts";
+import { CliError, EXIT } from "../../exit-code.ts";
+import { CHANGE_MS_MAX } from "../../key-options.ts";
+import { ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
+import { parseRow } from "../../rows/row.ts";
+import { readQuorum } from "../copy-bucket.ts";
+import type { LatestRows } from "../latest-rows.ts";
+import type { BucketCopy } from "../manifest.ts";
 import { Provenance } from "./provenance.ts";
 
 export type BucketState = "new" | "empty" | "has keys";

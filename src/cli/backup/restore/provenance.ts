@@ -1,5 +1,5 @@
 import { createHash, randomUUID } from "node:crypto";
-import type { KeyValue, Reading } from "../../client/client.ts";
+import type { KeyValue, Reading } from "../../../client/client.ts";
 
 /**
  * Tells restored values from those that clients wrote. Every write of a restore has a write id that names the bucket it

@@ -1,11 +1,11 @@
-import { contentsOf } from "../../client/answers/reading.ts";
-import type { Reading } from "../../client/answers/reading.ts";
-import { hasCode } from "../../core/errors.ts";
-import { TTL_SECONDS_MAX } from "../../core/version/version.ts";
-import type { RowClient } from "../rows/row-client.ts";
-import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
-import { livingOf, RowWriter } from "../rows/row-writer.ts";
-import type { BucketRow, RowResult } from "../rows/row-writer.ts";
+import { contentsOf } from "../../../client/answers/reading.ts";
+import type { Reading } from "../../../client/answers/reading.ts";
+import { hasCode } from "../../../core/errors.ts";
+import { TTL_SECONDS_MAX } from "../../../core/version/version.ts";
+import type { RowClient } from "../../rows/row-client.ts";
+import { ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
+import { livingOf, RowWriter } from "../../rows/row-writer.ts";
+import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 
 /** What becomes of a key that has a value already. */
