@@ -1,7 +1,21 @@
+import process from "node:process";
+import { expect, onTestFinished, test } from "vitest";
 import { systemClock } from "../../src/node/io/system-clock.ts";
 import { VirtualTime } from "../../src/testing/virtual-clock.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
 import { clockSuite } from "./clock.suite.ts";
+
+// First in the file, because Node.js emits this warning only once per process.
+test("a negative delay causes no Node.js warning, which would break the JSON log", async () => {
+  const warnings: string[] = [];
+  const record = ({ name }: Error): void => void warnings.push(name);
+  process.on("warning", record);
+  onTestFinished(() => void process.off("warning", record));
+  await new Promise<void>((resolve) => {
+    systemClock.after(-5, resolve);
+  });
+  expect(warnings).toEqual([]);
+});
 
 clockSuite("system", () => ({ clock: systemClock, settled: (promise) => promise }));
 

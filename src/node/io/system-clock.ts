@@ -6,7 +6,8 @@ export const systemClock: Clock = {
   now: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, action) {
-    const timer = setTimeout(action, delayMs);
+    // Newer versions of Node.js print a warning for a negative delay.
+    const timer = setTimeout(action, Math.max(0, delayMs));
     return { cancel: () => clearTimeout(timer) };
   },
   soon: (action) => {
