@@ -22,7 +22,7 @@ async function after(...answers: readonly ChangesAnswer[]) {
     return answer;
   });
   for (const _ of answers) await follower.follow(END);
-  return { asked, keys: follower.changes.value.map(({ key }) => key) };
+  return { asked, follower, keys: follower.changes.value.map(({ key }) => key) };
 }
 
 describe("a follower of changes", () => {
@@ -44,6 +44,13 @@ describe("a follower of changes", () => {
       ["now", true],
       ["c1", false],
     ]);
+  });
+
+  test("reports a gap once it has skipped past a refused cursor", async () => {
+    const { follower } = await after({ changes: [], cursor: "c1", current: true });
+    expect(follower.hasGap.value).toBe(false);
+    follower.skip();
+    expect(follower.hasGap.value).toBe(true);
   });
 
   test("forgets the oldest ones", async () => {

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { Badge } from "../../../parts/badge.tsx";
 import { Card } from "../../../parts/card.tsx";
-import { Empty, ErrorNotice } from "../../../parts/notice.tsx";
+import { Empty, ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { useVisible } from "../use-visible.ts";
@@ -49,6 +49,12 @@ function Followed({ bucket: { name }, prefix }: ChangesProps) {
     >
       <div class="stack">
         {error !== undefined && <ErrorNotice error={error} />}
+        {follower.hasGap.value && (
+          <Notice tone="quiet">
+            Some changes are missing from this list: the cluster could not resume the change feed,
+            so it restarted with new changes only.
+          </Notice>
+        )}
         {changes.length === 0 ? (
           <Empty>
             Nothing has changed since you opened this. It appears here as soon as it does.

@@ -31,6 +31,7 @@ export interface NumberedChange extends Change {
 export class Follower {
   readonly #read: ReadChanges;
   readonly #changes = signal<readonly NumberedChange[]>([]);
+  readonly #hasGap = signal(false);
   #cursor = "now";
   #isCurrent = true;
   #count = 0;
@@ -43,6 +44,11 @@ export class Follower {
 
   get changes(): ReadonlySignal<readonly NumberedChange[]> {
     return this.#changes;
+  }
+
+  /** Whether changes are missing from the list, because a cursor was refused. */
+  get hasGap(): ReadonlySignal<boolean> {
+    return this.#hasGap;
   }
 
   /** Asks once, and waits for news if there are none. */
@@ -64,6 +70,7 @@ export class Follower {
 
   /** Goes on with what changes from now on: too much has happened meanwhile. */
   skip(): void {
+    this.#hasGap.value = true;
     this.#cursor = "now";
     this.#isCurrent = true;
   }
