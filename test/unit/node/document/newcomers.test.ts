@@ -1,8 +1,10 @@
 import { expect, test } from "vitest";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
 import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { changedDocument } from "../../../../src/core/layout/document-change.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
+import { Newcomers } from "../../../../src/node/document/newcomers.ts";
 import { additionOf, documentOf } from "../../../../src/simulation/founders.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
@@ -65,4 +67,26 @@ test("the peer address of a member is refused for another node, unless that memb
   n3.kill();
   const { layout } = await cluster.run(n1.change({ ...NO_PLAN, join: [member], dead: [n3.id] }));
   expect(layout.transfer?.to.map(({ id }) => id)).toEqual(["n1", "n2", "n4"]);
+});
+
+test.each([
+  [{}, /\(refused: this is node 'n3', not 'n4'\): check the id and the address$/],
+  [{ adjust: [{ id: parseNodeId("n1"), weight: 2 }] }, /the rest of the plan continues/],
+  [{ leave: [parseNodeId("n1")] }, /the plan still waits for n4, and `kv plan cancel`/],
+])("an alias of a member's address is refused, with what remains of %j", async (rest, message) => {
+  const cluster = await VirtualCluster.open();
+  const n1 = cluster.node(1);
+  const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "alias", port: 1 } };
+  const plan = { ...NO_PLAN, join: [member], ...rest };
+  const planned = changedDocument(n1.document, plan);
+  const state = { kind: "unreachable", reason: "refused: this is node 'n3', not 'n4'" } as const;
+  const newcomers = new Newcomers({
+    changes: { change: async (change) => changedDocument(planned, change) },
+    clock: n1.clock,
+    membership: {
+      introductionOf: () => undefined,
+      view: () => ({ state, release: undefined, clockOffset: undefined }),
+    },
+  });
+  expect((await cluster.errorOf(newcomers.check(plan, planned))).message).toMatch(message);
 });
