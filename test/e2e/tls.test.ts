@@ -16,7 +16,6 @@ import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { Agent, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { hasCode, KvClient } from "../../src/client/client.ts";
-import { OPTIONS } from "../../src/core/config/config.ts";
 import { Authority } from "../support/processes/authority.ts";
 import type { Issued } from "../support/processes/authority.ts";
 import { memberStates, startCluster, waitConnected } from "../support/processes/cluster.ts";
@@ -29,7 +28,6 @@ import { waitFor } from "../support/processes/real-kv.ts";
 import { kv } from "../support/processes/shell.ts";
 
 const LOOPBACK = "IP:127.0.0.1";
-const HANDSHAKE_MS = OPTIONS.clientHeadersTimeoutMs.default ?? 0;
 
 describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clients", () => {
   let folder: string;
@@ -47,6 +45,12 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     await trust(authority);
     cluster = await startCluster({
       nodes: 3,
+      // A node that waited for a silent client's handshake to time out would be killed instead of stopping cleanly.
+      nodeOptions: {
+        clientHeadersTimeoutMs: "600000",
+        clientRequestTimeoutMs: "600000",
+        drainTimeoutMs: "600000",
+      },
       nodeEnv: (id) => ({
         KV_TLS_CA: join(folder, id, "ca.crt"),
         KV_TLS_CLIENTS: "verified",
@@ -171,9 +175,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     const { hostname, port } = new URL(cluster.node("n3").url);
     const silent = connectPlain(Number(port), hostname);
     await once(silent, "connect");
-    const begun = performance.now();
     expect(await cluster.node("n3").stop()).toEqual({ code: 0, signal: null });
-    expect(performance.now() - begun).toBeLessThan(HANDSHAKE_MS / 2);
     await cluster.node("n3").restart();
   });
 

@@ -1,8 +1,9 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Reply } from "../../support/fakes/fake-node.ts";
 import { errorOf, instant } from "./support.ts";
+import { eventually } from "../../support/eventually.ts";
 
 /** An answer without a quorum, as nodes give it. */
 function page(changes: readonly object[], cursor: string, current = true): Reply {
@@ -210,7 +211,7 @@ test("a signal and the end of the client end them while a node waits", async () 
   const enough = new AbortController();
   const one = client.changes("b", { signal: enough.signal }).next();
   const other = errorOf(client.changes("b").next());
-  await vi.waitFor(() => expect(node.requests).toHaveLength(2));
+  await eventually(() => expect(node.requests).toHaveLength(2));
   enough.abort(new Error("enough"));
   await expect(one).rejects.toThrow("enough");
   await client.close();

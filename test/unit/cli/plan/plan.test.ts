@@ -1,7 +1,8 @@
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { problem, FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { openDecided } from "../../io/http/api.ts";
+import { eventually } from "../../../support/eventually.ts";
 
 const FIVE = "n1@a=h1:1,n2@a=h2:2,n3@b=h3:3,n4@b=h4:4,n5@c=h5:5";
 
@@ -97,7 +98,7 @@ describe("kv plan make", () => {
     await using cluster = await openDecided(FIVE);
     const argv = ["plan", "make", "--rm", "n1", "--yes", "--wait", "-e", cluster.url];
     const waiting = kv(argv);
-    await vi.waitUntil(() => cluster.asked.length > 0);
+    await eventually(() => expect(cluster.asked).not.toEqual([]));
     expect((await kv(["plan", "cancel", "-e", cluster.url])).exitCode).toBe(0);
     const ran = await waiting;
     expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("has cancelled")]);

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
@@ -13,6 +13,7 @@ import type { HttpApi, HttpApiOptions } from "../../../../src/node/io/http/http-
 import type { ReadResult, WriteRequest } from "../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { openApi } from "./api.ts";
+import { eventually } from "../../../support/eventually.ts";
 
 const WRITTEN = {
   version: { stamp: stampOfMs(5), writeId: parseWriteId("w") },
@@ -193,7 +194,7 @@ describe("a client that is late", () => {
     const socket = dial(await open({ ...HURRY, requestTimeoutMaxMs: 50 }, { telemetry }));
     socket.pause();
     socket.write(`GET /v1/kv/default/long HTTP/1.1\r\n${HOST}\r\n`);
-    await vi.waitFor(() => expect(late()).toBeGreaterThan(0), { timeout: 10_000 });
+    await eventually(() => expect(late()).toBeGreaterThan(0));
     socket.resume();
     if (!socket.closed) await once(socket, "close");
   });
@@ -358,25 +359,19 @@ describe("large values that clients send and take slowly", () => {
   /** The bytes were counted, or a further large value would not be refused. */
   async function untilFull(to: HttpApi): Promise<void> {
     const large = `${GET}Connection: close\r\n\r\n`;
-    await vi.waitFor(
-      async () => {
-        const socket = dial(to);
-        socket.write(large);
-        const [first] = (await once(socket, "data")) as [Buffer];
-        socket.destroy();
-        expect(statuses(first.toString("latin1"))).toEqual(["429"]);
-      },
-      { timeout: 10_000 },
-    );
+    await eventually(async () => {
+      const socket = dial(to);
+      socket.write(large);
+      const [first] = (await once(socket, "data")) as [Buffer];
+      socket.destroy();
+      expect(statuses(first.toString("latin1"))).toEqual(["429"]);
+    });
   }
 
   async function untilRoom(to: HttpApi): Promise<void> {
-    await vi.waitFor(
-      async () => {
-        expect(statuses(await exchange(to, LARGE + "x".repeat(2 * BOUND)))).toEqual(["204"]);
-      },
-      { timeout: 10_000 },
-    );
+    await eventually(async () => {
+      expect(statuses(await exchange(to, LARGE + "x".repeat(2 * BOUND)))).toEqual(["204"]);
+    });
   }
 
   test("are refused beyond clientBytesMax, small ones are not; whoever gives up makes room", async () => {
@@ -480,7 +475,7 @@ test("a large value stays with its client until there is room for it; small ones
   const put = (length: number, query = "", more = ""): string =>
     `PUT /v1/kv/default/k${query} HTTP/1.1\r\n${HOST}Connection: close\r\n${more}Content-Length: ${length}\r\n\r\n`;
   const first = exchange(to, put(bytes) + "x".repeat(bytes));
-  await vi.waitFor(() => expect(written).toHaveLength(1));
+  await eventually(() => expect(written).toHaveLength(1));
   const second = dial(to);
   let heard = "";
   second.on("data", (chunk: Buffer) => (heard += chunk.toString("latin1")));
@@ -491,9 +486,9 @@ test("a large value stays with its client until there is room for it; small ones
   expect(heard).toBe("");
   release();
   expect(statuses(await first)).toEqual(["204"]);
-  await vi.waitFor(() => expect(statuses(heard)).toEqual(["100"]));
+  await eventually(() => expect(statuses(heard)).toEqual(["100"]));
   second.write("x".repeat(bytes));
-  await vi.waitFor(() => expect(statuses(heard)).toEqual(["100", "204"]));
+  await eventually(() => expect(statuses(heard)).toEqual(["100", "204"]));
   expect(written).toHaveLength(3);
   expect(written[2]).toBeLessThan(20_000);
 });
@@ -532,8 +527,8 @@ test("CONNECT behind a large answer that nobody takes keeps no connection open",
   socket.write(
     `GET /v1/kv/default/long HTTP/1.1\r\n${HOST}\r\nCONNECT n1:1 HTTP/1.1\r\n${HOST}\r\n`,
   );
-  await vi.waitFor(() => expect(telemetry.gauge("clientConnections")).toBe(1), 10_000);
-  await vi.waitFor(() => expect(telemetry.gauge("clientConnections")).toBe(0), 10_000);
+  await eventually(() => expect(telemetry.gauge("clientConnections")).toBe(1));
+  await eventually(() => expect(telemetry.gauge("clientConnections")).toBe(0));
   socket.destroy();
 });
 

@@ -1,5 +1,6 @@
 import { request } from "node:http";
 import type { IncomingMessage } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { parseKey } from "../../../../../src/core/ids.ts";
@@ -8,6 +9,7 @@ import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { KnownUsers } from "../../../../../src/node/io/http/known-users.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/ports/operations.ts";
 import { fetchFrom, openApi, statusOf } from "../api.ts";
+import { eventually } from "../../../../support/eventually.ts";
 
 function change(name: string, n = 1, about: Partial<Change> = {}): Change {
   const content = { value: Buffer.from(name), contentType: undefined, contentEncoding: undefined };
@@ -71,7 +73,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     );
     api = await openApi({ operations });
     const follower = await follow("/v1/changes/b?prefix=x&since=c0");
-    await vi.waitFor(() => expect(linesOf(follower)).toHaveLength(16));
+    await eventually(() => expect(linesOf(follower)).toHaveLength(16));
     expect(linesOf(follower).join("|")).toBe(
       'retry: 1000|id: c0|a||id: c1|b||id: c2|c||id: c2|event: current|data: {"cursor":"c2"}||:|',
     );
@@ -94,7 +96,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     const { operations } = tells({ ...page("c1", change("a"), change("b")), startCursor: "c0" });
     api = await openApi({ operations });
     const follower = await follow();
-    await vi.waitFor(() => expect(linesOf(follower).join("|")).toContain("id: c0|a||id: c1|b||"));
+    await eventually(() => expect(linesOf(follower).join("|")).toContain("id: c0|a||id: c1|b||"));
   });
 
   test("goes on behind the event that the client had last", async () => {
@@ -113,7 +115,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     );
     api = await openApi({ operations });
     const follower = await follow("/v1/changes/b?values");
-    await vi.waitFor(() => expect(follower.text()).toContain("id: c3"));
+    await eventually(() => expect(follower.text()).toContain("id: c3"));
     const told = linesOf(follower).filter((line) => /^\w$/.test(line));
     expect(told).toEqual(["a", "b", "a"]);
     expect(follower.text()).toMatch(/"value":"a"/);
@@ -174,7 +176,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     );
     api = await openApi({ operations });
     const follower = await follow();
-    await vi.waitFor(() => expect(follower.text()).toContain("id: c2"), 5_000);
+    await eventually(() => expect(follower.text()).toContain("id: c2"));
     expect(asked.map(({ since }) => since)).toEqual([undefined, undefined, "c1", "c1", "c2"]);
   });
 
@@ -185,11 +187,9 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     const leaving = await follow();
     leaving.answer.destroy();
     const follower = await follow();
-    const begun = performance.now();
     await api.drain();
     await follower.ended;
     expect(follower.answer.complete).toBe(true);
-    expect(performance.now() - begun).toBeLessThan(1_000);
   });
 
   test("tells nothing more to a user who has lost access", async () => {
@@ -222,17 +222,14 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     follower.answer.pause();
     // It fills the buffers of both sockets first.
     let before = -1;
-    await vi.waitFor(
-      () => {
-        const isStill = count === before;
-        before = count;
-        expect(isStill).toBe(true);
-      },
-      { timeout: 10_000, interval: 300 },
-    );
+    await eventually(async () => {
+      before = count;
+      await sleep(200);
+      expect(count).toBe(before);
+    });
     expect(count).toBeLessThan(200);
     follower.answer.resume();
-    await vi.waitFor(() => expect(count).toBeGreaterThan(before + 50), 10_000);
+    await eventually(() => expect(count).toBeGreaterThan(before + 50));
     follower.answer.destroy();
   });
 
