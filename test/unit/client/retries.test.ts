@@ -450,7 +450,7 @@ describe("bounds", () => {
       const control = new AbortController();
       const read = client.get("k", { signal: control.signal });
       await eventually(() => expect(node.requests).toHaveLength(1));
-      if (node === busy) await eventually(() => expect(pauses).toHaveLength(1));
+      await eventually(() => expect(pauses).toHaveLength(node === busy ? 1 : 0));
       control.abort(new Error("enough"));
       await expect(read).rejects.toThrow("enough");
       await expect(client.get("k", { signal: control.signal })).rejects.toThrow("enough");
@@ -498,10 +498,8 @@ describe("a change of a bucket whose answer is lost", () => {
     const put = errorOf(client.putBucket("b", { r: 1 }));
     const remove = errorOf(client.removeBucket("b"));
     const read = errorOf(client.bucket("b"));
-    if (reply === "hang") {
-      await eventually(() => expect(node.requests).toHaveLength(3));
-      await clock.advance(100);
-    }
+    await eventually(() => expect(node.requests.length).toBeGreaterThanOrEqual(3));
+    if (reply === "hang") await clock.advance(100);
     const unknown = { code: "change-unknown", outcome: "unknown" };
     expect([await put, await remove]).toMatchObject([unknown, unknown]);
     expect((await read).outcome).toBe("not-applied");
