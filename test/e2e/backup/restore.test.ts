@@ -65,9 +65,14 @@ class Pair {
     ...flags: readonly string[]
   ): Promise<Ran> {
     const abort = new AbortController();
+    let lastRead = "";
     await using proxy = await FakeNode.open(async (request) => {
       const isWrite = request.method !== "GET" && !request.path.startsWith("/v1/buckets");
-      if (isWrite) await beforeWrite(() => abort.abort(new Interrupted("SIGINT")));
+      // A second read of a key belongs to its write: it would fetch a newer causal context than the check saw.
+      const isReread =
+        request.method === "GET" && request.path === lastRead && request.path.startsWith("/v1/kv");
+      lastRead = request.method === "GET" ? request.path : "";
+      if (isWrite || isReread) await beforeWrite(() => abort.abort(new Interrupted("SIGINT")));
       return abort.signal.aborted ? "hang" : pass(request, url);
     });
     const argv = [...this.#restoreArgv(flags), "--concurrency", "1", "-e", proxy.url];
@@ -115,7 +120,8 @@ describe("a client write just before the restore's own write survives", () => {
   ] as const)("$mode, with $flags", async ({ mode, flags, expected }) => {
     const pair = await Pair.of({ mode }, ["k"]);
     await pair.backUp();
-    const write = () => client.put("k", "new", { bucket: pair.target });
+    let written: Promise<unknown> | undefined;
+    const write = () => (written ??= client.put("k", "new", { bucket: pair.target }));
     expect(await pair.restoreWith(write, ...flags)).toMatchObject({ exitCode: 0 });
     expect(await pair.values("k")).toEqual(expected);
   });
