@@ -1,39 +1,75 @@
-import type { Change, ChangesRequest } from "../../ports/operations.ts";
+import { Room } from "../../core/bounds/room.ts";
+import type { Change, ChangesRequest, ReadResult } from "../../ports/operations.ts";
 import { readValues } from "../batching/read-values.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
-import type { Deadline } from "../rounds/deadline.ts";
 
 /** Bytes of the values in one page, which has at least one value. */
 const VALUES_BYTES_MAX = 2 * 1024 * 1024;
+/** A page weighs as many values as it reads, up to this. */
+const PAGE_WEIGHT_MAX = 32;
+/** Four full pages at a time, or many small ones. More would only make all their reads time out together. */
+const WEIGHT_MAX = 4 * PAGE_WEIGHT_MAX;
 
-/**
- * Adds each key's current value, which may be newer than its change.
- *
- * @returns the first changes, as many as fit into a page and could be read in time
- * @throws KvError when the first value cannot be read
- */
-export async function withValues(
-  changes: readonly Change[],
-  { request, deadline }: { readonly request: ChangesRequest; readonly deadline: Deadline },
-  modules: ReadValuesModules,
-): Promise<readonly Change[]> {
-  const { bucket, requestId, traceparent } = request;
-  const { endsAt } = deadline;
-  const live = changes.filter(isLive);
-  const results = await readValues(
-    live.map(({ key }) => ({ kind: "read", bucket, key, r: undefined, requestId, traceparent })),
-    { bytesMax: VALUES_BYTES_MAX, lastBatchAt: (modules.clock.now() + endsAt) / 2, endsAt },
-    modules,
-  );
-  const page: Change[] = [];
-  const unused = results.values();
-  for (const change of changes) {
-    const state = isLive(change) ? unused.next().value : change;
-    if (state === undefined) break;
-    const { version, expired, siblings } = state;
-    page.push({ key: change.key, version, expired, siblings });
+/** Reads the values for pages of changes. Its queue is no longer than the number of pages made at a time. */
+export class ChangeValues {
+  readonly #modules: ReadValuesModules;
+  readonly #room = new Room(WEIGHT_MAX);
+
+  constructor(modules: ReadValuesModules) {
+    this.#modules = modules;
   }
-  return page;
+
+  /**
+   * Adds each key's current value, which may be newer than its change.
+   *
+   * @param timeoutMs how long the reads may take once it is their turn
+   * @returns the first changes, as many as fit into a page and could be read in time
+   * @throws KvError when the first value cannot be read
+   */
+  async add(
+    changes: readonly Change[],
+    request: ChangesRequest,
+    timeoutMs: number,
+  ): Promise<readonly Change[]> {
+    const live = changes.filter(isLive);
+    if (live.length === 0) return changes;
+    const results = (await this.#read(live, request, timeoutMs)).values();
+    const page: Change[] = [];
+    for (const change of changes) {
+      const state = isLive(change) ? results.next().value : change;
+      if (state === undefined) break;
+      const { version, expired, siblings } = state;
+      page.push({ key: change.key, version, expired, siblings });
+    }
+    return page;
+  }
+
+  async #read(
+    live: readonly Change[],
+    { bucket, requestId, traceparent }: ChangesRequest,
+    timeoutMs: number,
+  ): Promise<readonly ReadResult[]> {
+    const weight = Math.min(live.length, PAGE_WEIGHT_MAX);
+    if (!this.#room.enter(weight))
+      await new Promise<void>((resolve) => this.#room.wait(weight, resolve));
+    try {
+      const now = this.#modules.clock.now();
+      return await readValues(
+        live.map(({ key }) => ({
+          kind: "read",
+          bucket,
+          key,
+          r: undefined,
+          requestId,
+          traceparent,
+        })),
+        { bytesMax: VALUES_BYTES_MAX, lastBatchAt: now + timeoutMs / 2, endsAt: now + timeoutMs },
+        this.#modules,
+      );
+    } finally {
+      this.#room.leave(weight);
+    }
+  }
 }
 
 function isLive({ version, expired, siblings }: Change): boolean {

@@ -18,7 +18,7 @@ import { Slots } from "../admission/slots.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
 import { propertiesOf } from "../target.ts";
 import { beginning, canTellAll, tellAll } from "./begin-anew.ts";
-import { withValues } from "./change-values.ts";
+import { ChangeValues } from "./change-values.ts";
 import type { News } from "./news.ts";
 import { planOf } from "./plan.ts";
 import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
@@ -60,6 +60,7 @@ export class Followers {
   readonly #logPages: SharedAnswers;
   readonly #snapshotPages: SharedAnswers;
   readonly #tails: Tails;
+  readonly #values: ChangeValues;
   /** Since when members have been silent. */
   readonly #silentSince = new Map<NodeId, Instant>();
 
@@ -72,6 +73,7 @@ export class Followers {
     this.#logPages = new SharedAnswers(LOG_PAGES_MAX, modules);
     this.#snapshotPages = new SharedAnswers(SNAPSHOT_PAGES_MAX, modules);
     this.#tails = new Tails(modules);
+    this.#values = new ChangeValues(modules);
   }
 
   changes(request: ChangesRequest): Promise<ChangesResult> {
@@ -126,7 +128,9 @@ export class Followers {
       const followed = { bucket, prefix: request.prefix };
       const { version } = document();
       const fill: ChangesPlan["fill"] = async (changes) =>
-        request.withValues ? withValues(changes, { request, deadline }, this.#modules) : changes;
+        request.withValues
+          ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs))
+          : changes;
       const plan = planOf(document(), { followed, limit: request.limit, deadline, fill });
       const { changes, cursor, start, isCurrent } = await this.#next(request.since, plan);
       const outcome = "not-applied";

@@ -23,6 +23,14 @@ function slowDisks({ nodes, time }: VirtualCluster, ms: number): void {
   for (const { disk } of nodes) disk.pause = () => sleep(time.clock(), ms);
 }
 
+/** Each request for a value or its digest takes `ms` from now on. */
+function slowReads(cluster: VirtualCluster, ms: number): void {
+  cluster.fate = ({ leg, payload }) => {
+    const kind = leg === "request" ? decodeRequest(payload).request.kind : undefined;
+    return [kind === "read" || kind === "digest" ? ms : 1];
+  };
+}
+
 describe("the change feed with all nodes up", () => {
   test.each(["now", undefined])(
     "responds on every node right after changes=on is acknowledged (since=%s)",
@@ -53,6 +61,23 @@ describe("the change feed with all nodes up", () => {
     expect(cluster.time.now() - begun).toBeGreaterThan(2_000);
   });
 
+  test("queues the reads of 40 subscribers that catch up with values, each read taking 600 ms", async () => {
+    const cluster = await VirtualCluster.open();
+    await enableChanges(cluster);
+    const { cursor: since } = await cluster.run(cluster.node(1).changes({ since: "now" }));
+    await fill(cluster, 8, 10);
+    slowReads(cluster, 600);
+    const requests = Array.from({ length: 40 }, (_, at) => ({
+      since,
+      limit: 8 + at,
+      withValues: true,
+    }));
+    const pages = await cluster.run(
+      Promise.all(requests.map((request) => cluster.node(1).changes(request))),
+    );
+    expect(pages.filter(({ changes }) => changes.length > 0)).toHaveLength(40);
+  });
+
   describe.each(["initial snapshot", "change log"])("from the %s", (source) => {
     async function subscriber(cluster: VirtualCluster): Promise<Copy> {
       const copy = new Copy(cluster);
@@ -66,10 +91,7 @@ describe("the change feed with all nodes up", () => {
       const cluster = await VirtualCluster.open();
       const copy = await subscriber(cluster);
       const keys = await fill(cluster, 60, 50_000);
-      cluster.fate = ({ leg, payload }) => {
-        const kind = leg === "request" ? decodeRequest(payload).request.kind : undefined;
-        return [kind === "read" || kind === "digest" ? 900 : 1];
-      };
+      slowReads(cluster, 900);
       await copy.follow([cluster.node(1)]);
       expect(copy.told.toSorted()).toEqual(keys);
       expect([...copy.values.values()].every(({ length }) => length === 50_000)).toBe(true);
