@@ -7,60 +7,68 @@ import { coversCopy } from "../../core/resync/sources.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Directory } from "../store/directory.ts";
+import { ResyncEntryWriter } from "./resync-entry-writer.ts";
 import { NOTHING_MISSING, parseResyncEntry, RESYNC_KEY, resyncWrite } from "./resync-entry.ts";
 import type { ResyncCause, ResyncEntry } from "./resync-entry.ts";
+import { awaitsConfirmation, initialState, nextState } from "./state-machine.ts";
+import type { ResyncEvent, MachineState } from "./state-machine.ts";
 
 export interface WholenessOptions {
   readonly id: NodeId;
-  /** Accepts, for this start, that data is lost, and takes the directory for whole. */
+  /** For this start only: accept that data is lost, and treat the data directory as in sync. */
   readonly acceptDataLoss: boolean;
 }
 
 interface WholenessModules {
   readonly directory: Directory;
   readonly document: () => ClusterDocument;
+  /** Whether a peer has a newer cluster configuration than this node. */
   readonly isBehind: () => boolean;
-  /** Stores entries, synced, all of them or none. */
+  /** Writes metadata atomically, with fsync. */
   readonly put: (...writes: readonly StorageWrite[]) => Promise<void>;
   readonly telemetry: Telemetry;
 }
 
 /**
- * Knows which partitions of this node's directory may lack what the node once acknowledged. Such a partition
- * answers no read and no learn until it has been copied from enough others. The directory cannot find this out by
- * itself: what tells is that it is new, or that a peer remembers more of this node than it has.
- * docs/design/001-resynchronising.md has the reasons.
+ * Tracks which partitions of this node's data directory may lack writes that the node once acknowledged. Such a
+ * partition serves no reads or timestamp queries until it has been copied from enough other replicas.
+ *
+ * A data directory cannot detect its own loss or rollback. The evidence is that it is new, or that a peer remembers more
+ * of this node than it holds. This class turns that evidence into events for the state machine in `state-machine.ts`.
+ * A step towards `in-sync` takes effect only after it is on disk; a step away from it takes effect at once.
+ * See docs/design/001-resynchronising.md.
  */
 export class Wholeness {
   readonly areArriving = false;
   readonly #options: WholenessOptions;
   readonly #modules: WholenessModules;
-  /** By which the partitions that are not missing were copied. */
-  #document: ClusterDocument;
-  #entry: ResyncEntry;
-  #missing: Set<number>;
-  /** Counts how often everything became missing: copies from before that prove nothing any more. */
-  #generation = 0;
-  /** Everything was missing at some time in this run, which covers whatever else peers remember. */
-  #isRenewed: boolean;
-  /** What is known here is on the disk, or on its way there. */
-  #isStored = true;
-  /** The directory gets a new id together with the next entry that is stored. */
-  #needsNewId = false;
-  readonly #heard = new Set<NodeId>();
-  /** Peers that know this directory, and no other one of this node. */
+  readonly #writer: ResyncEntryWriter;
+  #state: MachineState;
+  /** `#state.entry.missing` as a set, because every read looks up its partition. */
+  #missing: ReadonlySet<number>;
+  /** The cluster configuration for which the finished copies are valid. */
+  #configuration: ClusterDocument;
+  /** Peers that have reported what they remember of this node. */
+  readonly #reported = new Set<NodeId>();
+  /** Peers that know this data directory, and no other one of this node. */
   readonly #confirmed = new Set<NodeId>();
-  #isBecomingFirst = false;
   #onChange: () => void = () => {};
 
   private constructor(options: WholenessOptions, modules: WholenessModules, entry: ResyncEntry) {
+    const { directory, put } = modules;
     this.#options = options;
     this.#modules = modules;
-    this.#document = modules.document();
-    this.#entry = entry;
+    this.#writer = new ResyncEntryWriter({
+      directory,
+      entry: () => this.#state.entry,
+      onFailure: (error) => this.#logWriteFailure(error),
+      put,
+    });
+    const identity = directory.isNew || options.acceptDataLoss ? "fresh" : "inherited";
+    this.#state = initialState(entry, identity);
     this.#missing = new Set(entry.missing);
-    this.#isRenewed = modules.directory.isNew || options.acceptDataLoss;
-    this.#show();
+    this.#configuration = modules.document();
+    this.#updateGauge();
   }
 
   /** @throws KvError `directory-damaged` */
@@ -85,6 +93,7 @@ export class Wholeness {
     return new Wholeness(options, modules, accepted);
   }
 
+  /** Whether the partition is in sync. */
   isWhole(partition: number): boolean {
     return !this.#missing.has(partition);
   }
@@ -93,10 +102,9 @@ export class Wholeness {
     return this.#missing.size === 0;
   }
 
-  /** Partitions to be copied now. None until it is known whether there is anything to copy, and what. */
+  /** The partitions to copy now. Empty until it is known that data was lost, and which buckets exist. */
   get toCopy(): readonly number[] {
-    const isOpen = this.#entry.cause === "new" || this.#modules.isBehind();
-    return isOpen ? [] : [...this.#missing];
+    return awaitsConfirmation(this.#state) || this.#modules.isBehind() ? [] : [...this.#missing];
   }
 
   get missing(): ReadonlySet<number> {
@@ -104,204 +112,184 @@ export class Wholeness {
   }
 
   get cause(): ResyncCause | undefined {
-    return this.#entry.cause;
+    return this.#state.entry.cause;
   }
 
   get generation(): number {
-    return this.#generation;
+    return this.#state.generation;
   }
 
-  /** Peers that have yet to say whether they know another directory of this node. */
+  /** Peers that have yet to report whether they know an earlier data directory of this node. */
   get yetToConfirm(): readonly NodeId[] {
-    if (this.#entry.cause !== "new") return [];
-    const silent = this.#peers().filter((peer) => !this.#confirmed.has(peer));
-    return silent.length > 0 && this.#isKnownToJoin ? [] : silent;
+    if (!awaitsConfirmation(this.#state)) return [];
+    const pending = this.#peers().filter((peer) => !this.#confirmed.has(peer));
+    return pending.length > 0 && this.#isConfirmedAsJoining ? [] : pending;
   }
 
   /**
-   * A majority says that this node is only joining, and that it had no other directory. So nothing was ever counted on
-   * that it could lack: it has yet to copy what it is to hold, and members that are away hold up nothing.
+   * A majority confirms that this node is still joining and had no earlier data directory. No quorum has ever included
+   * it, so it cannot have lost a write, and it need not wait for members that are down.
    */
-  get #isKnownToJoin(): boolean {
+  get #isConfirmedAsJoining(): boolean {
     const { layout, voters } = this.#modules.document();
     if (voters === undefined || layout.isFullMember(this.#options.id)) return false;
     const confirmed = [...voters.keys()].filter((voter) => this.#confirmed.has(voter));
     return confirmed.length >= majority(voters.size);
   }
 
-  /** Every peer has said what it remembers of this node. */
+  /** Every peer has reported what it remembers of this node. */
   get hasHeardAll(): boolean {
-    return this.#peers().every((peer) => this.#heard.has(peer));
+    return this.#peers().every((peer) => this.#reported.has(peer));
   }
 
-  /** So many peers have said what they remember of this node that they are a majority together with it. */
+  /** This node and the peers that have reported form a majority. */
   get isVouchedFor(): boolean {
     const peers = this.#peers();
-    return peers.filter((peer) => this.#heard.has(peer)).length + 1 >= majority(peers.length + 1);
+    const reported = peers.filter((peer) => this.#reported.has(peer));
+    return reported.length + 1 >= majority(peers.length + 1);
   }
 
-  /** Every peer was heard, and it is known whether there is anything to copy. */
+  /** Every peer has reported, and it is known whether there is anything to copy. */
   get isJudged(): boolean {
-    return this.#entry.cause !== "new" && this.hasHeardAll;
+    return !awaitsConfirmation(this.#state) && this.hasHeardAll;
   }
 
-  /** Has `onChange` called whenever one of the above may have changed. */
+  /** Calls `onChange` whenever one of the properties above may have changed. */
   watch(onChange: () => void): void {
     this.#onChange = onChange;
   }
 
-  /** Buckets may be new, or have other replicas now, so what was copied before may not be enough. */
+  /** Called when the cluster configuration has changed. New buckets or replicas can make finished copies incomplete. */
   onDocument(): void {
-    const before = this.#document;
-    this.#document = this.#modules.document();
-    const outdated = this.#entry.cause === undefined ? [] : this.#outdatedSince(before);
-    if (outdated.length > 0) {
-      const missing = [...new Set([...this.#entry.missing, ...outdated])].toSorted((a, b) => a - b);
-      this.#generation += 1;
-      this.#become({ ...this.#entry, missing });
-      this.#store();
+    const before = this.#configuration;
+    this.#configuration = this.#modules.document();
+    const partitions = this.#state.phase === "in-sync" ? [] : this.#outdatedSince(before);
+    if (partitions.length > 0) {
+      this.#apply({ kind: "copies-outdated", partitions });
+      this.#publish();
+      this.#writer.write("entry");
     }
-    this.#judgeFirst();
+    this.#confirmIfReady();
     this.#onChange();
   }
 
   #outdatedSince(before: ClusterDocument): readonly number[] {
-    const after = this.#document;
-    const partitions = everyPartition(after);
+    const after = this.#configuration;
+    const partitions = allPartitions(after);
     if ([...after.buckets.keys()].some((name) => !before.buckets.has(name))) return partitions;
     const node = this.#options.id;
     return partitions.filter((partition) => !coversCopy({ partition, node }, before, after));
   }
 
-  /** Judges this node by what a peer remembers of it, before the peer is answered anything. */
+  /** Compares the data directory with what a peer remembers of it. Call this before responding to the heartbeat. */
   onAsked({ from, remembered }: Heartbeat): void {
     const { directory, document } = this.#modules;
-    this.#heard.add(from);
+    this.#reported.add(from);
     if (remembered !== undefined) {
       const own = { ...directory.state, runs: directory.runs };
       const { directoryId } = remembered;
-      // The node left with that directory, and nothing counted on it any more when it came back.
-      const isGone = document().gone?.has(directoryId) === true;
-      if (!isGone && contradicts(remembered, own, this.#entry.predecessors))
-        this.#contradicted(from, remembered);
-      else if (isGone || directoryId === directory.state.directoryId) this.#confirmed.add(from);
+      // The node was decommissioned with that directory and has joined again since, so nothing depends on its data.
+      const isRetired = document().gone?.has(directoryId) === true;
+      if (!isRetired && contradicts(remembered, own, this.#state.entry.predecessors))
+        this.#onContradiction(from, remembered);
+      else if (isRetired || directoryId === directory.state.directoryId) this.#confirmed.add(from);
     }
-    this.#judgeFirst();
-    if (!this.#isStored) this.#store();
+    this.#confirmIfReady();
+    this.#writer.retryFailed();
     this.#onChange();
   }
 
-  /** Called when the partition holds what enough others hold, copied since `generation` began. */
+  /** Called when a copy that started in `generation` has fetched the partition from enough other replicas. */
   async copied(partition: number, generation: number): Promise<void> {
-    if (generation !== this.#generation) return;
-    const before = this.#entry;
+    if (generation !== this.#state.generation) return;
+    const event = { kind: "partition-copied", partition } as const;
+    const before = this.#state;
     try {
-      await this.#modules.put(resyncWrite(without(before, partition)));
+      await this.#modules.put(resyncWrite(nextState(before, event).entry));
     } catch (error) {
-      this.#notStored(error);
+      this.#logWriteFailure(error);
       return;
     }
-    // During that write everything may have become missing, or there may be more predecessors.
-    if (generation === this.#generation) this.#replaced(before, without(this.#entry, partition));
+    // The copy may have become invalid during the write.
+    if (generation === this.#state.generation) this.#applyWritten(event, before);
   }
 
-  /**
-   * Takes over an entry that was written. If the entry here changed during that write, the new one is stored again,
-   * because neither of the two writes includes the other.
-   */
-  #replaced(before: ResyncEntry, entry: ResyncEntry): void {
-    const isStale = this.#entry !== before;
-    this.#become(entry);
-    if (isStale) this.#store();
-  }
-
-  #contradicted(peer: NodeId, remembered: RememberedDirectory): void {
+  #onContradiction(peer: NodeId, remembered: RememberedDirectory): void {
     const { directory, document, telemetry } = this.#modules;
     const own = directory.state;
-    // Its own predecessors count as well: a peer whose disk was rolled back may remember one of them.
-    const predecessors = idsOf(remembered).reduce(withId, this.#entry.predecessors);
-    if (this.#isRenewed) {
-      const cause = this.#entry.cause === "new" ? "lost" : this.#entry.cause;
-      if (cause !== this.#entry.cause) telemetry.log.warn({ peer }, LACKING);
-      this.#entry = { ...this.#entry, cause, predecessors };
-      return this.#store();
+    const before = this.#state;
+    this.#apply({
+      kind: "contradicted",
+      rememberedIds: idsOf(remembered),
+      ownId: own.directoryId,
+      allPartitions: allPartitions(document()),
+    });
+    if (before.identity === "fresh") {
+      if (awaitsConfirmation(before)) telemetry.log.warn({ peer }, DATA_MISSING);
+      this.#writer.write("entry");
+    } else {
+      telemetry.log.warn({ peer, remembered, own }, DATA_MISSING);
+      this.#publish();
+      // The node needs a new actor too, because the directory lacks some versions that the old actor generated.
+      this.#writer.write("new-identity");
     }
-    telemetry.log.warn({ peer, remembered, own }, LACKING);
-    this.#isRenewed = true;
-    this.#generation += 1;
-    this.#become({
-      cause: "lost",
-      missing: everyPartition(document()),
-      predecessors: withId(predecessors, own.directoryId),
-    });
-    // The node goes on under a new actor, because the directory does not know everything that was minted.
-    this.#needsNewId = true;
-    this.#store();
   }
 
-  /** Takes the directory for whole when every peer knows it and no other: the node never had one that it could lack. */
-  #judgeFirst(): void {
-    if (this.#entry.cause !== "new" || this.#isBecomingFirst) return;
+  /** If the peers know this data directory and no other, it is the node's first one and cannot have lost anything. */
+  #confirmIfReady(): void {
+    if (this.#state.phase !== "unconfirmed") return;
     if (this.#modules.isBehind() || this.yetToConfirm.length > 0) return;
-    this.#isBecomingFirst = true;
-    void this.#becomeFirst().finally(() => {
-      this.#isBecomingFirst = false;
-    });
+    this.#apply({ kind: "confirmation-started" });
+    void this.#writeConfirmation().finally(() => this.#apply({ kind: "confirmation-ended" }));
   }
 
-  async #becomeFirst(): Promise<void> {
-    const before = this.#entry;
-    const whole = { ...before, cause: undefined, missing: [] };
+  async #writeConfirmation(): Promise<void> {
+    const event = { kind: "confirmed" } as const;
+    const before = this.#state;
     try {
-      await this.#modules.put(resyncWrite(whole));
+      await this.#modules.put(resyncWrite(nextState(before, event).entry));
     } catch (error) {
       this.#confirmed.clear();
-      this.#notStored(error);
+      this.#logWriteFailure(error);
       return;
     }
-    // Whatever came meanwhile has its own entry on the way to the disk.
-    if (this.#entry.cause !== "new") return;
+    // A peer contradicted during the write. The entry that records this is already queued behind it.
+    if (this.#state.phase !== "confirming") return;
     this.#modules.telemetry.log.info({}, "this is the node's first directory: it is whole");
-    this.#replaced(before, { ...this.#entry, cause: undefined, missing: [] });
+    this.#applyWritten(event, before);
   }
 
   /**
-   * Stores the entry. If the disk does not take it, the next heartbeat of a peer tries again. That matters because
-   * a run that ends before may have committed so much that peers no longer contradict the next one.
+   * Applies an event whose effect on the state `before` is now on disk. If another event changed the entry during that
+   * write, neither write includes both changes, so the entry is written again.
    */
-  #store(): void {
-    const { directory, put } = this.#modules;
-    const asNew = this.#needsNewId;
-    const isFirstTry = this.#isStored;
-    this.#isStored = true;
-    this.#needsNewId = false;
-    const stored = asNew
-      ? // This waits while the directory is being renewed, and stores what is known by then.
-        directory.replace([], (writes) => put(...writes, resyncWrite(this.#entry)))
-      : put(resyncWrite(this.#entry));
-    stored.catch((error: unknown) => {
-      this.#isStored = false;
-      this.#needsNewId ||= asNew;
-      if (isFirstTry) this.#notStored(error);
-    });
+  #applyWritten(event: ResyncEvent, before: MachineState): void {
+    const hasRaced = this.#state.entry !== before.entry;
+    this.#apply(event);
+    this.#publish();
+    if (hasRaced) this.#writer.write("entry");
   }
 
-  #notStored(error: unknown): void {
-    this.#modules.telemetry.log.warn({ err: error }, "the progress of the copy was not stored");
+  #apply(event: ResyncEvent): void {
+    this.#state = nextState(this.#state, event);
   }
 
-  #become(entry: ResyncEntry): void {
-    this.#entry = entry;
-    this.#missing = new Set(entry.missing);
-    this.#show();
+  /** Must follow every event that changes which partitions are missing. */
+  #publish(): void {
+    this.#missing = new Set(this.#state.entry.missing);
+    this.#updateGauge();
     this.#onChange();
   }
 
-  #show(): void {
+  #updateGauge(): void {
     this.#modules.telemetry.metrics.resyncPartitions.with().set(this.#missing.size);
   }
 
-  /** Who is taken for dead has nothing to say any more. */
+  #logWriteFailure(error: unknown): void {
+    this.#modules.telemetry.log.warn({ err: error }, "the progress of the copy was not stored");
+  }
+
+  /** The peers whose reports are needed. Members that are being removed as dead will never send one. */
   #peers(): readonly NodeId[] {
     const { layout } = this.#modules.document();
     const others = layout.others(this.#options.id);
@@ -310,26 +298,21 @@ export class Wholeness {
 }
 
 /**
- * The entries of a directory that is being made. Unless the node is alone, every partition counts as missing,
- * because nobody knows yet whether this is the node's first directory.
+ * The metadata of a new data directory. Unless the node is the only member, it starts as `unconfirmed` with every
+ * partition missing, because it may replace a directory that was lost.
  */
 export function firstEntries(document: ClusterDocument): readonly StorageWrite[] {
   if (document.layout.members.length === 1) return [];
-  return [resyncWrite({ cause: "new", missing: everyPartition(document), predecessors: [] })];
+  return [resyncWrite({ cause: "new", missing: allPartitions(document), predecessors: [] })];
 }
 
 /**
- * All partitions, not only this node's: which are its own is known from the newest document, and a node that lost
- * its disk may not have that.
+ * All partitions, not only those that this node owns. Ownership follows from the newest cluster configuration, which a
+ * node that has lost its disk may not have.
  */
-function everyPartition({ layout }: ClusterDocument): readonly number[] {
+function allPartitions({ layout }: ClusterDocument): readonly number[] {
   return Array.from({ length: layout.partitionCount }, (_, partition) => partition);
 }
 
-function without(entry: ResyncEntry, partition: number): ResyncEntry {
-  const missing = entry.missing.filter((other) => other !== partition);
-  return { ...entry, cause: missing.length === 0 ? undefined : entry.cause, missing };
-}
-
-const LACKING =
+const DATA_MISSING =
   "this node's directory lacks data that the node once had; it is being copied from other replicas";

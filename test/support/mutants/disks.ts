@@ -48,7 +48,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   "rolled-back-directory-believed": {
     breaks: "what peers remember of a node's directory counts for nothing",
     file: "src/node/resync/wholeness",
-    find: "if (!isGone && contradicts(remembered, own, this.#entry.predecessors))",
+    find: "if (!isRetired && contradicts(remembered, own, this.#state.entry.predecessors))",
     replace: "if (false)",
   },
   "peer-memory-forgotten": {

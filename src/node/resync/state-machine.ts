@@ -1,0 +1,122 @@
+import { withId } from "../../core/resync/memory.ts";
+import type { ResyncEntry } from "./resync-entry.ts";
+
+/**
+ * The state machine that decides whether a data directory may serve reads. It is pure: `Wholeness` feeds it events and
+ * does the I/O.
+ *
+ * ```
+ * unconfirmed ── confirmation-started ──▶ confirming ── confirmed ──▶ in-sync
+ *      │      ◀── confirmation-ended ───      │                        │   ▲
+ *      │                                      │           contradicted │   │ partition-copied
+ *      │ contradicted            contradicted │    (inherited only)    ▼   │ (the last one)
+ *      └──────────────────────────────────────┴──────────────────────▶ copying
+ * ```
+ */
+export interface MachineState {
+  readonly phase: ResyncPhase;
+  readonly identity: DirectoryIdentity;
+  /** Increases whenever finished copies become invalid. A copy counts only in the generation in which it started. */
+  readonly generation: number;
+  /** The part of the state that survives a restart. */
+  readonly entry: ResyncEntry;
+}
+
+type ResyncPhase =
+  /** The data directory is new. Peers have yet to confirm that it does not replace one that was lost. */
+  | "unconfirmed"
+  /** The peers have confirmed it, and that result is being written to disk. No partition is served yet. */
+  | "confirming"
+  /** Acknowledged writes may be missing. The partitions in `entry.missing` are being copied from other replicas. */
+  | "copying"
+  /** No partition is known to lack an acknowledged write. */
+  | "in-sync";
+
+type DirectoryIdentity =
+  /** The directory id comes from an earlier run. If a peer contradicts it, the directory was rolled back or copied. */
+  | "inherited"
+  /** The id was generated in this run, which already accounts for everything that peers remember of earlier runs. */
+  | "fresh";
+
+export type ResyncEvent =
+  | { readonly kind: "confirmation-started" }
+  | { readonly kind: "confirmed" }
+  /** The write of the confirmation has finished, successfully or not. */
+  | { readonly kind: "confirmation-ended" }
+  | { readonly kind: "partition-copied"; readonly partition: number }
+  /** The cluster configuration has changed so that earlier copies of these partitions may be incomplete. */
+  | { readonly kind: "copies-outdated"; readonly partitions: readonly number[] }
+  | Contradiction;
+
+/** A peer remembers more of this node than its data directory holds. */
+interface Contradiction {
+  readonly kind: "contradicted";
+  /** The directory ids that the peer remembers. */
+  readonly rememberedIds: readonly string[];
+  readonly ownId: string;
+  readonly allPartitions: readonly number[];
+}
+
+export function initialState(entry: ResyncEntry, identity: DirectoryIdentity): MachineState {
+  return { phase: phaseOf(entry), identity, generation: 0, entry };
+}
+
+/** `entry` of the result is a new object if, and only if, the event may have changed it. */
+export function nextState(state: MachineState, event: ResyncEvent): MachineState {
+  const { entry, generation, phase } = state;
+  switch (event.kind) {
+    case "confirmation-started":
+      return { ...state, phase: "confirming" };
+    case "confirmed":
+      return withEntry(state, { ...entry, cause: undefined, missing: [] });
+    case "confirmation-ended":
+      return phase === "confirming" ? { ...state, phase: "unconfirmed" } : state;
+    case "partition-copied": {
+      const missing = entry.missing.filter((partition) => partition !== event.partition);
+      const cause = missing.length === 0 ? undefined : entry.cause;
+      return withEntry(state, { ...entry, cause, missing });
+    }
+    case "copies-outdated": {
+      const partitions = new Set([...entry.missing, ...event.partitions]);
+      const missing = [...partitions].toSorted((a, b) => a - b);
+      return withEntry({ ...state, generation: generation + 1 }, { ...entry, missing });
+    }
+    case "contradicted":
+      return afterContradiction(state, event);
+  }
+}
+
+/** Whether it is still unknown if the data directory replaces one that was lost. */
+export function awaitsConfirmation({ phase }: MachineState): boolean {
+  return phase === "unconfirmed" || phase === "confirming";
+}
+
+function afterContradiction(state: MachineState, event: Contradiction): MachineState {
+  const { entry, generation, identity } = state;
+  // Keep all of these ids: a peer whose own disk was rolled back may report an older one later.
+  const predecessors = event.rememberedIds.reduce(withId, entry.predecessors);
+  if (identity === "fresh") {
+    const cause = awaitsConfirmation(state) ? "lost" : entry.cause;
+    return withEntry(state, { ...entry, cause, predecessors });
+  }
+  return {
+    phase: "copying",
+    identity: "fresh",
+    generation: generation + 1,
+    entry: {
+      cause: "lost",
+      missing: event.allPartitions,
+      predecessors: withId(predecessors, event.ownId),
+    },
+  };
+}
+
+function withEntry(state: MachineState, entry: ResyncEntry): MachineState {
+  const isStillConfirming = state.phase === "confirming" && entry.cause === "new";
+  return { ...state, phase: isStillConfirming ? "confirming" : phaseOf(entry), entry };
+}
+
+function phaseOf({ cause }: ResyncEntry): ResyncPhase {
+  if (cause === undefined) return "in-sync";
+  return cause === "new" ? "unconfirmed" : "copying";
+}
