@@ -60,7 +60,7 @@ export class Holdings {
   static async open(options: HoldingsOptions, given: HoldingsModules): Promise<Holdings> {
     const { document, documents, membership, store } = given;
     const { changeLog, commits, directory, floor, quarantine, storage } = store;
-    const put = commits.put.bind(commits);
+    const put = store.put.bind(store);
     const isSpread = (): boolean => membership.isSpread;
     const modules = { ...given, commits, directory, isSpread, put, storage };
     const resync = await Resync.open(options, {

@@ -23,7 +23,7 @@ const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 export interface ExpiriesModules {
   readonly changeLog: ChangeLog;
   readonly clock: Clock;
-  readonly commits: Pick<CommitQueue, "expire" | "put">;
+  readonly commits: Pick<CommitQueue, "put">;
   /** The node is stopping. */
   readonly isEnding: () => boolean;
   readonly storage: OutlineStorage;
@@ -49,7 +49,7 @@ export class Expiries {
     // It had values before it could be followed.
     if (due === undefined || !(await this.#index(due[0], 0))) return;
     const write = changeLog.learn(due[0], { knowsExpiries: true });
-    if (write !== undefined) await commits.put(write);
+    if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
   }
 
   /** What has expired by a clock that was set back since is there again, and will expire once more. */
@@ -61,7 +61,7 @@ export class Expiries {
     for (const bucket of changeLog.buckets.keys()) {
       if (!(await this.#index(bucket, this.#toldMs))) return;
     }
-    await commits.put(toldWrite(nowMs));
+    await commits.put({ kind: "local", writes: [toldWrite(nowMs)] });
     this.#toldMs = nowMs;
   }
 
@@ -93,7 +93,7 @@ export class Expiries {
         return record?.versions.some((version) => isExpired(version, stampOfMs(nowMs))) ?? false;
       });
       const removals = entries.map(({ key }) => ({ key, value: undefined }));
-      await commits.expire(expired, [...removals, toldWrite(nowMs)]);
+      await commits.put({ kind: "expiry", expired, writes: [...removals, toldWrite(nowMs)] });
       this.#toldMs = nowMs;
       if (ended || isEnding()) return;
     }
@@ -116,7 +116,7 @@ export class Expiries {
           value: NO_VALUE,
         }));
         const again = told.map(({ key }) => key);
-        if (writes.length > 0) await commits.expire(again, writes);
+        if (writes.length > 0) await commits.put({ kind: "expiry", expired: again, writes });
         if (isEnding()) return false;
       }
     }

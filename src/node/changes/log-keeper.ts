@@ -63,7 +63,7 @@ export class LogKeeper {
     this.#trimAt = 0;
     const begun = [...changeLog.buckets].filter(([, logged]) => !before.has(logged));
     this.#judging = this.#judging
-      .then(() => commits.put(write))
+      .then(() => commits.put({ kind: "local", writes: [write] }))
       .then(() => changeLog.onReady(begun.map(([name]) => name)))
       .then(() => this.#judge(begun))
       .catch((error: unknown) => this.#failed(error));
@@ -73,7 +73,7 @@ export class LogKeeper {
   async onCopied(partition: number): Promise<void> {
     const { changeLog, commits } = this.#modules;
     const write = changeLog.onCopied(partition);
-    if (write !== undefined) await commits.put(write);
+    if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
   }
 
   async close(): Promise<void> {
@@ -102,7 +102,7 @@ export class LogKeeper {
     for (const name of changeLog.buckets.keys()) {
       const write = changeLog.isReady(name) ? undefined : changeLog.learn(name, {});
       if (write === undefined) continue;
-      await commits.put(write);
+      await commits.put({ kind: "local", writes: [write] });
       changeLog.onReady([name]);
     }
   }
@@ -124,7 +124,7 @@ export class LogKeeper {
       const isWhole = ended && (await holdsOnly(storage, bucket, new Set(named.map(latin1Text))));
       if (!isWhole) continue;
       const write = changeLog.learn(bucket, { stamp: NO_STAMP, knowsExpiries: true });
-      if (write !== undefined) await commits.put(write);
+      if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
   }
 
@@ -136,7 +136,7 @@ export class LogKeeper {
     const cut = changeLog.end - ENTRIES_MAX;
     for (const name of changeLog.buckets.keys()) {
       const write = changeLog.cut(name, cut);
-      if (write !== undefined) await commits.put(write);
+      if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
     let range: ScanRange = CHANGES_RANGE;
     // Each bucket's entries are in order, so only the first of each are looked at.
@@ -150,7 +150,8 @@ export class LogKeeper {
         const entry = parseChangeKey(key);
         return entry?.bucket === bucket && entry.number < from;
       });
-      if (old.length > 0) await commits.put(...old.map(({ key }) => ({ key, value: undefined })));
+      const writes = old.map(({ key }) => ({ key, value: undefined }));
+      if (writes.length > 0) await commits.put({ kind: "local", writes });
       else range = { ...range, after: changesEnd(bucket) };
     }
   }

@@ -24,7 +24,7 @@ interface SweeperOptions extends ForgettingOptions {
 
 interface SweeperModules {
   readonly clock: Clock;
-  readonly commits: Pick<CommitQueue, "forget">;
+  readonly commits: Pick<CommitQueue, "maintain">;
   /** Deletes up to this stamp can be forgotten. */
   readonly horizonNow: () => Stamp;
   readonly document: () => Pick<ClusterDocument, "buckets" | "removed" | "version">;
@@ -114,7 +114,7 @@ export class Sweeper {
     });
     const { commits } = this.#modules;
     const answers = await Promise.all(
-      drops.map(({ key, mayDrop }) => commits.forget(key, mayDrop)),
+      drops.map(({ key, mayDrop }) => commits.maintain({ kind: "purge", key, canPurge: mayDrop })),
     );
     const dropped = answers.filter(({ kind }) => kind === "ok").length;
     return { dropped, left: drops.length - dropped };

@@ -1,4 +1,3 @@
-import type { Answer } from "../../core/answer.ts";
 import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
 import type { ActorId } from "../../core/ids.ts";
 import { bucketOfRecordKey } from "../../core/record-key.ts";
@@ -106,9 +105,7 @@ export class DamageRepair {
     const proof = await askOthers({ key, document: document(), replicas, deadline });
     if (proof === undefined) return "unproven";
     if (!(await this.#becomeAnother(task))) return "refused";
-    const answer = await new Promise<Answer<"applied">>((resolve) => {
-      commits.prove({ key, record: proof.record }, deadline, resolve);
-    });
+    const answer = await commits.maintain({ kind: "restore", key, record: proof.record, deadline });
     return answer.kind === "ok" ? "repaired" : "refused";
   }
 

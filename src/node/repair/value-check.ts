@@ -22,7 +22,7 @@ const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
 interface ValueCheckModules {
   readonly clock: Clock;
-  readonly commits: Pick<CommitQueue, "rewrite">;
+  readonly commits: Pick<CommitQueue, "maintain">;
   readonly storage: Pick<OutlineStorage, "scanKeys" | "scanOutlines">;
   readonly stored: Pick<StoredRecords, "getMany" | "getOutlines">;
   readonly telemetry: Telemetry;
@@ -105,7 +105,7 @@ export class ValueCheck {
     for (const [i, key] of keys.entries()) {
       if (this.#pauses.ended) return;
       const found = outlines[i];
-      if (found?.kind === "whole") await commits.rewrite(key);
+      if (found?.kind === "whole") await commits.maintain({ kind: "rewrite", key });
       if (found?.kind !== "outlined") continue;
       await stored.getMany([key]);
       await this.#pauses.pause((1_000 * found.outline.recordBytes) / BYTES_PER_SECOND);

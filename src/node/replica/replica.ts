@@ -156,7 +156,7 @@ export class Replica implements PeerHandler {
           : { kind: "granted", record: record === undefined ? granted : undefined };
       return granted ?? stored;
     };
-    commits.move({ key, record, next, purpose }, deadline, (answer) => {
+    commits.write({ key, record, next, purpose }, deadline, (answer) => {
       if (answer.kind !== "ok") return onAnswer(answer);
       // The partition may have turned out to lack something during the write, which cannot be undone.
       if (vote === undefined || !isWhole(partition)) return onAnswer(DOUBT);

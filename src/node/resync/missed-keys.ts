@@ -23,7 +23,7 @@ const STAYS: ReadonlySet<string> = new Set(["damaged-record", "newer-record"]);
 
 export interface MissedKeysModules {
   readonly document: () => ClusterDocument;
-  readonly commits: Pick<CommitQueue, "forget">;
+  readonly commits: Pick<CommitQueue, "maintain">;
   /** No record with a higher stamp was ever forgotten. */
   readonly highestFence: () => Stamp;
   readonly storage: Pick<OutlineStorage, "scanOutlines">;
@@ -107,7 +107,7 @@ export class MissedKeys {
       const sources = [...copied].filter((peer) => isSourceOf(document(), key, peer));
       if (!sources.every((peer) => by.has(peer))) continue;
       const isOld = (record: KvRecord): boolean => record.mode === "lww" && record.stamp <= floor;
-      const answer = await commits.forget(key, isOld);
+      const answer = await commits.maintain({ kind: "purge", key, canPurge: isOld });
       if (answer.kind !== "ok" && !STAYS.has(answer.reason)) return false;
     }
     return true;

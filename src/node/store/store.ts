@@ -133,12 +133,12 @@ export class Store implements StoreParts {
 
   /** Stores entries of the node's own, synced, all of them or none. */
   put(...writes: readonly StorageWrite[]): Promise<void> {
-    return this.commits.put(...writes);
+    return this.commits.put({ kind: "local", writes });
   }
 
   /** The same for what other members rely on: a directory that loses it does not count any more. */
   pledge(...writes: readonly StorageWrite[]): Promise<void> {
-    return this.commits.pledge(...writes);
+    return this.commits.put({ kind: "pledged", writes });
   }
 
   /** Stores the document's entry. With a final one, the directory becomes final as well. */

@@ -32,7 +32,7 @@ export interface LeftoversOptions {
 
 interface LeftoversModules {
   readonly clock: Clock;
-  readonly commits: Pick<CommitQueue, "forget">;
+  readonly commits: Pick<CommitQueue, "maintain">;
   readonly document: () => ClusterDocument;
   /** No member goes by an earlier document any more. */
   readonly isSpread: () => boolean;
@@ -160,8 +160,9 @@ export class Leftovers {
     this.#renewed = epoch;
   }
 
-  #drop(key: RecordKey): ReturnType<CommitQueue["forget"]> {
-    return this.#modules.commits.forget(key, () => this.#isForeign(key));
+  #drop(key: RecordKey): ReturnType<CommitQueue["maintain"]> {
+    const canPurge = (): boolean => this.#isForeign(key);
+    return this.#modules.commits.maintain({ kind: "purge", key, canPurge });
   }
 
   /** Whether the partition is this node's for all buckets: one with fewer replicas may have moved away alone. */

@@ -40,8 +40,8 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     workload: "followers",
     checkers: ["followers"],
     file: "src/node/changes/expiries",
-    find: "await commits.expire(expired, ",
-    replace: "await commits.expire([], ",
+    find: 'kind: "expiry", expired, ',
+    replace: 'kind: "expiry", expired: [], ',
   },
   "changes-unsettled": {
     breaks: "followers are told what a single replica holds, which may never come about",

@@ -24,9 +24,9 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     breaks: "a replica forgets with its power what it has promised",
     mode: "strong",
     checkers: ["linearizable-register"],
-    file: "src/node/store/commit-queue",
-    find: '...move, durability: "sync"',
-    replace: '...move, durability: move.record === undefined ? "async" : "sync"',
+    file: "src/node/store/commit-requests",
+    find: 'next, durability: "sync"',
+    replace: 'next, durability: record === undefined ? "async" : "sync"',
   },
   "unmet-without-a-round": {
     breaks: "what a read or a refused write tells of may have been accepted by a minority",

@@ -141,14 +141,16 @@ export class ReplicaBench {
   }
 
   put(write: StorageWrite): Promise<void> {
-    return this.store.commits.put(write);
+    return this.store.put(write);
   }
 
   /** What a quorum of peers holds. */
   prove(key: string, record: KvRecord | undefined): Answer<"applied">[] {
     const answers: Answer<"applied">[] = [];
-    const proof = { key: addressOf(key), record };
-    this.store.commits.prove(proof, this.time.now() + LONG_MS, (a) => answers.push(a));
+    const deadline = this.time.now() + LONG_MS;
+    void this.store.commits
+      .maintain({ kind: "restore", key: addressOf(key), record, deadline })
+      .then((answer) => answers.push(answer));
     return answers;
   }
 

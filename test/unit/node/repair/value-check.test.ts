@@ -83,7 +83,7 @@ test("leaves a damaged record on the disk, so that it does not pass for absence 
   bench.write(writeOf("k", "v"));
   await bench.settle();
   bench.rot("k");
-  const rewritten = bench.store.commits.rewrite(addressOf("k"));
+  const rewritten = bench.store.commits.maintain({ kind: "rewrite", key: addressOf("k") });
   await bench.settle();
   expect(await rewritten).toEqual({ kind: "refused", reason: "damaged-record" });
   expect(bench.stored("k")).toBe("checksum");

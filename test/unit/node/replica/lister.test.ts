@@ -225,7 +225,13 @@ describe("what a page reads", () => {
       // The last partition's keys are known, and no record has been read yet.
       if (work !== "handOver" || ++found !== 256) return;
       await Promise.all(
-        ["a", "b"].map((key) => bench.store.commits.forget(addressOf(key), () => true)),
+        ["a", "b"].map((key) =>
+          bench.store.commits.maintain({
+            kind: "purge",
+            key: addressOf(key),
+            canPurge: () => true,
+          }),
+        ),
       );
     };
     expect(keysOf(await listed(bench, { entriesMax: 2 }))).toEqual(["c"]);

@@ -66,7 +66,11 @@ describe("what may be forgotten", () => {
     await bench.settle();
     bench.write(writeOf("l", "new", 15));
     for (const key of ["k", "l"]) {
-      void bench.store.commits.forget(addressOf(key), (record) => isForgettable(record, horizon));
+      void bench.store.commits.maintain({
+        kind: "purge",
+        key: addressOf(key),
+        canPurge: (record) => isForgettable(record, horizon),
+      });
     }
     await bench.settle();
     expect(bench.disk.get(addressOf("k"))).toBeUndefined();

@@ -31,7 +31,7 @@ test("a record that a newer version wrote is refused to readers and writers, and
     bench.prove("k", undefined),
   ];
   const other = bench.write(writeOf("other", "changed", 3));
-  const forgotten = bench.store.commits.forget(KEY, () => true);
+  const forgotten = bench.store.commits.maintain({ kind: "purge", key: KEY, canPurge: () => true });
   await bench.settle();
   expect(answers).toEqual(answers.map(() => REFUSED));
   expect(other).toEqual(APPLIED);

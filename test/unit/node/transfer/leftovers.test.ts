@@ -47,7 +47,7 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
     {
       clock: time.clock(),
       commits: {
-        forget: () => {
+        maintain: () => {
           drops.push(time.now());
           return Promise.resolve({ kind: "ok", value: "applied" });
         },

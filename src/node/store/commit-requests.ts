@@ -1,0 +1,107 @@
+import type { OnAnswer } from "../../core/answer.ts";
+import type { Upkeep, WritePurpose } from "../../core/bounds/free-space.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { ReplicaWrite } from "../../ports/peer-handler.ts";
+import type { StorageWrite } from "../../ports/storage.ts";
+import type { QueuedWrite } from "./key-commit.ts";
+
+/** A promise or an accept for the consensus register of a key. It is always written with fsync. */
+export interface RegisterWrite extends Pick<QueuedWrite, "key" | "record"> {
+  /** Called at commit time with the stored record. Returns the record to store. */
+  readonly next: NonNullable<QueuedWrite["next"]>;
+  readonly purpose: WritePurpose | Upkeep;
+}
+
+/** Background work on the record of one key. It is always written with fsync. */
+export type MaintenanceTask = { readonly key: RecordKey } & (
+  | {
+      /** Removes the stored record without leaving a tombstone, if `canPurge` still holds at commit time. */
+      readonly kind: "purge";
+      readonly canPurge: (stored: KvRecord) => boolean;
+    }
+  | {
+      /** Writes the stored record again, which removes a separately stored value that has lost its record metadata. */
+      readonly kind: "rewrite";
+    }
+  | {
+      /** Ends the quarantine of a damaged record. `record` is what enough peers hold; undefined if they hold nothing. */
+      readonly kind: "restore";
+      readonly record: KvRecord | undefined;
+      readonly deadline: Instant;
+    }
+);
+
+/** Metadata of this node. It is written atomically and with fsync. */
+export type MetadataWrite = { readonly writes: readonly StorageWrite[] } & (
+  | {
+      /** Only this node depends on it. */
+      readonly kind: "local";
+    }
+  | {
+      /** Other members depend on it, so they must be able to detect its loss, as they do for records. */
+      readonly kind: "pledged";
+    }
+  | {
+      /** Local metadata that is written in the same batch as the change feed's events for the `expired` keys. */
+      readonly kind: "expiry";
+      readonly expired: readonly RecordKey[];
+    }
+);
+
+/** The records that another replica holds after the key `after`, in key order. */
+export interface CopiedRange {
+  readonly after: Uint8Array;
+  readonly entries: readonly { readonly key: RecordKey; readonly record: KvRecord }[];
+}
+
+export function queuedWriteOf(
+  write: ReplicaWrite | RegisterWrite,
+  { queuedAt, deadline, onAnswer }: Pick<QueuedWrite, "deadline" | "onAnswer" | "queuedAt">,
+): QueuedWrite {
+  if ("next" in write) {
+    const { key, record, next } = write;
+    return { key, record, next, durability: "sync", proven: false, queuedAt, deadline, onAnswer };
+  }
+  const { above, key, record, durability, purpose, isCopy } = write;
+  return {
+    key,
+    record,
+    durability,
+    isClients: purpose === "client",
+    above,
+    isCopy,
+    proven: false,
+    queuedAt,
+    deadline,
+    onAnswer,
+  };
+}
+
+export function queuedMaintenanceOf(
+  task: MaintenanceTask,
+  queuedAt: Instant,
+  onAnswer: OnAnswer<"applied">,
+): QueuedWrite {
+  const common: QueuedWrite = {
+    key: task.key,
+    record: undefined,
+    durability: "sync",
+    proven: false,
+    queuedAt,
+    deadline: Number.POSITIVE_INFINITY,
+    onAnswer,
+  };
+  switch (task.kind) {
+    case "purge":
+      return {
+        ...common,
+        next: (stored) => (stored !== undefined && task.canPurge(stored) ? undefined : stored),
+      };
+    case "rewrite":
+      return { ...common, next: (stored) => stored, rewrites: true };
+    case "restore":
+      return { ...common, record: task.record, proven: true, deadline: task.deadline };
+  }
+}
