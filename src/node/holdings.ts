@@ -61,7 +61,7 @@ export class Holdings {
     const { document, documents, membership, store } = given;
     const { changeLog, commits, directory, floor, quarantine, storage } = store;
     const put = store.put.bind(store);
-    const isSpread = (): boolean => membership.isSpread;
+    const isSpread = (): boolean => membership.propagation.checkInEffect();
     const modules = { ...given, commits, directory, isSpread, put, storage };
     const resync = await Resync.open(options, {
       ...modules,
@@ -77,7 +77,7 @@ export class Holdings {
       ...modules,
       floor,
       peers: () => document().layout.others(options.id),
-      isSteady: () => membership.isSteady,
+      isSteady: () => membership.propagation.isSteady,
       isWhole: (peer) => membership.isWhole(peer),
       generation: () => `${document().layout.epoch.number}.${resync.generation}`,
       isWholeEverywhere: () => resync.isWholeEverywhere && !documents.isBehind,

@@ -64,7 +64,7 @@ export class Peering {
         readOnly: store.space.readOnly,
         transferring: holdings.isTransferring,
         listening: !this.#isHeeded && documents.announced > 0,
-        counts: document().voters !== undefined && modules.membership.isSpread,
+        counts: document().voters !== undefined && modules.membership.propagation.checkInEffect(),
         lagging: modules.coordinators.areLagging,
         claims: document().voters !== undefined && store.directory.claims,
         floor: forgetting.state,

@@ -71,7 +71,7 @@ export class Upkeep {
       repair: (key: RecordKey, count: number) => coordinator.repair(key, count),
       renewActor: () => store.renewActor(),
       isBehind: () => documents.isBehind,
-      isSteady: () => membership.isSteady,
+      isSteady: () => membership.propagation.isSteady,
       isServing: () => coordinator.isServing,
     };
     this.antiEntropy = new AntiEntropy(options, modules);

@@ -12,7 +12,7 @@ import { readDocument } from "../../core/messages/document.ts";
 import type { Storage } from "../../ports/storage.ts";
 import type { ActingRight } from "../membership/acting-right.ts";
 import type { Coordinators } from "../membership/coordinators.ts";
-import type { Membership } from "../membership/membership.ts";
+import type { ConfigurationPropagation } from "../membership/configuration-propagation.ts";
 import { OneAtATime } from "../one-at-a-time.ts";
 import type { Resync } from "../resync/resync.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
@@ -31,7 +31,8 @@ interface Entry {
 interface BallotsModules {
   readonly coordinators: Pick<Coordinators, "quietMs">;
   readonly documents: Pick<Documents, "adopt" | "current" | "stored">;
-  readonly membership: Pick<Membership, "quietMs"> & {
+  readonly membership: {
+    readonly propagation: Pick<ConfigurationPropagation, "previousLeaseAgesMs">;
     readonly actingRight: Pick<ActingRight, "onAccepted">;
   };
   readonly resync: Pick<Resync, "hasListened">;
@@ -82,7 +83,7 @@ export class Ballots {
       const { quietMs } = coordinators;
       return this.#told({
         granted,
-        quietMs: membership.quietMs(),
+        quietMs: membership.propagation.previousLeaseAgesMs(),
         ...(Number.isFinite(quietMs) && { coordinatorsQuietMs: quietMs }),
       });
     }

@@ -19,6 +19,7 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { LAPSE_MS } from "../membership/acting-right.ts";
+import type { ConfigurationPropagation } from "../membership/configuration-propagation.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { Store } from "../store/store.ts";
 import type { Ballots } from "./ballots.ts";
@@ -42,7 +43,9 @@ interface MajorityChangesModules {
   readonly client: Pick<DocumentClient, "vote">;
   readonly clock: Clock;
   readonly documents: Pick<Documents, "adopt" | "current">;
-  readonly membership: Pick<Membership, "answerOf" | "counts" | "isAtLeast" | "isSpread">;
+  readonly membership: Pick<Membership, "answerOf" | "isAtLeast"> & {
+    readonly propagation: Pick<ConfigurationPropagation, "checkInEffect" | "recordInEffect">;
+  };
   readonly rng: Rng;
   readonly store: Pick<Store, "directory">;
 }
@@ -191,9 +194,13 @@ export class MajorityChanges {
     while (this.#counted < document.version) {
       // No later one is decided before this one counts. Without a disk that takes it, this node still has an earlier one.
       const ahead = documents.current.version - document.version;
-      if (ahead > 0 || (ahead === 0 && membership.isSpread) || clock.now() >= lapsesAt) {
+      if (
+        ahead > 0 ||
+        (ahead === 0 && membership.propagation.checkInEffect()) ||
+        clock.now() >= lapsesAt
+      ) {
         this.#counted = document.version;
-        membership.counts(document.version);
+        membership.propagation.recordInEffect(document.version);
       } else if (clock.now() >= attempt.deadline) {
         attempt.failures = this.#leaseWait(document, attempt);
         throw failureOf(attempt);

@@ -120,7 +120,7 @@ export class Heartbeats {
     membership.asked(heartbeat.from);
     if (this.#stopping !== undefined) awaitLess(heartbeat.from, this.#stopping);
     const told = this.told();
-    if (told.documentVersion > 0) membership.told(heartbeat.from);
+    if (told.documentVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
     this.#rest.said(this.#self, told);
     this.#beats.askBack(heartbeat.from);
     return told;

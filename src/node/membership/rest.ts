@@ -49,7 +49,7 @@ export class Rest {
     const now = clock.now();
     this.#calm.said(node, answer, now);
     this.#calm.sent(membership.transport.requests, now);
-    const rests = !this.#isClosed && this.#calm.isLong(now) && this.#couldServe;
+    const rests = !this.#isClosed && this.#calm.isLong(now) && this.#couldServe();
     if (rests && this.#look === undefined) this.#begin();
     if (!rests && this.#look !== undefined) this.#end();
   }
@@ -61,7 +61,7 @@ export class Rest {
   }
 
   /** After a clock was set, or the machine was suspended, it takes heartbeats until the node serves again. */
-  get #couldServe(): boolean {
+  #couldServe(): boolean {
     const { actingRight, clockGuard } = this.#modules.membership;
     return actingRight.holds && clockGuard.isRight();
   }

@@ -3,6 +3,7 @@ import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
 import { obstacleOf, participants } from "../../core/plans/awaited.ts";
 import type { Awaited, MemberReport } from "../../core/plans/awaited.ts";
 import type { Documents } from "../document/documents.ts";
+import type { ConfigurationPropagation } from "../membership/configuration-propagation.ts";
 import type { Membership } from "../membership/membership.ts";
 
 interface StageModules {
@@ -13,7 +14,9 @@ interface StageModules {
     readonly isTransferring: boolean;
     readonly resync: { readonly isWholeEverywhere: boolean };
   };
-  readonly membership: Pick<Membership, "answerOf" | "isSpread">;
+  readonly membership: Pick<Membership, "answerOf"> & {
+    readonly propagation: Pick<ConfigurationPropagation, "checkInEffect">;
+  };
 }
 
 /** The present stage of the transfer that is under way, as far as this node can see it. */
@@ -38,9 +41,11 @@ export class Stage {
   }
 
   /** Every member has done its part, and nobody can act by an earlier document any more. */
-  get isDone(): boolean {
+  checkDone(): boolean {
     const { documents, membership } = this.#modules;
-    return !documents.isBehind && membership.isSpread && this.awaited.length === 0;
+    return (
+      !documents.isBehind && membership.propagation.checkInEffect() && this.awaited.length === 0
+    );
   }
 
   #reportOf(node: NodeId): MemberReport | undefined {

@@ -28,7 +28,7 @@ interface TransfersModules {
   readonly isThere: (member: NodeId) => boolean;
   /** What this node remembers of a member's directory. */
   readonly remembered: (member: NodeId) => RememberedDirectory | undefined;
-  readonly stage: Pick<Stage, "isDone">;
+  readonly stage: Pick<Stage, "checkDone">;
   readonly telemetry: Telemetry;
   /** Has this node see what it has to copy or to drop. */
   readonly wakeHoldings: () => void;
@@ -58,7 +58,7 @@ export class Transfers {
   wake(): void {
     const { clock, documents, stage } = this.#modules;
     if (this.#isAdvancing || this.#pauses.ended) return;
-    const isDone = documents.current.layout.transfer !== undefined && stage.isDone;
+    const isDone = documents.current.layout.transfer !== undefined && stage.checkDone();
     this.#doneSince = isDone ? (this.#doneSince ?? clock.now()) : undefined;
     const next = isDone && this.#isDriving ? this.#next() : undefined;
     if (next !== undefined) void this.#change(next);

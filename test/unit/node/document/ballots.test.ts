@@ -26,7 +26,10 @@ test("a member votes on nothing while its directory may lack what it has promise
   const ballots = await Ballots.open(storage, {
     coordinators: { quietMs: Infinity },
     documents: { current, stored: () => Promise.resolve(current), adopt: () => Promise.resolve() },
-    membership: { actingRight: { onAccepted: () => {} }, quietMs: () => ({}) },
+    membership: {
+      actingRight: { onAccepted: () => {} },
+      propagation: { previousLeaseAgesMs: () => ({}) },
+    },
     resync,
     store: store as unknown as Parameters<typeof Ballots.open>[1]["store"],
   });

@@ -33,9 +33,8 @@ test("a change counts only after a while if the member that made it cannot store
     // Everybody has the document that this member still goes by.
     membership: {
       answerOf: () => undefined,
-      counts: () => undefined,
       isAtLeast: () => true,
-      isSpread: true,
+      propagation: { checkInEffect: () => true, recordInEffect: () => undefined },
     },
     rng: new SeededRng(1),
     store: { directory: { state: { startEpoch: 1 } } } as unknown as ConstructorParameters<

@@ -53,9 +53,7 @@ class Seen {
       holdings: { isTransferring: false, resync: { isWholeEverywhere: true } },
       membership: {
         answerOf: (peer) => this.#answerOf(peer),
-        get isSpread() {
-          return isSpread();
-        },
+        propagation: { checkInEffect: isSpread },
       },
     });
     this.transfers = new Transfers({

@@ -1,0 +1,100 @@
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { ActingRight } from "./acting-right.ts";
+import type { Coordinators } from "./coordinators.ts";
+import type { LivenessMonitor } from "./liveness-monitor.ts";
+import type { KnownMember } from "./known-member.ts";
+
+interface ConfigurationPropagationModules {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  /** undefined on a coordinator-only node. */
+  readonly coordinators: Pick<Coordinators, "areLagging"> | undefined;
+  readonly monitor: Pick<LivenessMonitor, "lastResponse">;
+  readonly document: () => ClusterDocument;
+  readonly lease: Pick<ActingRight, "hasLapsedElsewhere">;
+  readonly members: ReadonlyMap<NodeId, KnownMember>;
+}
+
+/**
+ * Tracks how far the current cluster configuration has propagated. A version is in effect once no node can coordinate
+ * with an older one: either all nodes have it, or a majority has had it so long that the configuration leases of the
+ * others have expired.
+ */
+export class ConfigurationPropagation {
+  readonly #modules: ConfigurationPropagationModules;
+  readonly #openedAt: Instant;
+  /** The newest version that is known to be in effect. */
+  #versionInEffect = 0;
+
+  constructor(modules: ConfigurationPropagationModules) {
+    this.#modules = modules;
+    this.#openedAt = modules.clock.now();
+  }
+
+  /**
+   * Checks whether the current version is in effect, and records it if so. The evidence can disappear again, for
+   * example when a peer restarts, but the version stays in effect.
+   */
+  checkInEffect(): boolean {
+    const { document, lease } = this.#modules;
+    const { version, voters } = document();
+    // Without voters there are no configuration leases, so every member must confirm the version each time.
+    if (voters === undefined) return this.#areAllMembersUpToDate();
+    if (
+      version > this.#versionInEffect &&
+      (this.#hasReachedAllNodes() || lease.hasLapsedElsewhere)
+    ) {
+      this.recordInEffect(version);
+    }
+    return version <= this.#versionInEffect;
+  }
+
+  /** Records that this node or a peer has found the version to be in effect. */
+  recordInEffect(version: number): void {
+    this.#versionInEffect = Math.max(this.#versionInEffect, version);
+  }
+
+  /** No rebalance is in progress, and all other members are responsive and know that. */
+  get isSteady(): boolean {
+    return this.#modules.document().layout.transfer === undefined && this.#areAllMembersUpToDate();
+  }
+
+  /** Records that this node has reported its version to the peer, which extends the peer's configuration lease. */
+  recordLeaseGrant(peer: NodeId): void {
+    const member = this.#modules.members.get(peer);
+    if (member !== undefined) member.toldAt = this.#modules.clock.now();
+  }
+
+  /** For each peer: how long ago this node last extended its lease on the previous configuration. */
+  previousLeaseAgesMs(): Readonly<Record<string, number>> {
+    const now = this.#modules.clock.now();
+    const ages = [...this.#modules.members].map(([peer, { toldFormerAt = this.#openedAt }]) => [
+      peer,
+      now - toldFormerAt,
+    ]);
+    return Object.fromEntries(ages);
+  }
+
+  /** Every member has reported the current version, and none of them knows a coordinator-only node that lags behind. */
+  #hasReachedAllNodes(): boolean {
+    const { coordinators, document, members, self } = this.#modules;
+    const { layout, version } = document();
+    const hasVersion = (peer: NodeId): boolean => {
+      const { documentVersion = 0, lagging } = members.get(peer)?.answer ?? {};
+      return documentVersion >= version && lagging !== true;
+    };
+    return layout.others(self).every(hasVersion) && coordinators?.areLagging !== true;
+  }
+
+  /** Every other member is responsive and has the current version or a newer one. */
+  #areAllMembersUpToDate(): boolean {
+    const { monitor, document, self } = this.#modules;
+    const { layout, version } = document();
+    return layout.others(self).every((peer) => {
+      const response = monitor.lastResponse(peer);
+      return response !== undefined && response.documentVersion >= version;
+    });
+  }
+}

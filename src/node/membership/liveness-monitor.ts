@@ -1,0 +1,151 @@
+import { addressText } from "../../core/address.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import { isAtLeast, presenceOf } from "../../core/membership/presence.ts";
+import type { Presence, Signs } from "../../core/membership/presence.ts";
+import { LATE_PEER, SILENT_PEER } from "../../core/membership/suspicion.ts";
+import type { HeartbeatAnswer } from "../../core/messages/heartbeat.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import type { MemberState } from "../../ports/node-view.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { KnownMember } from "./known-member.ts";
+import type { WatchedTransport } from "./watched-transport.ts";
+
+export interface LivenessMonitorOptions {
+  readonly id: NodeId;
+  readonly heartbeatEveryMs: number;
+}
+
+interface LivenessMonitorModules {
+  readonly clock: Clock;
+  readonly document: () => ClusterDocument;
+  /** While the cluster is idle, peers are checked less often. */
+  readonly isIdle: () => boolean;
+  readonly members: ReadonlyMap<NodeId, KnownMember>;
+  /** Called after each periodic check. `wasPaused`: this node's own process was stalled before it. */
+  readonly onChecked: (check: { readonly wasPaused: boolean }) => void;
+  readonly telemetry: Telemetry;
+  readonly transport: Pick<WatchedTransport, "peerState">;
+}
+
+const CHECKS_PER_HEARTBEAT = 4;
+
+const NON_MEMBER: Signs = {
+  isConnected: false,
+  hasAnswered: false,
+  hasAsked: false,
+  standing: "silent",
+};
+
+/**
+ * Runs the failure detector of each peer, and reports which peers are alive. Suspicion affects only the order in
+ * which replicas are queried, and how many requests an unresponsive peer gets. It never changes who is a member, what
+ * counts towards a quorum, or what a returning node reports to a healthy one.
+ */
+export class LivenessMonitor {
+  readonly #options: LivenessMonitorOptions;
+  readonly #modules: LivenessMonitorModules;
+  #timer: Timer | undefined;
+
+  constructor(options: LivenessMonitorOptions, modules: LivenessMonitorModules) {
+    this.#options = options;
+    this.#modules = modules;
+  }
+
+  start(): void {
+    this.#scheduleCheck();
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  liveness(peer: NodeId): Presence {
+    return presenceOf(this.#signs(peer));
+  }
+
+  isAtLeast(peer: NodeId, level: Presence): boolean {
+    return isAtLeast(this.liveness(peer), level);
+  }
+
+  /** Whether the peer responds to this node's heartbeats, even if it has not sent one of its own yet. */
+  isResponding(peer: NodeId): boolean {
+    return isAtLeast(presenceOf({ ...this.#signs(peer), hasAsked: true }), "late");
+  }
+
+  /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
+  lastResponse(peer: NodeId): HeartbeatAnswer | undefined {
+    return this.isAtLeast(peer, "late") ? this.#modules.members.get(peer)?.answer : undefined;
+  }
+
+  /** The liveness of a member as operators see it, with the reason. */
+  stateOf(node: NodeId): MemberState {
+    if (node === this.#options.id) return { kind: "self" };
+    const state = this.#modules.transport.peerState(node);
+    if (state.kind !== "connected") return state;
+    switch (this.liveness(node)) {
+      case "away":
+      case "connected":
+        return { kind: "unreachable", reason: "connected, but it has answered no heartbeat yet" };
+      case "answered":
+        return { kind: "unreachable", reason: `connected, but ${this.#noInboundHeartbeat()}` };
+      case "met":
+        return { kind: "suspect", reason: SILENT_PEER, forMs: this.#suspectForMs(node) };
+      case "late":
+        return { kind: "suspect", reason: LATE_PEER, forMs: this.#suspectForMs(node) };
+      case "prompt":
+        return { kind: "connected" };
+    }
+  }
+
+  #signs(peer: NodeId): Signs {
+    const { clock, members, transport } = this.#modules;
+    const isConnected = transport.peerState(peer).kind === "connected";
+    return members.get(peer)?.signs(isConnected, clock) ?? NON_MEMBER;
+  }
+
+  #suspectForMs(node: NodeId): number {
+    const now = this.#modules.clock.now();
+    return now - (this.#modules.members.get(node)?.suspectSince ?? now);
+  }
+
+  #noInboundHeartbeat(): string {
+    const own = this.#modules.document().layout.members.find(({ id }) => id === this.#options.id);
+    const where = own === undefined ? "" : ` to ${addressText(own.address)}, where this node is`;
+    return `it has sent no heartbeat yet${where}`;
+  }
+
+  #scheduleCheck(): void {
+    const { clock, isIdle } = this.#modules;
+    const { heartbeatEveryMs } = this.#options;
+    const activeIntervalMs = heartbeatEveryMs / CHECKS_PER_HEARTBEAT;
+    const intervalMs = isIdle() ? heartbeatEveryMs : activeIntervalMs;
+    const dueAt = clock.now() + intervalMs;
+    this.#timer = clock.after(intervalMs, () => {
+      const lateMs = clock.now() - dueAt;
+      this.#check(lateMs > activeIntervalMs ? lateMs : 0);
+      this.#scheduleCheck();
+    });
+  }
+
+  /** @param pausedMs how long this process was stalled. Responses may be unread, so this time counts against no peer. */
+  #check(pausedMs: number): void {
+    const { clock, members, onChecked, telemetry } = this.#modules;
+    const now = clock.now();
+    for (const [peer, member] of members) {
+      const { roundTripMs, suspicion } = member;
+      if (pausedMs > 0) suspicion.excuse(pausedMs, now);
+      const before = suspicion.standing(now);
+      const standing = member.judge(now);
+      if (standing === "silent" && before !== standing) {
+        telemetry.metrics.suspicions.with(peer).add();
+        telemetry.log.info({ peer, patienceMs: suspicion.patienceMs() }, "peer is suspect");
+      }
+      telemetry.metrics.peerSuspect.with(peer).set(standing === "prompt" ? 0 : 1);
+      if (roundTripMs !== undefined) {
+        telemetry.metrics.peerRoundTrip.with(peer).set(roundTripMs / 1_000);
+      }
+    }
+    onChecked({ wasPaused: pausedMs > 0 });
+  }
+}

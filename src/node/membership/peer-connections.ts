@@ -1,0 +1,102 @@
+import type { Config } from "../../core/config/config.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { Member } from "../../core/layout/layout.ts";
+import type { SuspicionOptions } from "../../core/membership/suspicion.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { KnownMember } from "./known-member.ts";
+import type { WatchedTransport } from "./watched-transport.ts";
+
+export interface PeerConnectionsOptions extends SuspicionOptions {
+  readonly id: NodeId;
+  readonly role: Config["role"];
+  readonly requestTimeoutMaxMs: number;
+}
+
+interface PeerConnectionsModules {
+  readonly clock: Clock;
+  readonly document: () => ClusterDocument;
+  /** One entry for each peer. Only this class adds and deletes entries. */
+  readonly members: Map<NodeId, KnownMember>;
+  readonly telemetry: Telemetry;
+  readonly transport: Pick<WatchedTransport, "reach">;
+}
+
+/** Decides which peers this node keeps connections to: all members, and those that have only just left. */
+export class PeerConnections {
+  readonly #options: PeerConnectionsOptions;
+  readonly #modules: PeerConnectionsModules;
+  #targets: readonly Member[];
+  readonly #disconnectTimers = new Set<Timer>();
+
+  constructor(options: PeerConnectionsOptions, modules: PeerConnectionsModules) {
+    this.#options = options;
+    this.#modules = modules;
+    this.#targets = modules.document().layout.members;
+  }
+
+  /**
+   * Applies a change of the members. A joining node is connected at once. A leaving node stays connected for
+   * `requestTimeoutMaxMs`, because requests in flight may still need it, and because it must learn that it has left.
+   *
+   * @returns the peers that have joined
+   */
+  update(): readonly NodeId[] {
+    const { clock, document } = this.#modules;
+    const { members } = document().layout;
+    const ids = new Set(members.map(({ id }) => id));
+    const leaving = this.#targets.filter(({ id }) => !ids.has(id));
+    if (leaving.length > 0 || !this.#needsConnections(members)) {
+      const timer = clock.after(this.#options.requestTimeoutMaxMs, () => {
+        this.#disconnectTimers.delete(timer);
+        this.#disconnectFormerPeers();
+      });
+      this.#disconnectTimers.add(timer);
+    }
+    return this.#connectTo([...members, ...leaving]);
+  }
+
+  close(): void {
+    for (const timer of this.#disconnectTimers) timer.cancel();
+  }
+
+  #disconnectFormerPeers(): void {
+    const { members } = this.#modules.document().layout;
+    this.#connectTo(this.#needsConnections(members) ? members : []);
+  }
+
+  /** False once this node itself has left the cluster. */
+  #needsConnections(members: readonly Member[]): boolean {
+    const { id, role } = this.#options;
+    return role === "coordinator" || members.some((member) => member.id === id);
+  }
+
+  /** @returns the peers that are new */
+  #connectTo(targets: readonly Member[]): readonly NodeId[] {
+    const { members, transport } = this.#modules;
+    this.#targets = targets;
+    const peers = new Set(targets.map(({ id }) => id).filter((id) => id !== this.#options.id));
+    const joining = [...peers].filter((peer) => !members.has(peer));
+    for (const peer of joining) members.set(peer, new KnownMember(this.#options));
+    transport.reach(targets);
+    for (const peer of members.keys()) if (!peers.has(peer)) this.#remove(peer);
+    return joining;
+  }
+
+  #remove(peer: NodeId): void {
+    this.#modules.members.delete(peer);
+    const { metrics } = this.#modules.telemetry;
+    const gauges = [
+      metrics.clockOffset,
+      metrics.hints,
+      metrics.peerConnected,
+      metrics.peerInflight,
+      metrics.peerQueued,
+      metrics.peerRoundTrip,
+      metrics.peerSuspect,
+    ];
+    // The last values of a former peer must not trigger an alert.
+    for (const gauge of gauges) gauge.with(peer).set(Number.NaN);
+  }
+}

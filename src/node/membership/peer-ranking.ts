@@ -1,0 +1,63 @@
+import type { NodeId } from "../../core/ids.ts";
+import { isAtLeast } from "../../core/membership/presence.ts";
+import type { Purpose } from "../../ports/replicas.ts";
+import type { LivenessMonitor } from "./liveness-monitor.ts";
+import type { KnownMember } from "./known-member.ts";
+
+/** The peer with the lowest cost is queried first. */
+const COST = {
+  healthy: 0,
+  distantOrRebalancing: 1,
+  slow: 2,
+  unresponsive: 3,
+  likelyToRefuse: 4,
+  unreachable: 5,
+} as const;
+
+/** A peer is distant if its round trip takes more than this many times as long as the fastest peer's, */
+const DISTANT_FACTOR = 4;
+/** and exceeds it by more than this. A difference that no client notices should not change the order. */
+const DISTANT_MS_MIN = 20;
+
+interface PeerRankingModules {
+  readonly monitor: Pick<LivenessMonitor, "liveness">;
+  readonly members: ReadonlyMap<NodeId, KnownMember>;
+}
+
+/** Decides in which order a coordinator queries the replicas of a key. */
+export class PeerRanking {
+  readonly #modules: PeerRankingModules;
+
+  constructor(modules: PeerRankingModules) {
+    this.#modules = modules;
+  }
+
+  cost(peer: NodeId, purpose: Purpose): number {
+    const liveness = this.#modules.monitor.liveness(peer);
+    if (!isAtLeast(liveness, "met")) return COST.unreachable;
+    const { answer, isStopping } = this.#modules.members.get(peer) ?? {};
+    if (isStopping === true || answer?.resynchronising === true) return COST.likelyToRefuse;
+    if (purpose === "mint" && !this.acceptsForwardedWrites(peer)) return COST.likelyToRefuse;
+    if (liveness !== "prompt") return liveness === "late" ? COST.slow : COST.unresponsive;
+    // A peer that is still copying partitions may need a read repair first.
+    const isSecondChoice = this.#isDistant(peer) || answer?.transferring === true;
+    return isSecondChoice ? COST.distantOrRebalancing : COST.healthy;
+  }
+
+  /** By its own report, the peer has the disk space to store a new version, and is not shutting down. */
+  acceptsForwardedWrites(peer: NodeId): boolean {
+    const { answer, isStopping } = this.#modules.members.get(peer) ?? {};
+    return isStopping !== true && answer?.readOnly !== true;
+  }
+
+  #isDistant(peer: NodeId): boolean {
+    const { members } = this.#modules;
+    const peerMs = members.get(peer)?.roundTripMs;
+    if (peerMs === undefined) return false;
+    let fastestMs = peerMs;
+    for (const { roundTripMs } of members.values()) {
+      if (roundTripMs !== undefined && roundTripMs < fastestMs) fastestMs = roundTripMs;
+    }
+    return peerMs > DISTANT_FACTOR * fastestMs && peerMs > fastestMs + DISTANT_MS_MIN;
+  }
+}
