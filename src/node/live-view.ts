@@ -13,6 +13,7 @@ interface LiveViewModules {
 /** Each property shows the node as it is when the property is read. */
 export function liveView(config: Config, modules: LiveViewModules): NodeView {
   const { access, isDamaged, isDraining, node } = modules;
+  const status = node.memberStatus;
   return {
     id: config.id,
     role: config.role,
@@ -26,9 +27,9 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     },
     get state() {
       if (isDraining()) return "draining";
-      if (!node.isMember) return "left";
+      if (status?.isMember === false) return "left";
       if (!node.isInformed) return "starting";
-      return node.readOnly ? "read-only" : "ready";
+      return status?.readOnly === true ? "read-only" : "ready";
     },
     clockOffsetMaxMs: config.clockOffsetMaxMs,
     get clockProblem() {
@@ -38,25 +39,25 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
       return node.cutOff;
     },
     get diskLacks() {
-      return node.diskLacks;
+      return status?.diskLacks;
     },
     get arrivingMs() {
-      return node.arrivingMs;
+      return status?.arrivingMs;
     },
     get resync() {
-      return node.resync;
+      return status?.resync;
     },
     get isDamaged() {
       return isDamaged();
     },
     get coordinators() {
-      return node.coordinators;
+      return status?.coordinators ?? [];
     },
     get arriving() {
-      return node.arriving;
+      return status?.arriving ?? 0;
     },
     get awaited() {
-      return node.awaited;
+      return status?.awaited ?? [];
     },
     get upgrade() {
       return node.upgrade;

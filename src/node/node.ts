@@ -1,45 +1,29 @@
 import { LocalMinter } from "../coordinator/minting/minter.ts";
 import { Spares } from "../coordinator/rounds/spares.ts";
 import type { SpareOptions } from "../coordinator/rounds/spares.ts";
-import { ClusterSecret } from "../core/access/cluster-secret.ts";
-import type { DiskLack } from "../core/bounds/free-space.ts";
 import type { NodeId } from "../core/ids.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
-import type { DocumentChange } from "../core/layout/document-change.ts";
-import type { Awaited } from "../core/plans/awaited.ts";
 import type { MemberProgram } from "../core/layout/programs.ts";
-import type { Voter } from "../core/layout/voters.ts";
-import { NEVER } from "../ports/buggify.ts";
-import type { Buggify } from "../ports/buggify.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { MemberView, ResyncView, UpgradeView } from "../ports/node-view.ts";
-import type { Operations } from "../ports/operations.ts";
-import type { Rng } from "../ports/rng.ts";
+import type { UpgradeView } from "../ports/node-view.ts";
 import type { Storage } from "../ports/storage.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
-import type { Transport } from "../ports/transport.ts";
-import { Coordination } from "./coordination.ts";
-import type { CoordinationOptions } from "./coordination.ts";
+import { BaseNode } from "./base-node.ts";
+import { createClusterParts, createCoordination, createEnvironment } from "./common-parts.ts";
+import type { ClusterParts, CommonModules, Environment } from "./common-parts.ts";
+import type { Coordination, CoordinationOptions } from "./coordination.ts";
 import { Ballots } from "./document/ballots.ts";
 import { DocumentChanges } from "./document/document-changes.ts";
-import { DocumentClient } from "./document/document-client.ts";
-import { Documents } from "./document/documents.ts";
 import { MajorityChanges } from "./document/majority-changes.ts";
-import { Newcomers } from "./document/newcomers.ts";
 import { Holdings } from "./holdings.ts";
 import type { HoldingsOptions } from "./holdings.ts";
 import { Coordinators } from "./membership/coordinators.ts";
-import { Membership } from "./membership/membership.ts";
 import type { MembershipOptions } from "./membership/membership.ts";
 import { Peering } from "./peering.ts";
 import type { PeeringOptions } from "./peering.ts";
 import { Introductions } from "./peers/introductions.ts";
 import { MemberReplicas } from "./peers/member-replicas.ts";
-import { Reports } from "./peers/reports.ts";
 import { Replica } from "./replica/replica.ts";
 import { firstEntries } from "./resync/wholeness.ts";
+import type { MemberStatus, ServedNode } from "./served-node.ts";
 import { StateGauges } from "./state-gauges.ts";
-import { CurrentDocument } from "./store/current-document.ts";
 import { Directory } from "./store/directory.ts";
 import { StampLease } from "./store/stamp-lease.ts";
 import { Store } from "./store/store.ts";
@@ -60,246 +44,146 @@ export interface NodeOptions
   readonly readQueueMax: number;
 }
 
-export interface NodeModules {
-  /** Rare paths for simulations; {@link NEVER} unless given. */
-  readonly buggify?: Buggify;
-  readonly clock: Clock;
-  readonly rng: Rng;
-  /** Signs causal contexts and other tokens; none unless given. */
-  readonly secret?: ClusterSecret;
+export interface NodeModules extends CommonModules {
+  /** The caller owns the storage, and closes it after the node. */
   readonly storage: Storage;
-  /** From which size on records stand apart from their outlines. Simulations, whose values are small, lower it. */
+  /** The record size at which key-value separation starts. Simulations lower it, because their values are small. */
   readonly apartBytesMin?: number;
-  readonly telemetry: Telemetry;
-  /** The document of a first start; the directory may hold a newer one. */
-  readonly document: ClusterDocument;
-  /** Not open yet. The node opens and closes it. */
-  readonly transport: Transport;
-  /** The storage failed for good: what was being written is in doubt, and the node must stop. */
+  /** Called when the storage has failed permanently. The outcome of the last batch is unknown, and the node must stop. */
   readonly onStorageError: (error: unknown) => void;
 }
 
-interface NodeParts {
-  readonly changes: DocumentChanges;
-  readonly coordinators: Coordinators;
-  readonly coordination: Coordination;
-  readonly documents: Documents;
-  readonly gauges: StateGauges;
-  readonly holdings: Holdings;
-  readonly membership: Membership;
-  readonly minter: LocalMinter;
-  readonly newcomers: Newcomers;
-  readonly peering: Peering;
-  readonly replica: Replica;
-  readonly reports: Reports;
-  readonly stamps: StampLease;
+/** The parts that load their state from the data directory. */
+interface PersistentParts {
   readonly store: Store;
-  readonly upkeep: Upkeep;
+  readonly coordinators: Coordinators;
+  readonly stamps: StampLease;
+  readonly holdings: Holdings;
+  readonly ballots: Ballots;
 }
 
-/** One member of the cluster: a replica of its partitions and a coordinator for all. */
-export class Node {
+/** The parts that serve reads and writes. */
+interface RequestParts {
+  readonly replica: Replica;
+  readonly replicas: MemberReplicas;
+  readonly minter: LocalMinter;
+  readonly coordination: Coordination;
+}
+
+/** The parts that change the cluster configuration, run background work and serve peers. */
+interface ControlParts {
+  readonly changes: DocumentChanges;
+  readonly upkeep: Upkeep;
+  readonly peering: Peering;
+  readonly gauges: StateGauges;
+}
+
+/** In order of creation. Each group depends only on those above it. */
+interface NodeParts {
+  readonly environment: Environment;
+  readonly cluster: ClusterParts;
+  readonly persistent: PersistentParts;
+  readonly requests: RequestParts;
+  readonly control: ControlParts;
+}
+
+/** A member of the cluster: a replica for its own partitions, and a coordinator for all of them. */
+export class Node extends BaseNode implements ServedNode {
+  readonly memberStatus: MemberStatus;
   readonly #parts: NodeParts;
 
   private constructor(parts: NodeParts) {
+    const { cluster, control, environment, requests } = parts;
+    super({ environment, cluster, coordination: requests.coordination, changes: control.changes });
     this.#parts = parts;
+    this.memberStatus = memberStatusOf(parts);
   }
 
-  /**
-   * Makes the parts of a node, each from those before it. Peers are let in when all are there. The caller keeps the
-   * storage, and closes it after the node.
-   */
-  static async open(options: NodeOptions, given: NodeModules): Promise<Node> {
-    // Whoever reads and writes records goes through the store, and whoever asks a peer through the membership.
-    const { storage, transport, ...others } = given;
-    const self = options.id;
-    const current = new CurrentDocument(given.document);
-    const modules = { buggify: NEVER, ...others, self, current, document: current.get };
-    const store = await Store.open(options, { ...modules, firstEntries, storage });
-    const { directory } = store;
-    const voter = (): Voter => directory.voter;
-    const coordinators = await Coordinators.open(storage, {
-      ...modules,
-      put: (write) => store.put(write),
+  /** Creates the parts in dependency order, and accepts connections from peers once all of them exist. */
+  static async open(options: NodeOptions, modules: NodeModules): Promise<Node> {
+    const environment = createEnvironment(options.id, modules);
+    const { self, clock, current, document, rng, telemetry } = environment;
+    // The raw storage is only for loading metadata here. All records, and all writes, go through the store.
+    const { apartBytesMin, onStorageError, storage } = modules;
+    const store = await Store.open(options, {
+      apartBytesMin,
+      clock,
+      current,
+      firstEntries,
+      onStorageError,
+      rng,
+      storage,
+      telemetry,
     });
-    const membership = new Membership(options, { ...modules, coordinators, transport, voter });
-    const checkClock = (): void => membership.clockGuard.check();
-    const client = new DocumentClient({ ...modules, transport: membership.transport });
-    const hasPart = (document: ClusterDocument): boolean => isMember(document, self);
-    const documents = new Documents({ ...modules, client, hasPart, membership, store });
+    const coordinators = await Coordinators.open(storage, {
+      clock,
+      document,
+      put: (write) => store.put(write),
+      telemetry,
+    });
+    const cluster = createClusterParts(options, environment, {
+      coordinators,
+      hasPart: (configuration) => isMember(configuration, self),
+      store,
+      voter: () => store.directory.voter,
+    });
+    const { documents, guards, membership } = cluster;
     const stamps = await StampLease.open(store.directory, {
-      ...modules,
-      checkClock,
+      checkClock: guards.checkClock,
+      clock,
       clockOffsetMaxMs: options.clockOffsetMaxMs,
       persist: (lease) => store.put(Directory.leaseWrite(lease)),
+      rng,
     });
-    const known = { ...modules, client, coordinators, documents, membership, stamps, store };
-    const holdings = await Holdings.open(options, known);
-    const { arrivals, forgetting, resync } = holdings;
-    const replica = new Replica(options, {
-      ...modules,
-      ...store.records,
-      clockReading: () => stamps.reading(),
-      directory: store.directory,
-      horizon: () => forgetting.horizon,
-      isWhole: (partition) => resync.isWhole(partition),
-      fence: () => forgetting.highestFence,
+    const holdings = await Holdings.open(options, {
+      clock,
+      document,
+      documents,
+      membership,
+      store,
+      telemetry,
     });
-    const isArriving = (): boolean => !arrivals.isWholeEverywhere;
-    const replicas = new MemberReplicas(self, { ...known, isArriving, replica });
-    const asking = {
-      ...known,
-      caughtUp: documents.caughtUp.bind(documents),
-      rightToAct: membership.actingRight.held.bind(membership.actingRight),
-      checkClock,
-      replicas,
-      spares: new Spares(options),
-    };
-    const minter = new LocalMinter(options, {
-      ...asking,
-      isReadOnly: () => store.space.readOnly,
-      refusalOf: (record) => store.commits.refusalOf({ record }, "client"),
-      hasHeardAll: () => resync.hasHeardAll,
-      renewActor: () => store.renewActor(),
+    const requests = createRequestParts(options, environment, cluster, { holdings, stamps, store });
+    const ballots = await Ballots.open(storage, {
+      coordinators,
+      documents,
+      membership,
+      resync: holdings.resync,
+      store,
     });
-    const minters = replicas.minters(minter);
-    const { secret = new ClusterSecret(undefined) } = given;
-    const coordination = new Coordination(options, { ...asking, forgetting, minters, secret });
-    const { coordinator } = coordination;
-    store.commits.watch((key) => coordination.changed(key));
-    const zone = given.document.layout.members.find(({ id }) => id === self)?.zone;
-    const introductions = new Introductions({ ...known, resync, zone });
-    const programs = (): readonly MemberProgram[] => introductions.programs();
-    const ballots = await Ballots.open(storage, { ...known, resync });
-    const majority = new MajorityChanges({ ...known, ballots });
-    const isAnswering = (peer: NodeId): boolean => membership.isAtLeast(peer, "late");
-    const changes = new DocumentChanges({ ...known, isAnswering, majority, programs });
-    const tending = { ...known, changes, coordinator, holdings, programs, replicas };
-    const upkeep = new Upkeep(options, tending);
-    const answering = { ...tending, ballots, introductions, minter, replica, transport, upkeep };
-    const reports = new Reports(known);
-    const peering = new Peering(options, { ...answering, reports });
-    const gauges = new StateGauges(options, answering);
+    const persistent = { store, coordinators, stamps, holdings, ballots };
+    const zone = modules.document.layout.members.find(({ id }) => id === self)?.zone;
+    const control = createControlParts(
+      options,
+      { environment, cluster, persistent, requests },
+      zone,
+    );
+    const { peering, upkeep } = control;
     await peering.open();
-    for (const part of [peering, holdings, store, coordination, upkeep]) part.start();
-    const { epoch } = current.get().layout;
-    given.telemetry.log.info({ actor: store.directory.actor, epoch: epoch.number }, "node is open");
-    const newcomers = new Newcomers({ ...known, changes });
-    return new Node({ ...answering, coordination, gauges, newcomers, peering, reports });
-  }
-
-  get operations(): Operations {
-    return this.#parts.coordination.coordinator;
-  }
-
-  /** What all nodes say of themselves, this one among them. */
-  get reports(): Reports {
-    return this.#parts.reports;
-  }
-
-  get document(): ClusterDocument {
-    return this.#parts.documents.current;
-  }
-
-  /** False: this node has left the cluster and serves nobody any more. */
-  get isMember(): boolean {
-    return this.#parts.documents.isMember;
-  }
-
-  /** False: this node has yet to learn from other members which cluster document is the newest. */
-  get isInformed(): boolean {
-    return this.#parts.documents.isInformed;
-  }
-
-  /** Because members joined or left, this node still has partitions to copy or to drop. */
-  get isTransferring(): boolean {
-    return this.#parts.holdings.isTransferring;
-  }
-
-  /** How many partitions this node still has to copy because members joined or left. */
-  get arriving(): number {
-    return this.#parts.holdings.arrivals.left;
-  }
-
-  /** Whom the transfer that is under way waits for in its present stage, and why. */
-  get awaited(): readonly Awaited[] {
-    return this.#parts.upkeep.stage.awaited;
-  }
-
-  /** Nodes that coordinate only, and are connected to this one. */
-  get coordinators(): readonly NodeId[] {
-    return this.#parts.coordinators.present;
+    for (const part of [peering, holdings, store, requests.coordination, upkeep]) part.start();
+    const { epoch } = document().layout;
+    telemetry.log.info({ actor: store.directory.actor, epoch: epoch.number }, "node is open");
+    return new Node({ environment, cluster, persistent, requests, control });
   }
 
   get upgrade(): UpgradeView {
-    return this.#parts.upkeep.finaliser.view;
+    return this.#parts.control.upkeep.finaliser.view;
   }
 
-  /** @throws KvError as {@link DocumentChanges.change} */
-  async change(change: DocumentChange, timeoutMs?: number): Promise<ClusterDocument> {
-    const { changes, newcomers } = this.#parts;
-    const changed = await changes.change(change, timeoutMs);
-    await newcomers.check(change, changed);
-    return changed;
-  }
-
-  /** Updates the gauges that show the state of the node, because somebody is about to read them. */
   showState(): void {
-    this.#parts.gauges.show();
+    this.#parts.control.gauges.show();
   }
 
-  /** The disk is too full for writes of clients. */
-  get readOnly(): boolean {
-    return this.#parts.store.space.readOnly;
-  }
-
-  get diskLacks(): DiskLack | undefined {
-    return this.#parts.store.space.lacks;
-  }
-
-  /** What this node knows of a member, itself included. */
-  member(node: NodeId): MemberView {
-    return this.#parts.membership.view(node);
-  }
-
-  /** Why this node's clock keeps it from coordinating; undefined when it does not. */
-  get clockProblem(): string | undefined {
-    return this.#parts.membership.clockGuard.problem;
-  }
-
-  /** Why this node says that it is cut off from the others; undefined when it does not. */
-  get cutOff(): string | undefined {
-    return this.#parts.membership.reachGuard.problem;
-  }
-
-  /** How long it takes to copy the partitions that move to this node; undefined: that is not known. */
-  get arrivingMs(): number | undefined {
-    return this.#parts.holdings.arrivals.leftMs;
-  }
-
-  /** Why this node's replica answers no questions in some partitions; undefined when it is whole. */
-  get resync(): ResyncView | undefined {
-    return this.#parts.holdings.copying.view;
-  }
-
-  /** Resolves when every peer was heard and it is known whether this node's directory is whole. */
+  /** Resolves when every peer has reported, and it is known whether the data directory is in sync. */
   judged(): Promise<void> {
-    return this.#parts.holdings.resync.judged();
+    return this.#parts.persistent.holdings.resync.judged();
   }
 
-  /** Ends every wait for a key to change: each client is told at once what is there now. */
-  endWatches(): void {
-    this.#parts.coordination.endWaits();
-  }
-
-  /** Resolves when no client operation is in flight. */
-  idle(): Promise<void> {
-    return this.#parts.coordination.coordinator.idle();
-  }
-
-  /** Closes what asks for something before what answers. */
+  /** Closes the parts that send requests before the parts that serve them. */
   async close(): Promise<void> {
-    const { holdings, minter, peering, replica, stamps, store, upkeep } = this.#parts;
+    const { holdings, stamps, store } = this.#parts.persistent;
+    const { minter, replica } = this.#parts.requests;
+    const { peering, upkeep } = this.#parts.control;
     await peering.announceStop();
     await minter.close();
     await upkeep.close();
@@ -308,4 +192,187 @@ export class Node {
     await replica.close();
     await store.close(() => (minter.isTrusted ? stamps.lastMinted : undefined));
   }
+}
+
+function createRequestParts(
+  options: NodeOptions,
+  environment: Environment,
+  cluster: ClusterParts,
+  { holdings, stamps, store }: Pick<PersistentParts, "holdings" | "stamps" | "store">,
+): RequestParts {
+  const { self, buggify, clock, document, rng, telemetry } = environment;
+  const { guards, membership } = cluster;
+  const { arrivals, forgetting, resync } = holdings;
+  const replica = new Replica(options, {
+    cache: store.cache,
+    changeLog: store.changeLog,
+    clock,
+    clockReading: () => stamps.reading(),
+    commits: store.commits,
+    directory: store.directory,
+    fence: () => forgetting.highestFence,
+    horizon: () => forgetting.horizon,
+    isWhole: (partition) => resync.isWhole(partition),
+    quarantine: store.quarantine,
+    storage: store.storage,
+    stored: store.stored,
+    telemetry,
+  });
+  const isArriving = (): boolean => !arrivals.isWholeEverywhere;
+  const replicas = new MemberReplicas(self, { clock, document, isArriving, membership, replica });
+  // The minter and the coordinator share one budget of hedged requests.
+  const spares = new Spares(options);
+  const minter = new LocalMinter(options, {
+    buggify,
+    caughtUp: guards.caughtUp,
+    checkClock: guards.checkClock,
+    clock,
+    document,
+    hasHeardAll: () => resync.hasHeardAll,
+    isReadOnly: () => store.space.readOnly,
+    refusalOf: (record) => store.commits.refusalOf({ record }, "client"),
+    renewActor: () => store.renewActor(),
+    replicas,
+    rightToAct: guards.rightToAct,
+    rng,
+    spares,
+    stamps,
+    telemetry,
+  });
+  const coordination = createCoordination(options, environment, cluster, {
+    forgetting,
+    minters: replicas.minters(minter),
+    replicas,
+    spares,
+    stamps,
+  });
+  store.commits.watch((key) => coordination.changed(key));
+  return { replica, replicas, minter, coordination };
+}
+
+/** @param zone the zone that this node was started with, which may differ from the one in the stored configuration */
+function createControlParts(
+  options: NodeOptions,
+  parts: Omit<NodeParts, "control">,
+  zone: string | undefined,
+): ControlParts {
+  const { self, clock, document, rng, telemetry, transport } = parts.environment;
+  const { documents, membership, reports } = parts.cluster;
+  const { ballots, coordinators, holdings, store } = parts.persistent;
+  const { coordination, minter, replica, replicas } = parts.requests;
+  const introductions = new Introductions({
+    self,
+    document,
+    documents,
+    membership,
+    resync: holdings.resync,
+    store,
+    zone,
+  });
+  const programs = (): readonly MemberProgram[] => introductions.programs();
+  const changes = createConfigurationChanges(parts, programs);
+  const upkeep = new Upkeep(options, {
+    changes,
+    clock,
+    coordinator: coordination.coordinator,
+    document,
+    documents,
+    holdings,
+    membership,
+    programs,
+    replicas,
+    rng,
+    store,
+    telemetry,
+  });
+  const peering = new Peering(options, {
+    ballots,
+    changes,
+    clock,
+    coordinators,
+    document,
+    documents,
+    holdings,
+    introductions,
+    membership,
+    minter,
+    replica,
+    reports,
+    rng,
+    store,
+    telemetry,
+    transport,
+    upkeep,
+  });
+  const gauges = new StateGauges(options, {
+    document,
+    holdings,
+    membership,
+    replica,
+    store,
+    telemetry,
+  });
+  return { changes, upkeep, peering, gauges };
+}
+
+function createConfigurationChanges(
+  parts: Pick<NodeParts, "cluster" | "environment" | "persistent">,
+  programs: () => readonly MemberProgram[],
+): DocumentChanges {
+  const { self, clock, rng } = parts.environment;
+  const { client, documents, membership } = parts.cluster;
+  const { ballots, store } = parts.persistent;
+  const majority = new MajorityChanges({
+    self,
+    ballots,
+    client,
+    clock,
+    documents,
+    membership,
+    rng,
+    store,
+  });
+  const isAnswering = (peer: NodeId): boolean => membership.isAtLeast(peer, "late");
+  return new DocumentChanges({
+    self,
+    client,
+    clock,
+    documents,
+    isAnswering,
+    majority,
+    programs,
+  });
+}
+
+function memberStatusOf({ cluster, control, persistent }: NodeParts): MemberStatus {
+  const { coordinators, holdings, store } = persistent;
+  return {
+    get isMember() {
+      return cluster.documents.isMember;
+    },
+    get isTransferring() {
+      return holdings.isTransferring;
+    },
+    get arriving() {
+      return holdings.arrivals.left;
+    },
+    get arrivingMs() {
+      return holdings.arrivals.leftMs;
+    },
+    get awaited() {
+      return control.upkeep.stage.awaited;
+    },
+    get coordinators() {
+      return coordinators.present;
+    },
+    get readOnly() {
+      return store.space.readOnly;
+    },
+    get diskLacks() {
+      return store.space.lacks;
+    },
+    get resync() {
+      return holdings.copying.view;
+    },
+  };
 }

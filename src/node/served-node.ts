@@ -1,4 +1,60 @@
-import type { Node } from "./node.ts";
+import type { DiskLack } from "../core/bounds/free-space.ts";
+import type { NodeId } from "../core/ids.ts";
+import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import type { DocumentChange } from "../core/layout/document-change.ts";
+import type { Awaited } from "../core/plans/awaited.ts";
+import type { MemberView, ResyncView, UpgradeView } from "../ports/node-view.ts";
+import type { Operations } from "../ports/operations.ts";
+import type { Reports } from "./peers/reports.ts";
 
-/** All that the edge of a process needs of its node, whether that is a member or coordinates only. */
-export type ServedNode = Pick<Node, keyof Node>;
+/** What the HTTP layer and the process need from a node, whether it is a member or a coordinator-only node. */
+export interface ServedNode {
+  readonly operations: Operations;
+  /** The status reports of all nodes, including this one. */
+  readonly reports: Reports;
+  readonly document: ClusterDocument;
+  /** False until this node has learned from the members which cluster configuration is the newest. */
+  readonly isInformed: boolean;
+  /** Why this node's clock prevents it from coordinating; undefined if it does not. */
+  readonly clockProblem: string | undefined;
+  /** Why this node considers itself partitioned from the others; undefined if it does not. */
+  readonly cutOff: string | undefined;
+  readonly upgrade: UpgradeView;
+  /** undefined on a coordinator-only node, which has no data directory and no vote. */
+  readonly memberStatus: MemberStatus | undefined;
+  /** Changes the cluster configuration. @throws KvError as `DocumentChanges.change` */
+  change(change: DocumentChange, timeoutMs?: number): Promise<ClusterDocument>;
+  /** What this node knows about a member, which may be itself. */
+  member(node: NodeId): MemberView;
+  /** Updates the gauges of the node's state before a scrape. */
+  showState(): void;
+  /** Resolves when the node has heard enough from its peers to serve clients safely. */
+  judged(): Promise<void>;
+  /** Ends all watches: each waiting client gets the current value at once. */
+  endWatches(): void;
+  /** Resolves when no client request is in flight. */
+  idle(): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** The state that only a node with a data directory has. Each property returns the current value. */
+export interface MemberStatus {
+  /** False once the node has left the cluster. It then serves no requests. */
+  readonly isMember: boolean;
+  /** A rebalance has left this node with partitions to copy or to delete. */
+  readonly isTransferring: boolean;
+  /** How many partitions this node has yet to copy in the current rebalance. */
+  readonly arriving: number;
+  /** The estimated time to copy them; undefined if unknown. */
+  readonly arrivingMs: number | undefined;
+  /** The nodes that the current stage of the rebalance waits for, and why. */
+  readonly awaited: readonly Awaited[];
+  /** The coordinator-only nodes that are connected to this member. */
+  readonly coordinators: readonly NodeId[];
+  /** The disk is too full for client writes. */
+  readonly readOnly: boolean;
+  /** Why the node is read-only. */
+  readonly diskLacks: DiskLack | undefined;
+  /** Why this replica does not serve some partitions; undefined if it is in sync. */
+  readonly resync: ResyncView | undefined;
+}

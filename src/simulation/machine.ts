@@ -86,7 +86,7 @@ export class Machine {
 
   /** The node holds all that it acknowledged; also true while it does not run. */
   get isWhole(): boolean {
-    return this.#node?.resync === undefined;
+    return this.#node?.memberStatus?.resync === undefined;
   }
 
   /** How far the wall clock is off. */

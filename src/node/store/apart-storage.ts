@@ -26,7 +26,7 @@ export const APART_BYTES_MIN = 16 * 1024;
 interface ApartStorageOptions {
   /** No member can go back to a release that does not know the format any more. Until then nothing is stored apart. */
   readonly isFinal: () => boolean;
-  readonly apartBytesMin?: number;
+  readonly apartBytesMin?: number | undefined;
 }
 
 /**

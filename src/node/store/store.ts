@@ -36,7 +36,7 @@ export interface StoreModules {
   /** The caller keeps it, and closes it after the store. */
   readonly storage: Storage;
   /** From which size on records stand apart from their outlines. Simulations, whose values are small, lower it. */
-  readonly apartBytesMin?: number;
+  readonly apartBytesMin?: number | undefined;
   readonly telemetry: Telemetry;
   /** The first document, in place of which the one on the disk is put. */
   readonly current: CurrentDocument;

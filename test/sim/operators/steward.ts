@@ -63,7 +63,8 @@ export class Steward {
       time.now() >= this.#mayChangeUntil &&
       document.layout.transfer === undefined &&
       members.every(
-        ({ node }) => node?.document.version === document.version && !node.isTransferring,
+        ({ node }) =>
+          node?.document.version === document.version && node.memberStatus?.isTransferring !== true,
       )
     );
   }

@@ -56,7 +56,7 @@ export class SupervisedMachine extends Machine {
 
   /** What a load balancer asks the node before it sends requests there. */
   get isServing(): boolean {
-    return this.node?.isMember === true && this.node.isInformed;
+    return this.node?.isInformed === true && this.node.memberStatus?.isMember !== false;
   }
 
   /** The document that the node follows; undefined while it takes no requests. */
@@ -66,7 +66,10 @@ export class SupervisedMachine extends Machine {
 
   /** Its node was removed from the cluster. */
   get hasLeft(): boolean {
-    return this.node?.isMember === false || this.incidents.at(-1)?.includes("has left") === true;
+    return (
+      this.node?.memberStatus?.isMember === false ||
+      this.incidents.at(-1)?.includes("has left") === true
+    );
   }
 
   /**
@@ -185,7 +188,7 @@ export class SupervisedMachine extends Machine {
     const judged = node.judged().then(() => true);
     const waited = (): Promise<boolean> => sleep(this.clock, FIRST_WORDS_MS).then(() => false);
     while (!(await Promise.race([judged, waited()]))) {
-      if (!this.#world.diskRolledBack || !node.isMember) return;
+      if (!this.#world.diskRolledBack || node.memberStatus?.isMember === false) return;
     }
   }
 

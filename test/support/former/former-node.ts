@@ -67,6 +67,8 @@ function asPresent(
         }
         return document;
       }
+      // In that release, the properties of `MemberStatus` are on the node itself.
+      if (name === "memberStatus") return target;
       if (name === "change") {
         return async (change: DocumentChange) => translated(await target.change(change));
       }

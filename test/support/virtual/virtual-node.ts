@@ -95,7 +95,7 @@ export class VirtualNode extends Machine {
   }
 
   get readOnly(): boolean {
-    return this.#running.readOnly;
+    return this.#running.memberStatus?.readOnly === true;
   }
 
   /** Brings the metrics up to date, as before a scrape. */
@@ -120,18 +120,18 @@ export class VirtualNode extends Machine {
     return this.#running.idle();
   }
 
-  get resync(): Node["resync"] {
-    return this.#running.resync;
+  get resync(): Node["memberStatus"]["resync"] {
+    return this.#running.memberStatus?.resync;
   }
 
   /** False while the node does not run. */
   get isMember(): boolean {
-    return this.node?.isMember === true;
+    return this.node !== undefined && this.node.memberStatus?.isMember !== false;
   }
 
   /** It has partitions to copy, or to drop, before the members can change again. */
   get isTransferring(): boolean {
-    return this.#running.isTransferring;
+    return this.#running.memberStatus?.isTransferring === true;
   }
 
   /** Its node has heard from its cluster, so it can serve clients. */

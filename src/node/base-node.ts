@@ -1,0 +1,76 @@
+import type { NodeId } from "../core/ids.ts";
+import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import type { DocumentChange } from "../core/layout/document-change.ts";
+import type { MemberView } from "../ports/node-view.ts";
+import type { Operations } from "../ports/operations.ts";
+import type { ClusterParts, Environment } from "./common-parts.ts";
+import type { Coordination } from "./coordination.ts";
+import type { DocumentChanges } from "./document/document-changes.ts";
+import { Newcomers } from "./document/newcomers.ts";
+import type { Reports } from "./peers/reports.ts";
+
+export interface BaseNodeParts {
+  readonly environment: Environment;
+  readonly cluster: ClusterParts;
+  readonly coordination: Coordination;
+  /** A member proposes configuration changes itself. A coordinator-only node forwards them to a member. */
+  readonly changes: Pick<DocumentChanges, "change">;
+}
+
+/** The part of `ServedNode` that is the same for members and coordinator-only nodes. It is documented there. */
+export abstract class BaseNode {
+  readonly #parts: BaseNodeParts;
+  readonly #newcomers: Newcomers;
+
+  protected constructor(parts: BaseNodeParts) {
+    const { changes, cluster, environment } = parts;
+    this.#parts = parts;
+    this.#newcomers = new Newcomers({
+      changes,
+      clock: environment.clock,
+      membership: cluster.membership,
+    });
+  }
+
+  get operations(): Operations {
+    return this.#parts.coordination.coordinator;
+  }
+
+  get reports(): Reports {
+    return this.#parts.cluster.reports;
+  }
+
+  get document(): ClusterDocument {
+    return this.#parts.cluster.documents.current;
+  }
+
+  get isInformed(): boolean {
+    return this.#parts.cluster.documents.isInformed;
+  }
+
+  get clockProblem(): string | undefined {
+    return this.#parts.cluster.membership.clockGuard.problem;
+  }
+
+  get cutOff(): string | undefined {
+    return this.#parts.cluster.membership.reachGuard.problem;
+  }
+
+  async change(change: DocumentChange, timeoutMs?: number): Promise<ClusterDocument> {
+    const changed = await this.#parts.changes.change(change, timeoutMs);
+    await this.#newcomers.check(change, changed);
+    return changed;
+  }
+
+  member(node: NodeId): MemberView {
+    return this.#parts.cluster.membership.view(node);
+  }
+
+  endWatches(): void {
+    this.#parts.coordination.endWaits();
+  }
+
+  idle(): Promise<void> {
+    return this.#parts.coordination.coordinator.idle();
+  }
+}

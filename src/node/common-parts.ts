@@ -1,0 +1,150 @@
+import type { Spares } from "../coordinator/rounds/spares.ts";
+import type { CoordinatorModules } from "../coordinator/coordinator.ts";
+import { ClusterSecret } from "../core/access/cluster-secret.ts";
+import type { NodeId } from "../core/ids.ts";
+import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import type { Voter } from "../core/layout/voters.ts";
+import { NEVER } from "../ports/buggify.ts";
+import type { Buggify } from "../ports/buggify.ts";
+import type { Clock } from "../ports/clock.ts";
+import type { Rng } from "../ports/rng.ts";
+import type { Telemetry } from "../ports/telemetry.ts";
+import type { Transport } from "../ports/transport.ts";
+import { Coordination } from "./coordination.ts";
+import type { CoordinationOptions } from "./coordination.ts";
+import { DocumentClient } from "./document/document-client.ts";
+import { Documents } from "./document/documents.ts";
+import type { Forgetting } from "./forgetting/forgetting.ts";
+import type { Coordinators } from "./membership/coordinators.ts";
+import { Membership } from "./membership/membership.ts";
+import type { MembershipOptions } from "./membership/membership.ts";
+import { Reports } from "./peers/reports.ts";
+import { CurrentDocument } from "./store/current-document.ts";
+import type { Store } from "./store/store.ts";
+
+// The wiring that members (node.ts) and coordinator-only nodes (coordinator-node.ts) have in common.
+
+/** What the process gives to either kind of node. */
+export interface CommonModules {
+  /** Triggers rare code paths in simulations. Defaults to {@link NEVER}. */
+  readonly buggify?: Buggify;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  /** Signs causal contexts and other tokens. Defaults to no secret. */
+  readonly secret?: ClusterSecret;
+  readonly telemetry: Telemetry;
+  /** The cluster configuration for the first start. A data directory may hold a newer one. */
+  readonly document: ClusterDocument;
+  /** Not open yet. The node opens and closes it. */
+  readonly transport: Transport;
+}
+
+/** What exists before any part of the node does. */
+export interface Environment {
+  readonly self: NodeId;
+  readonly buggify: Buggify;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  readonly secret: ClusterSecret;
+  readonly telemetry: Telemetry;
+  /** Holds the current cluster configuration. */
+  readonly current: CurrentDocument;
+  /** Reads the current cluster configuration. */
+  readonly document: () => ClusterDocument;
+  /** Only for opening, closing and serving. Requests to peers go through `membership.transport`. */
+  readonly transport: Transport;
+}
+
+export function createEnvironment(self: NodeId, modules: CommonModules): Environment {
+  const { buggify = NEVER, clock, rng, telemetry, transport } = modules;
+  const secret = modules.secret ?? new ClusterSecret(undefined);
+  const current = new CurrentDocument(modules.document);
+  const document = current.get;
+  return { self, buggify, clock, rng, secret, telemetry, current, document, transport };
+}
+
+/** The node's view of the cluster: its peers and its configuration. */
+export interface ClusterParts {
+  readonly membership: Membership;
+  readonly client: DocumentClient;
+  readonly documents: Documents;
+  readonly reports: Reports;
+  /** The checks that a request must pass before this node coordinates it. */
+  readonly guards: Pick<CoordinatorModules, "caughtUp" | "checkClock" | "rightToAct">;
+}
+
+/** How the two kinds of node differ in their relation to the cluster. */
+interface ClusterRole {
+  /** The coordinator-only nodes that are connected to this node; undefined if it is one itself. */
+  readonly coordinators: Coordinators | undefined;
+  /** Whether a configuration still includes this node. */
+  readonly hasPart: (document: ClusterDocument) => boolean;
+  /** Where the configuration is persisted. */
+  readonly store: Pick<Store, "hadDocument" | "putDocument">;
+  readonly voter: () => Voter;
+}
+
+export function createClusterParts(
+  options: MembershipOptions,
+  { self, clock, current, document, telemetry, transport }: Environment,
+  { coordinators, hasPart, store, voter }: ClusterRole,
+): ClusterParts {
+  const membership = new Membership(options, {
+    clock,
+    coordinators,
+    document,
+    telemetry,
+    transport,
+    voter,
+  });
+  const client = new DocumentClient({ clock, document, transport: membership.transport });
+  const documents = new Documents({
+    self,
+    client,
+    clock,
+    current,
+    hasPart,
+    membership,
+    store,
+    telemetry,
+  });
+  const reports = new Reports({ self, clock, coordinators, document, membership });
+  const guards = {
+    caughtUp: documents.caughtUp.bind(documents),
+    checkClock: (): void => membership.clockGuard.check(),
+    rightToAct: membership.actingRight.held.bind(membership.actingRight),
+  };
+  return { membership, client, documents, reports, guards };
+}
+
+/** How the two kinds of node differ in coordinating requests. */
+interface CoordinationRole extends Pick<CoordinatorModules, "minters" | "replicas" | "stamps"> {
+  /** The source of the GC watermarks: the node's own tombstone GC, or the members' heartbeats. */
+  readonly forgetting: Pick<Forgetting, "highestFloor" | "horizon">;
+  readonly spares: Spares;
+}
+
+export function createCoordination(
+  options: CoordinationOptions,
+  { buggify, clock, document, rng, secret, telemetry }: Environment,
+  { guards }: ClusterParts,
+  { forgetting, minters, replicas, spares, stamps }: CoordinationRole,
+): Coordination {
+  const { caughtUp, checkClock, rightToAct } = guards;
+  return new Coordination(options, {
+    buggify,
+    caughtUp,
+    checkClock,
+    clock,
+    document,
+    forgetting,
+    minters,
+    replicas,
+    rightToAct,
+    rng,
+    secret,
+    spares,
+    stamps,
+    telemetry,
+  });
+}
