@@ -10,16 +10,16 @@ import type { TestSpecification } from "vitest/node";
 
 /** Unit tests that take seconds of CPU time: mostly long scenarios of whole clusters on virtual time. */
 const UNIT_CI = [
-  "test/unit/coordinator/minting/crowded-keys.test.ts",
+  "test/unit/coordinator/sequencing/crowded-keys.test.ts",
   "test/unit/core/layout/replica-set.test.ts",
-  "test/unit/node/document/{buckets,removed}.test.ts",
-  "test/unit/node/forgetting/forgetting-hazards.test.ts",
-  "test/unit/node/membership/{membership,sick-peers}.test.ts",
+  "test/unit/node/cluster-config/{buckets,removed}.test.ts",
+  "test/unit/node/tombstone-gc/tombstone-gc-hazards.test.ts",
+  "test/unit/node/membership/{membership,unhealthy-peers}.test.ts",
   "test/unit/node/repair/{anti-entropy,crowded-repairs,returned-node}.test.ts",
   "test/unit/node/resync/resync.test.ts",
   "test/unit/node/stopping.test.ts",
   "test/unit/node/transfer/*.test.ts",
-  "test/unit/node/upgrade/gone-back.test.ts",
+  "test/unit/node/upgrade/rollback.test.ts",
 ];
 
 const SIM_QUICK = ["test/sim/{clients,first,scenario,states,world}/*.test.ts"];
@@ -41,7 +41,7 @@ const E2E_ALONE = [
   "test/e2e/members-under-load.test.ts",
   "test/e2e/upgrade.test.ts",
   "test/jepsen-like/pause-and-kill.test.ts",
-  "test/jepsen-like/cuts.test.ts",
+  "test/jepsen-like/network-partitions.test.ts",
   "test/jepsen-like/upgrade.test.ts",
 ];
 

@@ -2,11 +2,11 @@ import { cp, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../src/core/hlc.ts";
+import { timestampOfMs } from "../../src/core/hlc.ts";
 import { parseActorId, parseKey, parseWriteId } from "../../src/core/ids.ts";
 import { partitionOfRecordKey, recordKey } from "../../src/core/record-key.ts";
 import type { RecordKey } from "../../src/core/record-key.ts";
-import { recentOf } from "../../src/core/version/recent.ts";
+import { recentOf } from "../../src/core/version/recent-writes.ts";
 import { encodeRecord } from "../../src/core/version/lww/lww-record.ts";
 import { writeIdentity } from "../../src/core/version/write-identity.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
@@ -88,7 +88,7 @@ function recordMaker(valueBytes: number): (name: string) => StorageWrite {
   const content = { value, contentType: undefined, contentEncoding: undefined };
   const writeId = parseWriteId("growth");
   const actor = parseActorId("b".repeat(24));
-  const stamp = stampOfMs(Date.now());
+  const stamp = timestampOfMs(Date.now());
   const version = { stamp, actor, writeId, content, expiresAt: undefined };
   const recent = recentOf(stamp, writeIdentity({ writeId, content, ttlSeconds: undefined }));
   return (name) => {

@@ -96,14 +96,14 @@ export class Course implements AsyncDisposable {
     this.#load.take();
   }
 
-  /** @param isWhole whether nothing is wrong in the end */
-  async step(name: string, act: () => Promise<unknown>, { isWhole = true } = {}): Promise<void> {
+  /** @param isHealthy whether nothing is wrong in the end */
+  async step(name: string, act: () => Promise<unknown>, { isHealthy = true } = {}): Promise<void> {
     this.#load.take();
     const before = await this.#copied();
     const began = performance.now();
     await act();
     const tookSeconds = (performance.now() - began) / 1_000;
-    const healthySeconds = isWhole ? await this.operator.untilHealthy() : null;
+    const healthySeconds = isHealthy ? await this.operator.untilHealthy() : null;
     const missing = await this.#load.missing();
     const copiedBytes = grownBy(before, await this.#copied());
     const times = { tookSeconds, healthySeconds };

@@ -16,15 +16,15 @@ export async function changeWithoutDead(options: MembersOptions): Promise<readon
     n2.start();
     await n2.waitReady();
   });
-  const isWhole = false;
-  await course.step("n4 is killed", () => n4.kill(), { isWhole });
+  const isHealthy = false;
+  await course.step("n4 is killed", () => n4.kill(), { isHealthy });
   await course.step("a bucket is created", () => course.createBucket("jobs", "strong"), {
-    isWhole,
+    isHealthy,
   });
   await course.step(
     "R of another one is changed",
     () => course.operator.run("bucket", "set", "carts", "--r", "2"),
-    { isWhole },
+    { isHealthy },
   );
   await course.step("n4 is removed as dead", async () => {
     await course.operator.run("member", "rm", "n4", "--dead", "--yes", "--wait");

@@ -1,5 +1,5 @@
 import { bench, describe } from "vitest";
-import { Hlc, NO_STAMP, stampAfter } from "../../src/core/hlc.ts";
+import { Hlc, NO_TIMESTAMP, timestampAfter } from "../../src/core/hlc.ts";
 
 describe("hybrid logical clock", () => {
   const still = new Hlc();
@@ -12,6 +12,6 @@ describe("hybrid logical clock", () => {
     running.mint((wallMs += 1));
   });
   bench("a stamp above what a learn round saw", () => {
-    stampAfter({ own: still.last, newest: NO_STAMP });
+    timestampAfter({ own: still.last, newest: NO_TIMESTAMP });
   });
 });

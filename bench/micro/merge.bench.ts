@@ -1,6 +1,6 @@
 import { bench, describe } from "vitest";
 import { NOTHING_SEEN } from "../../src/core/causal/causal-context.ts";
-import { NO_STAMP } from "../../src/core/hlc.ts";
+import { NO_TIMESTAMP } from "../../src/core/hlc.ts";
 import { encodeRecord } from "../../src/core/version/lww/lww-record.ts";
 import { merge } from "../../src/core/version/merge.ts";
 import { supersede } from "../../src/core/version/siblings/siblings.ts";
@@ -32,7 +32,7 @@ describe("merge, siblings, 100 bytes each", () => {
       record = supersede(KEY, record, {
         ...writeAt(at, { actor }),
         context: NOTHING_SEEN,
-        clock: NO_STAMP,
+        clock: NO_TIMESTAMP,
       });
     }
     if (record === undefined) throw new Error("at least one write");

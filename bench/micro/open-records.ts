@@ -1,9 +1,9 @@
 import { utf8 } from "../../src/core/encoding/bytes.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
-import { ApartStorage } from "../../src/node/store/apart-storage.ts";
+import { ValueSeparatingStorage } from "../../src/node/store/value-separation.ts";
 import { CommitQueue } from "../../src/node/store/commit-queue.ts";
 import { ChangeLog } from "../../src/node/store/change-log.ts";
-import { Floor } from "../../src/node/store/floor.ts";
+import { GcWatermark } from "../../src/node/store/gc-watermark.ts";
 import { Quarantine } from "../../src/node/store/quarantine.ts";
 import { ReadQueue } from "../../src/node/replica/read-queue.ts";
 import { RecordCache } from "../../src/node/store/record-cache.ts";
@@ -29,7 +29,7 @@ export const DEADLINE = systemClock.now() + 3_600_000;
 interface Records {
   readonly commits: CommitQueue;
   readonly reads: ReadQueue;
-  readonly storage: ApartStorage;
+  readonly storage: ValueSeparatingStorage;
   readonly close: () => Promise<void>;
 }
 
@@ -42,7 +42,7 @@ export async function openRecords(
   }: { recordCacheBytes?: number; apartBytesMin?: number } = {},
 ): Promise<Records> {
   const telemetry = silentTelemetry();
-  const storage = new ApartStorage(inner, { isFinal: () => true, ...apart });
+  const storage = new ValueSeparatingStorage(inner, { isFinal: () => true, ...apart });
   const cache = new RecordCache({ recordCacheBytes }, { telemetry });
   const quarantine = new Quarantine({ cache, telemetry });
   const stored = new StoredRecords({ clock: systemClock, storage, quarantine, telemetry });
@@ -53,7 +53,7 @@ export async function openRecords(
   const recover = (): Promise<void> => storage.reopen();
   const space = await SpaceWatch.open(OPTIONS, { ...common, recover, onStorageError });
   const journal = { positionWrite: () => POSITION, advance: () => {} };
-  const floor = await Floor.open(storage);
+  const floor = await GcWatermark.open(storage);
   const changeLog = await ChangeLog.open(common);
   const writing = { ...common, changeLog, floor, space, journal, onStorageError };
   const commits = new CommitQueue(OPTIONS, writing);

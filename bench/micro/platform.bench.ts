@@ -3,7 +3,7 @@ import { crc32 as zlibCrc32 } from "node:zlib";
 import { bench, describe } from "vitest";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
 import { crc32, Mac } from "../../src/core/encoding/hash.ts";
-import { InFlight } from "../../src/core/bounds/in-flight.ts";
+import { InFlight } from "../../src/core/limits/in-flight.ts";
 
 /**
  * Compares what the platform is slow at with what the code uses instead, for the table in docs/PERFORMANCE.md. Each
@@ -18,7 +18,7 @@ const map = new Map<number, object>();
 const slots = new InFlight<object>();
 const numbers = Array.from({ length: UNDER_WAY }, () => slots.add({}));
 let next = 0;
-const write = { key: 1, record: 2, durability: 3, proven: 4, deadline: 5, onAnswer: 6 };
+const write = { key: 1, record: 2, durability: 3, proven: 4, deadline: 5, onResponse: 6 };
 const bytes = new Uint8Array(200).fill(7);
 const mac = new Mac("secret");
 const text = utf8("x".repeat(100));
@@ -48,7 +48,7 @@ const PAIRS: readonly (readonly [string, () => unknown, () => unknown])[] = [
       durability: write.durability,
       proven: write.proven,
       deadline: write.deadline,
-      onAnswer: write.onAnswer,
+      onResponse: write.onResponse,
       queuedAt: 7,
     }),
   ],

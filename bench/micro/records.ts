@@ -1,11 +1,11 @@
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../src/core/hlc.ts";
+import { timestampOfMs } from "../../src/core/hlc.ts";
 import { parseActorId, parseKey, parseWriteId } from "../../src/core/ids.ts";
 import { recordKey } from "../../src/core/record-key.ts";
 import type { RecordKey } from "../../src/core/record-key.ts";
-import { recentOf } from "../../src/core/version/recent.ts";
-import type { Recent } from "../../src/core/version/recent.ts";
+import { recentOf } from "../../src/core/version/recent-writes.ts";
+import type { RecentWrites } from "../../src/core/version/recent-writes.ts";
 import type { Version } from "../../src/core/version/version.ts";
 import { writeIdentity } from "../../src/core/version/write-identity.ts";
 
@@ -21,7 +21,7 @@ export function keyOf(name: string): RecordKey {
 
 export interface Write {
   readonly version: Version;
-  readonly recent: Recent;
+  readonly recent: RecentWrites;
 }
 
 /** A write as a coordinator mints it; later ones of a key have a greater `at`. */
@@ -35,7 +35,7 @@ export function writeAt(
     contentEncoding: undefined,
   };
   const writeId = parseWriteId(`bench-${actor}-${at}`);
-  const stamp = stampOfMs(at);
+  const stamp = timestampOfMs(at);
   const version = {
     stamp,
     actor: ACTORS[actor] ?? parseActorId("0".repeat(24)),

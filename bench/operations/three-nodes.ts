@@ -2,7 +2,7 @@ import { ClusterSecret } from "../../src/core/access/cluster-secret.ts";
 import { OPTIONS, parsePeers } from "../../src/core/config/config.ts";
 import type { Config } from "../../src/core/config/config.ts";
 import { parseBucketName } from "../../src/core/ids.ts";
-import { firstClusterDocument } from "../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../src/core/layout/cluster-config.ts";
 import { payloadBytesMax } from "../../src/core/messages/request.ts";
 import { PeerTransport } from "../../src/node/io/peer/peer-transport.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
@@ -30,7 +30,7 @@ export async function openThreeNodes(): Promise<{
 }> {
   const ports = await freePorts(3);
   const peers = parsePeers(ports.map((port, i) => `n${i + 1}=127.0.0.1:${port}`).join(","));
-  const document = firstClusterDocument(peers);
+  const document = firstClusterConfig(peers);
   const { members } = document.layout;
   const defaults = Object.fromEntries(
     Object.entries(OPTIONS).map(([name, { default: value }]) => [name, value]),

@@ -1,6 +1,6 @@
 /**
  * `node dist/bench/values/main.js`: processor time that values of several sizes cost one replica, kept inline and apart
- * from their records. `APART_BYTES_MIN` belongs where "apart" stops being dearer. It is the time of all threads,
+ * from their records. `SEPARATED_BYTES_MIN` belongs where "apart" stops being dearer. It is the time of all threads,
  * LevelDB's among them. The records are on the disk and nothing is cached but by LevelDB and the system; nothing waits
  * for an fsync.
  */

@@ -2,8 +2,8 @@ import { randomFillSync } from "node:crypto";
 import { Level } from "level";
 import type { RecordKey } from "../../src/core/record-key.ts";
 import { encodeRecord } from "../../src/core/version/lww/lww-record.ts";
-import { outlineOf } from "../../src/core/version/outline.ts";
-import { decodeOutlined } from "../../src/core/version/outlined.ts";
+import { metadataOf } from "../../src/core/version/record-metadata.ts";
+import { decodeMetadataRecord } from "../../src/core/version/metadata-record.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { DEADLINE, openRecords } from "../micro/open-records.ts";
 import { keyOf, writeAt } from "../micro/records.ts";
@@ -54,9 +54,9 @@ export async function openReplica(
   await compact(path);
 
   const records = await openRecords(await LevelStorage.open(path), options);
-  const read = (isWhole: boolean): Promise<number> =>
+  const read = (withValues: boolean): Promise<number> =>
     new Promise((resolve, reject) =>
-      records.reads.read({ key: nextKey(), isWhole }, DEADLINE, (answer) => {
+      records.reads.read({ key: nextKey(), withValues }, DEADLINE, (answer) => {
         if (answer.kind !== "ok") return reject(new Error(answer.reason));
         const known = answer.value;
         const isFound = known.kind === "outlined" || known.record !== undefined;
@@ -66,10 +66,10 @@ export async function openReplica(
   let after: Uint8Array = ALL.after;
   const scan = async (): Promise<number> => {
     const bounds = { entriesMax: SCANNED, bytesMax: DATA_BYTES };
-    const { entries, ended } = await records.storage.scanOutlines({ ...ALL, after }, bounds);
+    const { entries, ended } = await records.storage.scanMetadata({ ...ALL, after }, bounds);
     for (const { key, value: bytes } of entries) {
-      const outlined = decodeOutlined(key as RecordKey, bytes);
-      if (outlined.kind === "outlined") outlineOf(key as RecordKey, outlined.record, true);
+      const outlined = decodeMetadataRecord(key as RecordKey, bytes);
+      if (outlined.kind === "outlined") metadataOf(key as RecordKey, outlined.record, true);
     }
     after = ended ? ALL.after : (entries.at(-1)?.key ?? ALL.after);
     return entries.length;

@@ -1,23 +1,23 @@
-import { convergence } from "./promises/convergence.ts";
+import { convergence } from "./guarantees/convergence.ts";
 import { counter } from "./collections/counter.ts";
-import { durability } from "./promises/durability.ts";
-import { falseSiblings } from "./promises/false-siblings.ts";
+import { durability } from "./guarantees/durability.ts";
+import { falseSiblings } from "./guarantees/false-siblings.ts";
 import type { Checker, Finding, History } from "./history.ts";
 import { indexed } from "./indexed/indexed-history.ts";
 import { linearizableRegister } from "./linearizable/linearizable-register.ts";
-import { lostSiblings } from "./promises/lost-siblings.ts";
-import { monotonicReads } from "./promises/monotonic-reads.ts";
-import { noResurrection } from "./promises/no-resurrection.ts";
-import { oneDot } from "./promises/one-dot.ts";
-import { oneEffect } from "./promises/one-effect.ts";
-import { outcomeHonesty } from "./promises/outcome-honesty.ts";
-import { regular } from "./promises/regular.ts";
+import { lostSiblings } from "./guarantees/lost-siblings.ts";
+import { monotonicReads } from "./guarantees/monotonic-reads.ts";
+import { noResurrection } from "./guarantees/no-resurrection.ts";
+import { oneDot } from "./guarantees/one-dot.ts";
+import { oneEffect } from "./guarantees/one-effect.ts";
+import { outcomeHonesty } from "./guarantees/outcome-honesty.ts";
+import { regular } from "./guarantees/regular.ts";
 import { SESSION_CHECKERS } from "./sessions/session-checkers.ts";
 import { sessionFloor } from "./sessions/session-floor.ts";
 import { setFull } from "./collections/set-full.ts";
-import { siblingBound } from "./promises/sibling-bound.ts";
-import { unwritten } from "./promises/unwritten.ts";
-import { writeOrder } from "./promises/write-order.ts";
+import { siblingLimit } from "./guarantees/sibling-limit.ts";
+import { unwritten } from "./guarantees/unwritten.ts";
+import { writeOrder } from "./guarantees/write-order.ts";
 
 /** What a bucket that keeps one version promises, except to requests that ask for less. */
 export const LWW_CHECKERS: readonly Checker[] = [
@@ -55,7 +55,7 @@ export const SIBLINGS_CHECKERS: readonly Checker[] = [
   lostSiblings,
   falseSiblings,
   oneDot,
-  siblingBound,
+  siblingLimit,
   convergence,
 ];
 

@@ -4,8 +4,8 @@ import {
   SIBLINGS_CHECKERS,
   STRONG_CHECKERS,
 } from "./check-all.ts";
-import { convergence } from "./promises/convergence.ts";
-import { durability } from "./promises/durability.ts";
+import { convergence } from "./guarantees/convergence.ts";
+import { durability } from "./guarantees/durability.ts";
 import type { Checker, History } from "./history.ts";
 
 /** These judge what the replicas held in the end. Without a dump of the replicas they can prove nothing. */

@@ -1,6 +1,6 @@
 import type { BlindWrites } from "../core/buckets/bucket.ts";
 import type { CollectionOperation } from "./collection-operation.ts";
-import type { DocumentHistory } from "./document-history.ts";
+import type { ConfigHistory } from "./config-history.ts";
 
 /** One of the siblings that a get was shown, or that a replica holds. */
 export interface SeenSibling {
@@ -118,7 +118,7 @@ export interface History {
   /** Operations on sets and counters, which clients keep in one or many keys. */
   readonly collections?: readonly CollectionOperation[] | undefined;
   /** undefined: nobody watched the cluster document. */
-  readonly documents?: DocumentHistory | undefined;
+  readonly documents?: ConfigHistory | undefined;
 }
 
 /** What any client did. */

@@ -30,7 +30,7 @@ import type { GlobalFlags } from "./settings/global-flags.ts";
 import { KvCommand } from "./kv-command.ts";
 import { Output } from "./output/output.ts";
 import { applySettings } from "./settings/apply.ts";
-import { idleFlags } from "./settings/idle-flags.ts";
+import { ineffectiveFlags } from "./settings/ineffective-flags.ts";
 import { SETTINGS, docOf, fileOf } from "./settings/table.ts";
 import type { Exits } from "./exits.ts";
 import type { Shell } from "./shell.ts";
@@ -142,7 +142,7 @@ function describeProgram(program: KvCommand, shell: Shell): void {
     .exitOverride()
     .hook("preAction", async (_program, command) => {
       await applySettings(command, shell.env);
-      const idle = idleFlags(command);
+      const idle = ineffectiveFlags(command);
       if (idle !== undefined) await new Output(outputOptions(program.opts()), shell).warn(idle);
     })
     .examples(

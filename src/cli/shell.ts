@@ -16,7 +16,7 @@ export interface Shell {
 }
 
 /** Like {@link write}, but a closed pipe is no error: it must not change the outcome. */
-export async function tell(stream: Writable, data: string | Uint8Array): Promise<void> {
+export async function report(stream: Writable, data: string | Uint8Array): Promise<void> {
   try {
     await write(stream, data);
   } catch (error) {

@@ -1,19 +1,19 @@
-import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../core/bounds/batch-bounds.ts";
+import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../core/limits/batch-limits.ts";
 import { base64, base64url, utf8, utf8Text } from "../core/encoding/bytes.ts";
 import type { Durability } from "../core/buckets/bucket.ts";
 import { KvError } from "../core/errors.ts";
 import { parseBucketName, parseKey, parseWriteId } from "../core/ids.ts";
 import { fieldsOf, textIn } from "../core/encoding/json-fields.ts";
-import { jsonObject, refusalOf, refusalOfProblem } from "./answers/answer.ts";
+import { jsonObject, refusalOf, refusalOfProblem } from "./responses/response.ts";
 import { checkOptions, shown } from "./arguments.ts";
-import type { HttpAnswer, QuorumFacts, Refusal } from "./answers/answer.ts";
+import type { HttpResponse, QuorumFacts, Refusal } from "./responses/response.ts";
 import type { QuorumChoice } from "./calls/call-options.ts";
 import { contentOf } from "./calls/content.ts";
 import type { Value } from "./calls/content.ts";
-import { absentOf } from "./answers/reading.ts";
-import type { Reading } from "./answers/reading.ts";
-import type { Written } from "./answers/results.ts";
-import { readingIn } from "./answers/value-fields.ts";
+import { absentOf } from "./responses/reading.ts";
+import type { Reading } from "./responses/reading.ts";
+import type { Written } from "./responses/results.ts";
+import { readingIn } from "./responses/value-fields.ts";
 import { keyBytes } from "./calls/target.ts";
 
 interface Keyed {
@@ -149,7 +149,7 @@ function itemOf(operation: BatchOperation<Value>, mintWriteId: () => string): It
 
 /** @param count how many operations the batch has */
 export function interpretBatch(
-  answer: HttpAnswer,
+  answer: HttpResponse,
   count: number,
 ): { readonly value: readonly AnsweredResult[] } | Refusal {
   const found: unknown =

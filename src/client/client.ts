@@ -1,14 +1,14 @@
 import { KvError } from "../core/errors.ts";
 import { parseWriteId } from "../core/ids.ts";
 import type { WriteId } from "../core/ids.ts";
-import { refusalOf } from "./answers/answer.ts";
-import type { HttpAnswer } from "./answers/answer.ts";
+import { refusalOf } from "./responses/response.ts";
+import type { HttpResponse } from "./responses/response.ts";
 import { perform } from "./sending/attempts.ts";
 import type { Call, Means, Performed } from "./sending/attempts.ts";
 import { checkOptions } from "./arguments.ts";
 import { COURSE } from "./calls/call-options.ts";
 import type {
-  AskOptions,
+  RequestOptions,
   CallOptions,
   ChangesOptions,
   ChangesPageOptions,
@@ -38,17 +38,17 @@ import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
 import { CallQueue } from "./sending/call-queue.ts";
 import { isStream, streamBytes } from "./calls/content.ts";
 import type { Value } from "./calls/content.ts";
-import { connectionError } from "./answers/connection-error.ts";
+import { connectionError } from "./responses/connection-error.ts";
 import { EndpointSet } from "./sending/endpoints.ts";
 import { exchange } from "./sending/exchange.ts";
-import { interpretExplanation, interpretPlacement } from "./answers/key-explanation.ts";
-import type { KeyExplanation, KeyPlacement } from "./answers/key-explanation.ts";
+import { interpretExplanation, interpretPlacement } from "./responses/key-explanation.ts";
+import type { KeyExplanation, KeyPlacement } from "./responses/key-explanation.ts";
 import { KeyUpdates } from "./updating/key-updates.ts";
 import { interpretList, interpretValues } from "./calls/list-page.ts";
 import type { KeyValue, ListPage, ValuesPage } from "./calls/list-page.ts";
 import { MODULES, endpointsOf, limitsOf } from "./options.ts";
 import type { ClientModules, ClientOptions, ClientSettings } from "./options.ts";
-import { interpretReading } from "./answers/reading.ts";
+import { interpretReading } from "./responses/reading.ts";
 import type {
   Absent,
   Conflict,
@@ -56,18 +56,18 @@ import type {
   Reading,
   Sibling,
   SiblingContent,
-} from "./answers/reading.ts";
+} from "./responses/reading.ts";
 import { addMemberCall, LIST_MEMBERS, removeMemberCall } from "./calls/member-calls.ts";
 import type { Member, MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
 import { CANCEL_PLAN, makePlanCall, SHOW_PLAN } from "./calls/plan-calls.ts";
 import type { Plan, PlanGiven, PlanStatus } from "./calls/plan-calls.ts";
-import { interpretReady, interpretRepair } from "./answers/results.ts";
-import type { Readiness, Written } from "./answers/results.ts";
+import { interpretReady, interpretRepair } from "./responses/results.ts";
+import type { Readiness, Written } from "./responses/results.ts";
 import { RetryBudget } from "./sending/retry-budget.ts";
 import { Session } from "./session.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
-import { follow } from "./updating/follow.ts";
-import type { Followed } from "./updating/follow.ts";
+import { subscribe } from "./updating/subscribe.ts";
+import type { Followed } from "./updating/subscribe.ts";
 import { update } from "./updating/update.ts";
 import { finaliseUpgradeCall } from "./calls/upgrade-calls.ts";
 import { RETURNED_MS, ShownVersions, WATCH_MIN_MS, WATCH_MS, watchCall } from "./updating/watch.ts";
@@ -233,7 +233,7 @@ export class KvClient implements AsyncDisposable {
    */
   async batch(
     operations: readonly BatchOperation<Value>[],
-    options: AskOptions = {},
+    options: RequestOptions = {},
   ): Promise<readonly BatchResult[]> {
     checkOptions(options);
     const { bodyOf, bytes } = batchBodies(operations, this.#means.modules.mintWriteId);
@@ -299,7 +299,7 @@ export class KvClient implements AsyncDisposable {
     options: ChangesOptions = {},
   ): AsyncGenerator<Followed<Change>, never, undefined> {
     const lasting = { timeoutMs: Infinity, signal: this.#untilClosed(options.signal) };
-    return follow(options, (asked) => this.#idempotent(changesCall(bucket, asked), lasting));
+    return subscribe(options, (asked) => this.#idempotent(changesCall(bucket, asked), lasting));
   }
 
   /** What has changed since the cursor, as much as one answer holds. */
@@ -316,12 +316,12 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** All buckets, as one node knows them. Proxies do not forward this call, so the endpoints must be nodes. */
-  async buckets(options: AskOptions = {}): Promise<BucketList> {
+  async buckets(options: RequestOptions = {}): Promise<BucketList> {
     return this.#idempotent(LIST_BUCKETS, options);
   }
 
   /** @throws KvError `bucket-not-found` */
-  async bucket(name: string, options: AskOptions = {}): Promise<Bucket> {
+  async bucket(name: string, options: RequestOptions = {}): Promise<Bucket> {
     return this.#idempotent(showBucketCall(name), options);
   }
 
@@ -333,18 +333,18 @@ export class KvClient implements AsyncDisposable {
   async putBucket(
     name: string,
     given: BucketGiven,
-    { expect, ...options }: AskOptions & { readonly expect?: BucketExpectation } = {},
+    { expect, ...options }: RequestOptions & { readonly expect?: BucketExpectation } = {},
   ): Promise<Bucket> {
     return this.#idempotent(putBucketCall(name, given, expect), options);
   }
 
   /** Removes a bucket for good: its keys are gone, and its name cannot be used again before they have left all disks. */
-  async removeBucket(name: string, options: AskOptions = {}): Promise<void> {
+  async removeBucket(name: string, options: RequestOptions = {}): Promise<void> {
     await this.#idempotent(removeBucketCall(name), options);
   }
 
   /** All members, as one node knows them. Proxies do not forward this call, so the endpoints must be nodes. */
-  async members(options: AskOptions = {}): Promise<MemberList> {
+  async members(options: RequestOptions = {}): Promise<MemberList> {
     return this.#idempotent(LIST_MEMBERS, options);
   }
 
@@ -352,20 +352,24 @@ export class KvClient implements AsyncDisposable {
    * Begins to add a member, whose node has to run already; the rest happens by itself. A member that is leaving stays
    * if it is added again at the same place.
    */
-  async addMember(id: string, place: MemberPlace, options: AskOptions = {}): Promise<MemberList> {
+  async addMember(
+    id: string,
+    place: MemberPlace,
+    options: RequestOptions = {},
+  ): Promise<MemberList> {
     return this.#idempotent(addMemberCall(id, place), options);
   }
 
   /** Begins to remove a member, which serves until it has left. A member that is still joining does not join then. */
   async removeMember(
     id: string,
-    { acceptDataLoss, dead, ...options }: AskOptions & Removal = {},
+    { acceptDataLoss, dead, ...options }: RequestOptions & Removal = {},
   ): Promise<MemberList> {
     return this.#idempotent(removeMemberCall(id, { acceptDataLoss, dead }), options);
   }
 
   /** The change of the cluster that is under way. For operators, as the next two are. */
-  async plan(options: AskOptions = {}): Promise<PlanStatus> {
+  async plan(options: RequestOptions = {}): Promise<PlanStatus> {
     return this.#idempotent(SHOW_PLAN, options);
   }
 
@@ -373,12 +377,12 @@ export class KvClient implements AsyncDisposable {
    * Begins to change which nodes hold which keys; the rest happens by itself. The plan is added to what is under way
    * already. With `dryRun` it changes nothing, and tells what each member would hold.
    */
-  async makePlan(given: PlanGiven, options: AskOptions = {}): Promise<PlanStatus> {
+  async makePlan(given: PlanGiven, options: RequestOptions = {}): Promise<PlanStatus> {
     return this.#idempotent(makePlanCall(given), options);
   }
 
   /** Takes back whatever change of the cluster is under way. Until its end all keys are still where they were. */
-  async cancelPlan(options: AskOptions = {}): Promise<PlanStatus> {
+  async cancelPlan(options: RequestOptions = {}): Promise<PlanStatus> {
     return this.#idempotent(CANCEL_PLAN, options);
   }
 
@@ -386,12 +390,12 @@ export class KvClient implements AsyncDisposable {
    * Makes the upgrade to a release final, which `cluster` names: no member can go back to an earlier one. All members
    * have to run it (else `upgrade-incomplete`).
    */
-  async finaliseUpgrade(release: string, options: AskOptions = {}): Promise<UpgradeStatus> {
+  async finaliseUpgrade(release: string, options: RequestOptions = {}): Promise<UpgradeStatus> {
     return this.#idempotent(finaliseUpgradeCall(release), options);
   }
 
   /** What the node at this endpoint knows of its cluster. One attempt. */
-  cluster(endpoint: string, options: AskOptions = {}): Promise<ClusterStatus> {
+  cluster(endpoint: string, options: RequestOptions = {}): Promise<ClusterStatus> {
     return this.#ask(endpoint, "/v1/cluster", options, (answer) => {
       const status = answer.status === 200 ? clusterStatusOf(answer.body) : undefined;
       if (status === undefined) throw refusalOf(answer).error;
@@ -400,7 +404,7 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Whether the node at this endpoint takes requests. One attempt. */
-  ready(endpoint: string, options: AskOptions = {}): Promise<Readiness> {
+  ready(endpoint: string, options: RequestOptions = {}): Promise<Readiness> {
     return this.#ask(endpoint, "/readyz", options, interpretReady);
   }
 
@@ -424,7 +428,7 @@ export class KvClient implements AsyncDisposable {
 
   async #read<T>(
     target: string,
-    options: AskOptions & Pick<Call<T>, "session">,
+    options: RequestOptions & Pick<Call<T>, "session">,
     interpret: Call<T>["interpret"],
   ): Promise<T> {
     const call = { method: "GET", target, headers: {}, body: undefined, interpret } as const;
@@ -434,7 +438,7 @@ export class KvClient implements AsyncDisposable {
   /** Performs a call that writes no key: repeating it does no harm, so it needs no write id. */
   async #idempotent<T>(
     call: Omit<Call<T>, "writeId" | "timeoutMs" | "signal" | "session">,
-    options: AskOptions & Pick<Call<T>, "session">,
+    options: RequestOptions & Pick<Call<T>, "session">,
   ): Promise<T> {
     checkOptions(options);
     const { signal, session } = options;
@@ -466,8 +470,8 @@ export class KvClient implements AsyncDisposable {
   async #ask<T>(
     url: string,
     path: string,
-    options: AskOptions,
-    read: (answer: HttpAnswer) => T,
+    options: RequestOptions,
+    read: (answer: HttpResponse) => T,
   ): Promise<T> {
     checkOptions(options);
     const { timeoutMs = this.#means.limits.timeoutMs, signal } = options;

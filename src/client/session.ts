@@ -1,4 +1,4 @@
-import type { HttpAnswer } from "./answers/answer.ts";
+import type { HttpResponse } from "./responses/response.ts";
 import { onAbort } from "./shared-signal.ts";
 
 /**
@@ -22,7 +22,7 @@ export class Session {
   }
 
   /** Takes over the token of an answer. Errors may carry one too. */
-  note({ headers }: HttpAnswer): void {
+  note({ headers }: HttpResponse): void {
     this.#token = headers.get("kv-session") ?? this.#token;
   }
 

@@ -2,8 +2,8 @@ import type { BucketProperties, Mode } from "../core/buckets/bucket.ts";
 import { KvError } from "../core/errors.ts";
 import type { Outcome } from "../core/errors.ts";
 import type { BucketName, Key } from "../core/ids.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
-import { dependsOnDocument } from "../core/layout/replica-set.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import { dependsOnConfig } from "../core/layout/replica-set.ts";
 import type { CursorTokens } from "../core/listing/cursor-tokens.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../core/record-key.ts";
 import type { RecordKey } from "../core/record-key.ts";
@@ -24,19 +24,23 @@ import type {
   ReadRequest,
   ReadResult,
   Received,
-  ValueBounds,
+  ValueLimits,
   WriteRequest,
   WriteResult,
 } from "../ports/operations.ts";
 import type { Instant } from "../ports/clock.ts";
 import type { Rng } from "../ports/rng.ts";
 import { Admission } from "./admission/admission.ts";
-import type { AdmissionModules, AdmissionOptions, Wanted } from "./admission/admission.ts";
-import { stillRight } from "./admission/still-right.ts";
-import { WriteRoom } from "./admission/write-room.ts";
+import type {
+  AdmissionModules,
+  AdmissionOptions,
+  AdmissionRequest,
+} from "./admission/admission.ts";
+import { checkLease } from "./admission/lease-check.ts";
+import { WriteBudget } from "./admission/write-budget.ts";
 import { Batches } from "./batching/batches.ts";
-import { Followers } from "./changes/followers.ts";
-import type { News } from "./changes/news.ts";
+import { ChangeFeed } from "./changes/change-feed.ts";
+import type { WaitingSubscribers } from "./changes/waiting-subscribers.ts";
 import { explainKey } from "./explain.ts";
 import { listValues } from "./listing/list-values.ts";
 import { Listings } from "./listing/listings.ts";
@@ -66,8 +70,8 @@ export interface CoordinatorOptions extends AdmissionOptions {
 export interface CoordinatorModules
   extends Omit<ProtocolModules, "backgroundRepairs" | "mintWriteId">, AdmissionModules {
   readonly cursors: CursorTokens;
-  readonly document: () => ClusterDocument;
-  readonly news: News;
+  readonly document: () => ClusterConfig;
+  readonly news: WaitingSubscribers;
   readonly rng: Rng;
   readonly watches: Watches;
 }
@@ -77,10 +81,10 @@ export class Coordinator implements Operations {
   readonly #modules: CoordinatorModules & ProtocolModules;
   readonly #admission: Admission;
   readonly #batches: Batches;
-  readonly #followers: Followers;
+  readonly #followers: ChangeFeed;
   readonly #listings: Listings;
   readonly #watcher: Watcher;
-  readonly #writeRoom: WriteRoom;
+  readonly #writeBudget: WriteBudget;
   readonly #writeIds = new WriteIds();
 
   constructor(options: CoordinatorOptions, modules: CoordinatorModules) {
@@ -90,13 +94,13 @@ export class Coordinator implements Operations {
       mintWriteId: () => this.#writeIds.mint(),
     };
     this.#admission = new Admission(options, modules);
-    this.#writeRoom = new WriteRoom(options, modules);
-    const shared = { ...modules, admission: this.#admission, writeRoom: this.#writeRoom };
+    this.#writeBudget = new WriteBudget(options, modules);
+    const shared = { ...modules, admission: this.#admission, writeBudget: this.#writeBudget };
     this.#listings = new Listings(shared);
     const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
     const write = (request: WriteRequest): Promise<WriteResult> => this.#write(request, request);
     this.#batches = new Batches(options, { ...shared, operations: { read, write } });
-    this.#followers = new Followers({
+    this.#followers = new ChangeFeed({
       ...shared,
       batches: this.#batches,
       settle: (key, replicas) => this.#bringTogether(key, replicas),
@@ -148,7 +152,7 @@ export class Coordinator implements Operations {
 
   async put(
     request: Omit<WriteRequest, "content">,
-    receive: (bounds: ValueBounds) => Promise<Received>,
+    receive: (bounds: ValueLimits) => Promise<Received>,
   ): Promise<WriteResult> {
     const { clock } = this.#modules;
     let { timeoutMs } = request;
@@ -170,7 +174,7 @@ export class Coordinator implements Operations {
   ): Promise<WriteResult> {
     const size = content?.value.length ?? 0;
     const refused = refusedOutcome(request);
-    return this.#writeRoom.run({ size, timeoutMs, refused }, (leftMs) =>
+    return this.#writeBudget.run({ size, timeoutMs, refused }, (leftMs) =>
       this.#write(request, { content, timeoutMs: leftMs }),
     );
   }
@@ -221,23 +225,23 @@ export class Coordinator implements Operations {
     return { target, size: quorumOf(name, choice, target), version: document.version };
   }
 
-  /** Called when the operation has ended. @returns undefined, or as {@link stillRight} */
+  /** Called when the operation has ended. @returns undefined, or as {@link checkLease} */
   #doubt(
     { target, size, version }: Aim,
     outcome: Outcome,
     { endsAt }: Deadline,
   ): Promise<void> | undefined {
-    if (!dependsOnDocument(size, target.replicas)) return undefined;
-    return stillRight({ version, outcome, until: endsAt }, this.#modules);
+    if (!dependsOnConfig(size, target.replicas)) return undefined;
+    return checkLease({ version, outcome, until: endsAt }, this.#modules);
   }
 
   #rightTo(
     { target, size }: Aim,
     outcome: Outcome,
     until: Instant,
-    wanted: Wanted,
+    wanted: AdmissionRequest,
   ): Promise<void> | undefined {
-    if (!dependsOnDocument(size, target.replicas)) return undefined;
+    if (!dependsOnConfig(size, target.replicas)) return undefined;
     return this.#admission.rightToAct(outcome, until, wanted);
   }
 

@@ -1,15 +1,15 @@
-import { AllAnswers } from "../core/explain/all-answers.ts";
+import { AllResponses } from "../core/explain/all-responses.ts";
 import { explain } from "../core/explain/explanation.ts";
-import type { ReadAnswer } from "../core/messages/answer.ts";
+import type { ReadResponse } from "../core/messages/response.ts";
 import type { ExplainResult } from "../ports/operations.ts";
-import type { Stamps } from "../ports/stamps.ts";
+import type { Timestamps } from "../ports/timestamps.ts";
 import type { Deadline } from "./rounds/deadline.ts";
 import { Round } from "./rounds/round.ts";
 import type { RoundModules } from "./rounds/round.ts";
 import type { Target } from "./target.ts";
 
 interface ExplainModules extends RoundModules {
-  readonly stamps: Stamps;
+  readonly timestamps: Timestamps;
 }
 
 /**
@@ -24,19 +24,19 @@ export async function explainKey(
   const { key, preferenceList, extra } = target;
   const { n, r, w } = target.replicas;
   const properties = { ...target.properties, n: n + extra, r: r + extra, w: w + extra };
-  const answers = new AllAnswers<ReadAnswer>(preferenceList);
-  const round = new Round<ReadAnswer>(
+  const answers = new AllResponses<ReadResponse>(preferenceList);
+  const round = new Round<ReadResponse>(
     {
       name: "explain",
       replicas: preferenceList,
       first: preferenceList.length,
       quorum: answers,
       deadline,
-      ask: (replica, onAnswer) => replica.read(key, deadline.at, onAnswer),
+      ask: (replica, onResponse) => replica.read(key, deadline.at, onResponse),
     },
     modules,
   );
   await round.run();
-  const clock = modules.stamps.reading();
+  const clock = modules.timestamps.reading();
   return { ...explain({ key, properties, clock, answers: answers.all() }), clock };
 }

@@ -7,7 +7,7 @@ import { writeIdentity } from "../core/version/write-identity.ts";
 import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../ports/operations.ts";
 import type { Deadline } from "./rounds/deadline.ts";
 import type { ForwardModules } from "./rounds/forward.ts";
-import type { WriteModules } from "./rounds/mint-stamp.ts";
+import type { WriteModules } from "./rounds/assign-timestamp.ts";
 import type { ReadModules } from "./rounds/quorum-read.ts";
 import type { WritePlan } from "./rounds/replicate.ts";
 import type { WriteBackPlan } from "./rounds/write-back.ts";

@@ -1,9 +1,9 @@
 import { bucketNotFound, majority } from "../core/buckets/bucket.ts";
-import { checkFit } from "../core/buckets/mode-fit.ts";
-import type { ModeChoices } from "../core/buckets/mode-fit.ts";
+import { checkModeCompatibility } from "../core/buckets/mode-compatibility.ts";
+import type { ModeChoices } from "../core/buckets/mode-compatibility.ts";
 import { KvError } from "../core/errors.ts";
 import type { BucketName, Key, NodeId } from "../core/ids.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { Bucket, ReplicaSet } from "../core/layout/replica-set.ts";
 import { partitionOfRecordKey, recordKey } from "../core/record-key.ts";
 import type { RecordKey } from "../core/record-key.ts";
@@ -26,7 +26,7 @@ interface BucketRequest extends ModeChoices {
 
 /** @throws KvError as {@link bucketFor} */
 export function targetOf(
-  document: ClusterDocument,
+  document: ClusterConfig,
   request: BucketRequest & { readonly key: Key },
 ): Target {
   const properties = bucketFor(document, request);
@@ -39,7 +39,7 @@ export function targetOf(
 }
 
 /** @throws KvError `bucket-not-found` */
-export function placementOf(document: ClusterDocument, bucket: BucketName, key: Key): Placement {
+export function placementOf(document: ClusterConfig, bucket: BucketName, key: Key): Placement {
   const { layout } = document;
   const { properties, key: address, preferenceList } = targetOf(document, { bucket, key });
   return {
@@ -55,14 +55,14 @@ export function placementOf(document: ClusterDocument, bucket: BucketName, key: 
  *
  * @throws KvError `bucket-not-found`, `bucket-mode-unfit`, `conditional-needs-strong-bucket`
  */
-export function bucketFor(document: ClusterDocument, request: BucketRequest): Bucket {
+export function bucketFor(document: ClusterConfig, request: BucketRequest): Bucket {
   const properties = propertiesOf(document, request.bucket);
-  checkFit(request.bucket, properties.mode, request);
+  checkModeCompatibility(request.bucket, properties.mode, request);
   return properties;
 }
 
 /** @throws KvError `bucket-not-found` */
-export function propertiesOf({ buckets }: ClusterDocument, bucket: BucketName): Bucket {
+export function propertiesOf({ buckets }: ClusterConfig, bucket: BucketName): Bucket {
   const properties = buckets.get(bucket);
   if (properties !== undefined) return properties;
   throw bucketNotFound(bucket);

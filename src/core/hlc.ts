@@ -4,40 +4,40 @@ import { assert } from "./assert.ts";
  * A hybrid logical clock reading in one safe integer: wall milliseconds × 2048 + counter
  * (Kulkarni et al., "Logical Physical Clocks", 2014). Larger is later; safe until the year 2109.
  */
-export type Stamp = number & { readonly __brand: "Stamp" };
+export type HlcTimestamp = number & { readonly __brand: "Stamp" };
 
-export const STAMPS_PER_MS = 2048;
+export const TIMESTAMPS_PER_MS = 2048;
 /** Below every stamp that a clock mints; the answer of a replica that holds nothing. */
-export const NO_STAMP = 0 as Stamp;
+export const NO_TIMESTAMP = 0 as HlcTimestamp;
 
-export function stampOfMs(ms: number): Stamp {
-  return (Math.floor(ms) * STAMPS_PER_MS) as Stamp;
+export function timestampOfMs(ms: number): HlcTimestamp {
+  return (Math.floor(ms) * TIMESTAMPS_PER_MS) as HlcTimestamp;
 }
 
-export function msOfStamp(stamp: Stamp): number {
-  return Math.floor(stamp / STAMPS_PER_MS);
+export function msOfTimestamp(stamp: HlcTimestamp): number {
+  return Math.floor(stamp / TIMESTAMPS_PER_MS);
 }
 
-export function isStamp(value: number): value is Stamp {
+export function isTimestamp(value: number): value is HlcTimestamp {
   return Number.isSafeInteger(value) && value >= 0;
 }
 
 /** One node's clock: strictly monotonic, whatever the wall clock does. */
 export class Hlc {
-  #last: Stamp;
+  #last: HlcTimestamp;
 
   /** @param notBefore the last stamp that an earlier run of this node may have used; only later ones are minted */
-  constructor(notBefore: Stamp = NO_STAMP) {
+  constructor(notBefore: HlcTimestamp = NO_TIMESTAMP) {
     this.#last = notBefore;
   }
 
-  get last(): Stamp {
+  get last(): HlcTimestamp {
     return this.#last;
   }
 
-  mint(wallMs: number): Stamp {
-    const wall = stampOfMs(wallMs);
-    this.#last = (wall > this.#last ? wall : this.#last + 1) as Stamp;
+  mint(wallMs: number): HlcTimestamp {
+    const wall = timestampOfMs(wallMs);
+    this.#last = (wall > this.#last ? wall : this.#last + 1) as HlcTimestamp;
     assert(Number.isSafeInteger(this.#last), "stamps are exhausted");
     return this.#last;
   }
@@ -48,7 +48,13 @@ export class Hlc {
  * writes are ordered as they happened under any clock skew. If `newest` is ahead of the node's own clock,
  * the next stamp after it is used for this key only, and does not drag the clock along.
  */
-export function stampAfter({ own, newest }: { own: Stamp; newest: Stamp }): Stamp {
+export function timestampAfter({
+  own,
+  newest,
+}: {
+  own: HlcTimestamp;
+  newest: HlcTimestamp;
+}): HlcTimestamp {
   assert(newest < Number.MAX_SAFE_INTEGER, "stamps are exhausted");
-  return own > newest ? own : ((newest + 1) as Stamp);
+  return own > newest ? own : ((newest + 1) as HlcTimestamp);
 }

@@ -2,12 +2,12 @@ import type { BucketEffect } from "./report.ts";
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
 import { hasProperty, newBucket } from "../core/buckets/bucket-properties.ts";
 import { majority } from "../core/buckets/bucket.ts";
-import { dependsOnDocument } from "../core/layout/replica-set.ts";
+import { dependsOnConfig } from "../core/layout/replica-set.ts";
 import type { Bucket } from "../core/layout/replica-set.ts";
 import type { Layout } from "../core/layout/layout.ts";
-import { LATE_PEER } from "../core/membership/suspicion.ts";
-import { learnQuorumLeast } from "../core/buckets/learn-size.ts";
-import { mayPlan } from "./may-plan.ts";
+import { LATE_PEER } from "../core/membership/failure-detector.ts";
+import { queryQuorumMin } from "../core/buckets/query-quorum-size.ts";
+import { supportsPlans } from "./plan-support.ts";
 import { layoutOf } from "./placement.ts";
 import { newestOf } from "./progress.ts";
 
@@ -122,11 +122,11 @@ export function standingsOf(
     const up = list.filter((id) => !down.has(id));
     const reading = up.filter((id) => !unread.has(id)).length - extra;
     const writing = up.filter((id) => !full.has(id)).length - extra;
-    const mayAsk = (size: number): boolean => isDecided || !dependsOnDocument(size, least);
+    const mayAsk = (size: number): boolean => isDecided || !dependsOnConfig(size, least);
     const isReadBy = (size: number): boolean => reading >= size && mayAsk(size);
     return {
       isReadable: isReadBy(least.r),
-      isWritable: writing >= least.w && reading >= learnQuorumLeast(least) && mayAsk(least.w),
+      isWritable: writing >= least.w && reading >= queryQuorumMin(least) && mayAsk(least.w),
       isLost: !isReadBy(readersLeast),
     };
   });
@@ -135,5 +135,7 @@ export function standingsOf(
 /** Whether too few members are left to tell which cluster document is the newest. Two members act without each other. */
 function isOutvoted(status: ClusterStatus, { fullMembers }: Layout, { down }: Absent): boolean {
   const up = fullMembers.filter(({ id }) => !down.has(id));
-  return mayPlan(status) && fullMembers.length > 2 && up.length < majority(fullMembers.length);
+  return (
+    supportsPlans(status) && fullMembers.length > 2 && up.length < majority(fullMembers.length)
+  );
 }

@@ -1,5 +1,5 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
-import { partsOfRefusal } from "../core/membership/refused-peer.ts";
+import { partsOfRefusal } from "../core/membership/peer-rejection.ts";
 import type { Problem } from "./report.ts";
 import { namesText } from "./names.ts";
 import { newestOf } from "./progress.ts";

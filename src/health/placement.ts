@@ -3,7 +3,7 @@ import type { Plan } from "../client/calls/plan-calls.ts";
 import { parseAddress } from "../core/address.ts";
 import { KvError } from "../core/errors.ts";
 import { parseNodeId, parseZone } from "../core/ids.ts";
-import { parseKept } from "../core/layout/document-json.ts";
+import { parseKept } from "../core/layout/config-json.ts";
 import { epochHashText, Layout } from "../core/layout/layout.ts";
 import type { Member, Transfer } from "../core/layout/layout.ts";
 

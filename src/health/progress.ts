@@ -1,11 +1,11 @@
 import type { ClusterStatus, TransferStatus } from "../client/calls/cluster-status.ts";
-import { isStranger } from "./strangers.ts";
-import { adjustedOf, wantedText } from "./wanted.ts";
+import { isUnrecognised } from "./unrecognised-nodes.ts";
+import { adjustedOf, requestedText } from "./requested-changes.ts";
 
 /** The status with the newest cluster document: members may hear of a change at different times. */
 export function newestOf(statuses: readonly ClusterStatus[]): ClusterStatus | undefined {
   return statuses
-    .filter((status) => !isStranger(status, statuses))
+    .filter((status) => !isUnrecognised(status, statuses))
     .toSorted((a, b) => b.documentVersion - a.documentVersion)[0];
 }
 
@@ -45,7 +45,7 @@ function standingOf(
 
 function wantedOf({ buckets, members }: ClusterStatus, transfer: TransferStatus): string {
   const { adjust = [], dead = [], from, to } = transfer;
-  return wantedText({
+  return requestedText({
     join: to.filter((id) => !from.includes(id)),
     leave: from.filter((id) => !to.includes(id) && !dead.includes(id)),
     dead,
@@ -98,11 +98,11 @@ function unreachableReason(node: string, statuses: readonly ClusterStatus[]): st
 function leftOf(statuses: readonly ClusterStatus[], { members, transfer }: ClusterStatus): string {
   const left = statuses.reduce((sum, { arriving = 0 }) => sum + arriving, 0);
   const asked = new Set(statuses.map(({ node }) => node));
-  const areAllAsked = members.every(({ id }) => asked.has(id) || transfer?.dead?.includes(id));
+  const areAllQueried = members.every(({ id }) => asked.has(id) || transfer?.dead?.includes(id));
   // At the beginning and at the end some member has yet to hear or to tell of it.
   if (left === 0) return "partitions are being copied";
   const copies = left === 1 ? "1 partition is" : `${left} partitions are`;
-  if (areAllAsked) return `${copies} still to be copied${timeLeft(statuses)}`;
+  if (areAllQueried) return `${copies} still to be copied${timeLeft(statuses)}`;
   // Each node knows only the partitions that move to it.
   return `at least ${copies} still to be copied`;
 }

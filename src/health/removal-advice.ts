@@ -2,9 +2,13 @@ import type { ClusterStatus } from "../client/calls/cluster-status.ts";
 import { newBucket } from "../core/buckets/bucket-properties.ts";
 import { majority } from "../core/buckets/bucket.ts";
 import { parseBucketName, parseNodeId } from "../core/ids.ts";
-import { dataAtStake, goesOnWithoutQuorum, movesWithoutSource } from "../core/layout/at-stake.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
-import { mayPlan } from "./may-plan.ts";
+import {
+  dataAtRisk,
+  goesOnWithoutQuorum,
+  movesWithoutSource,
+} from "../core/layout/data-at-risk.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import { supportsPlans } from "./plan-support.ts";
 import { namesText } from "./names.ts";
 import { layoutOf } from "./placement.ts";
 
@@ -18,17 +22,17 @@ export function canChange(status: ClusterStatus): boolean {
     ({ id }) => (transfer?.from.includes(id) ?? true) && transfer?.dead?.includes(id) !== true,
   );
   const up = voters.filter(({ state }) => state !== "unreachable").length;
-  return up >= (mayPlan(status) ? majority(voters.length) : voters.length);
+  return up >= (supportsPlans(status) ? majority(voters.length) : voters.length);
 }
 
 /** What to do if a member is gone for good. It names only a command that the cluster accepts in this state. */
 export function goneAdvice(id: string, status: ClusterStatus): string {
   const replace = "If it is gone for good, start another node under its id with an empty directory";
-  if (!mayPlan(status)) return `${replace}.`;
+  if (!supportsPlans(status)) return `${replace}.`;
   if (!canChange(status)) return `${replace}; no member can be removed while a majority is down.`;
-  const document = documentOf(status);
+  const document = clusterConfigOf(status);
   if (document === undefined || movesWithoutSource(document)) return `${replace}.`;
-  const isLossy = dataAtStake(document, [parseNodeId(id)]).length > 0;
+  const isLossy = dataAtRisk(document, [parseNodeId(id)]).length > 0;
   const flags = isLossy ? "--accept-data-loss --yes" : "--yes";
   const loss = isLossy ? ", which loses the writes that only dead members acknowledged" : "";
   const { left, tooLarge } = without(id, status);
@@ -45,8 +49,8 @@ export function goneAdvice(id: string, status: ClusterStatus): string {
 export function cancelJoinAdvice(id: string, status: ClusterStatus): string {
   const unwanted = "If it should not join, or not at this address,";
   if (!canChange(status)) return `${unwanted} the change can be cancelled once the members are up.`;
-  const document = documentOf(status);
-  const isLocked = (holds: (document: ClusterDocument) => boolean): boolean =>
+  const document = clusterConfigOf(status);
+  const isLocked = (holds: (document: ClusterConfig) => boolean): boolean =>
     document !== undefined && holds(document);
   if (without(id, status).tooLarge.length === 0 && !isLocked(movesWithoutSource)) {
     return `${unwanted} \`kv member rm ${id} --yes\` cancels its join.`;
@@ -68,7 +72,7 @@ function without(
 }
 
 /** The cluster configuration with one bucket of each size. @returns undefined if the placement is not known */
-function documentOf(status: ClusterStatus): ClusterDocument | undefined {
+function clusterConfigOf(status: ClusterStatus): ClusterConfig | undefined {
   const layout = layoutOf(status);
   if (layout === undefined) return undefined;
   const sizes = new Map(status.buckets.map((one) => [`${one.n} ${one.r} ${one.w}`, one]));

@@ -86,7 +86,7 @@ function waiting(status: UpgradeStatus): readonly string[] {
   const { release, awaited } = status;
   if (isOver(status)) return [];
   if (awaited !== null) return [`The upgrade to ${release} is not final yet: ${awaited}.`];
-  return [`All members run ${release}. ${wayBack(status)}`];
+  return [`All members run ${release}. ${rollbackAdvice(status)}`];
 }
 
 /** Whether nobody has to do or know anything. */
@@ -102,7 +102,7 @@ export function formerOf({ final }: UpgradeStatus): string {
 }
 
 /** Until when members can go back, and to what. */
-export function wayBack(status: UpgradeStatus): string {
+export function rollbackAdvice(status: UpgradeStatus): string {
   const { finalAt } = status;
   const former = formerOf(status);
   return finalAt === null

@@ -1,12 +1,12 @@
 import type { NodeId } from "../core/ids.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
-import type { DocumentChange } from "../core/layout/document-change.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { MemberView } from "../ports/node-view.ts";
 import type { Operations } from "../ports/operations.ts";
 import type { ClusterParts, Environment } from "./common-parts.ts";
 import type { Coordination } from "./coordination.ts";
-import type { DocumentChanges } from "./document/document-changes.ts";
-import { Newcomers } from "./document/newcomers.ts";
+import type { ConfigChanges } from "./cluster-config/config-changes.ts";
+import { JoinCheck } from "./cluster-config/join-check.ts";
 import type { Reports } from "./peers/reports.ts";
 
 export interface BaseNodeParts {
@@ -14,18 +14,18 @@ export interface BaseNodeParts {
   readonly cluster: ClusterParts;
   readonly coordination: Coordination;
   /** A member proposes configuration changes itself. A coordinator-only node forwards them to a member. */
-  readonly changes: Pick<DocumentChanges, "change">;
+  readonly changes: Pick<ConfigChanges, "change">;
 }
 
 /** The part of `ServedNode` that is the same for members and coordinator-only nodes. It is documented there. */
 export abstract class BaseNode {
   readonly #parts: BaseNodeParts;
-  readonly #newcomers: Newcomers;
+  readonly #newcomers: JoinCheck;
 
   protected constructor(parts: BaseNodeParts) {
     const { changes, cluster, environment } = parts;
     this.#parts = parts;
-    this.#newcomers = new Newcomers({
+    this.#newcomers = new JoinCheck({
       changes,
       clock: environment.clock,
       membership: cluster.membership,
@@ -40,7 +40,7 @@ export abstract class BaseNode {
     return this.#parts.cluster.reports;
   }
 
-  get document(): ClusterDocument {
+  get document(): ClusterConfig {
     return this.#parts.cluster.documents.current;
   }
 
@@ -53,10 +53,10 @@ export abstract class BaseNode {
   }
 
   get cutOff(): string | undefined {
-    return this.#parts.cluster.membership.reachGuard.problem;
+    return this.#parts.cluster.membership.isolationGuard.problem;
   }
 
-  async change(change: DocumentChange, timeoutMs?: number): Promise<ClusterDocument> {
+  async change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {
     const changed = await this.#parts.changes.change(change, timeoutMs);
     await this.#newcomers.check(change, changed);
     return changed;

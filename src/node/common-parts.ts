@@ -1,8 +1,8 @@
-import type { Spares } from "../coordinator/rounds/spares.ts";
+import type { Hedging } from "../coordinator/rounds/hedging.ts";
 import type { CoordinatorModules } from "../coordinator/coordinator.ts";
 import { ClusterSecret } from "../core/access/cluster-secret.ts";
 import type { NodeId } from "../core/ids.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { Voter } from "../core/layout/voters.ts";
 import { NEVER } from "../ports/buggify.ts";
 import type { Buggify } from "../ports/buggify.ts";
@@ -12,14 +12,14 @@ import type { Telemetry } from "../ports/telemetry.ts";
 import type { Transport } from "../ports/transport.ts";
 import { Coordination } from "./coordination.ts";
 import type { CoordinationOptions } from "./coordination.ts";
-import { DocumentClient } from "./document/document-client.ts";
-import { Documents } from "./document/documents.ts";
-import type { Forgetting } from "./forgetting/forgetting.ts";
+import { ConfigClient } from "./cluster-config/config-client.ts";
+import { ConfigManager } from "./cluster-config/config-manager.ts";
+import type { TombstoneGc } from "./tombstone-gc/tombstone-gc.ts";
 import type { Coordinators } from "./membership/coordinators.ts";
 import { Membership } from "./membership/membership.ts";
 import type { MembershipOptions } from "./membership/membership.ts";
 import { Reports } from "./peers/reports.ts";
-import { CurrentDocument } from "./store/current-document.ts";
+import { CurrentConfig } from "./store/current-config.ts";
 import type { Store } from "./store/store.ts";
 
 // The wiring that members (node.ts) and coordinator-only nodes (coordinator-node.ts) have in common.
@@ -34,7 +34,7 @@ export interface CommonModules {
   readonly secret?: ClusterSecret;
   readonly telemetry: Telemetry;
   /** The cluster configuration for the first start. A data directory may hold a newer one. */
-  readonly document: ClusterDocument;
+  readonly document: ClusterConfig;
   /** Not open yet. The node opens and closes it. */
   readonly transport: Transport;
 }
@@ -48,9 +48,9 @@ export interface Environment {
   readonly secret: ClusterSecret;
   readonly telemetry: Telemetry;
   /** Holds the current cluster configuration. */
-  readonly current: CurrentDocument;
+  readonly current: CurrentConfig;
   /** Reads the current cluster configuration. */
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   /** Only for opening, closing and serving. Requests to peers go through `membership.transport`. */
   readonly transport: Transport;
 }
@@ -58,7 +58,7 @@ export interface Environment {
 export function createEnvironment(self: NodeId, modules: CommonModules): Environment {
   const { buggify = NEVER, clock, rng, telemetry, transport } = modules;
   const secret = modules.secret ?? new ClusterSecret(undefined);
-  const current = new CurrentDocument(modules.document);
+  const current = new CurrentConfig(modules.document);
   const document = current.get;
   return { self, buggify, clock, rng, secret, telemetry, current, document, transport };
 }
@@ -66,8 +66,8 @@ export function createEnvironment(self: NodeId, modules: CommonModules): Environ
 /** The node's view of the cluster: its peers and its configuration. */
 export interface ClusterParts {
   readonly membership: Membership;
-  readonly client: DocumentClient;
-  readonly documents: Documents;
+  readonly client: ConfigClient;
+  readonly documents: ConfigManager;
   readonly reports: Reports;
   /** The checks that a request must pass before this node coordinates it. */
   readonly guards: Pick<CoordinatorModules, "caughtUp" | "checkClock" | "rightToAct">;
@@ -78,9 +78,9 @@ interface ClusterRole {
   /** The coordinator-only nodes that are connected to this node; undefined if it is one itself. */
   readonly coordinators: Coordinators | undefined;
   /** Whether a configuration still includes this node. */
-  readonly hasPart: (document: ClusterDocument) => boolean;
+  readonly hasPart: (document: ClusterConfig) => boolean;
   /** Where the configuration is persisted. */
-  readonly store: Pick<Store, "hadDocument" | "putDocument">;
+  readonly store: Pick<Store, "hadConfig" | "putDocument">;
   readonly voter: () => Voter;
 }
 
@@ -97,8 +97,8 @@ export function createClusterParts(
     transport,
     voter,
   });
-  const client = new DocumentClient({ clock, document, transport: membership.transport });
-  const documents = new Documents({
+  const client = new ConfigClient({ clock, document, transport: membership.transport });
+  const documents = new ConfigManager({
     self,
     client,
     clock,
@@ -112,23 +112,26 @@ export function createClusterParts(
   const guards = {
     caughtUp: documents.caughtUp.bind(documents),
     checkClock: (): void => membership.clockGuard.check(),
-    rightToAct: membership.actingRight.held.bind(membership.actingRight),
+    rightToAct: membership.configLease.held.bind(membership.configLease),
   };
   return { membership, client, documents, reports, guards };
 }
 
 /** How the two kinds of node differ in coordinating requests. */
-interface CoordinationRole extends Pick<CoordinatorModules, "minters" | "replicas" | "stamps"> {
+interface CoordinationRole extends Pick<
+  CoordinatorModules,
+  "sequencers" | "replicas" | "timestamps"
+> {
   /** The source of the GC watermarks: the node's own tombstone GC, or the members' heartbeats. */
-  readonly forgetting: Pick<Forgetting, "highestFloor" | "horizon">;
-  readonly spares: Spares;
+  readonly tombstoneGc: Pick<TombstoneGc, "highestWatermark" | "clusterWatermark">;
+  readonly hedging: Hedging;
 }
 
 export function createCoordination(
   options: CoordinationOptions,
   { buggify, clock, document, rng, secret, telemetry }: Environment,
   { guards }: ClusterParts,
-  { forgetting, minters, replicas, spares, stamps }: CoordinationRole,
+  { tombstoneGc, sequencers, replicas, hedging, timestamps }: CoordinationRole,
 ): Coordination {
   const { caughtUp, checkClock, rightToAct } = guards;
   return new Coordination(options, {
@@ -137,14 +140,14 @@ export function createCoordination(
     checkClock,
     clock,
     document,
-    forgetting,
-    minters,
+    tombstoneGc,
+    sequencers,
     replicas,
     rightToAct,
     rng,
     secret,
-    spares,
-    stamps,
+    hedging,
+    timestamps,
     telemetry,
   });
 }

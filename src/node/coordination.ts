@@ -1,16 +1,16 @@
 import { Coordinator } from "../coordinator/coordinator.ts";
 import type { CoordinatorModules, CoordinatorOptions } from "../coordinator/coordinator.ts";
-import { News } from "../coordinator/changes/news.ts";
+import { WaitingSubscribers } from "../coordinator/changes/waiting-subscribers.ts";
 import { Watches } from "../coordinator/watching/watches.ts";
 import type { ClusterSecret } from "../core/access/cluster-secret.ts";
 import type { TokenIdentity } from "../core/access/seal.ts";
 import { ContextTokens } from "../core/causal/context-tokens.ts";
 import type { ClusterId } from "../core/ids.ts";
-import { tokenIdentityOf } from "../core/layout/finality.ts";
+import { tokenIdentityOf } from "../core/layout/finalisation.ts";
 import { CursorTokens } from "../core/listing/cursor-tokens.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import { SessionTokens } from "../core/session/session-tokens.ts";
-import type { Forgetting } from "./forgetting/forgetting.ts";
+import type { TombstoneGc } from "./tombstone-gc/tombstone-gc.ts";
 
 export interface CoordinationOptions extends CoordinatorOptions {
   readonly clusterId: ClusterId;
@@ -18,9 +18,9 @@ export interface CoordinationOptions extends CoordinatorOptions {
 
 interface CoordinationModules extends Omit<
   CoordinatorModules,
-  "cursors" | "highestFloor" | "horizon" | "news" | "sessions" | "tokens" | "watches"
+  "cursors" | "highestWatermark" | "clusterWatermark" | "news" | "sessions" | "tokens" | "watches"
 > {
-  readonly forgetting: Pick<Forgetting, "highestFloor" | "horizon">;
+  readonly tombstoneGc: Pick<TombstoneGc, "highestWatermark" | "clusterWatermark">;
   /** Signs causal contexts and other tokens. If the cluster has none, they are safe from mistakes only. */
   readonly secret: ClusterSecret;
 }
@@ -29,17 +29,17 @@ interface CoordinationModules extends Omit<
 export class Coordination {
   readonly coordinator: Coordinator;
   readonly watches = new Watches();
-  readonly #news = new News();
+  readonly #news = new WaitingSubscribers();
 
   constructor(options: CoordinationOptions, given: CoordinationModules) {
-    const { document, forgetting, secret } = given;
+    const { document, tombstoneGc, secret } = given;
     const secrets = secret.textsOr(options.clusterId);
     const signer = (): number => secret.signer;
     const identity = (): TokenIdentity => tokenIdentityOf(document());
     this.coordinator = new Coordinator(options, {
       ...given,
-      horizon: () => forgetting.horizon,
-      highestFloor: () => forgetting.highestFloor,
+      clusterWatermark: () => tombstoneGc.clusterWatermark,
+      highestWatermark: () => tombstoneGc.highestWatermark,
       tokens: new ContextTokens(secrets, signer, identity),
       cursors: new CursorTokens(secrets, signer, identity),
       sessions: new SessionTokens(secrets, signer, identity),

@@ -1,13 +1,13 @@
-import { Spares } from "../coordinator/rounds/spares.ts";
-import type { SpareOptions } from "../coordinator/rounds/spares.ts";
+import { Hedging } from "../coordinator/rounds/hedging.ts";
+import type { HedgingOptions } from "../coordinator/rounds/hedging.ts";
 import { ACTOR_BYTES } from "../core/causal/causal-context.ts";
 import { hex } from "../core/encoding/bytes.ts";
-import { NO_STAMP } from "../core/hlc.ts";
+import { NO_TIMESTAMP } from "../core/hlc.ts";
 import { parseActorId, parseNodeId } from "../core/ids.ts";
 import type { NodeId } from "../core/ids.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
-import type { MemberProgram } from "../core/layout/programs.ts";
-import { refusalOfPeer, removalOf } from "../core/membership/refused-peer.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
+import { refusalOfPeer, removalOf } from "../core/membership/peer-rejection.ts";
 import { VERSION } from "../core/releases/build.ts";
 import { FEATURES } from "../core/releases/features.ts";
 import type { Introduction } from "../core/releases/features.ts";
@@ -18,24 +18,24 @@ import type { BaseNodeParts } from "./base-node.ts";
 import { createClusterParts, createCoordination, createEnvironment } from "./common-parts.ts";
 import type { ClusterParts, CommonModules, Environment } from "./common-parts.ts";
 import type { CoordinationOptions } from "./coordination.ts";
-import { ForwardedChanges } from "./document/forwarded-changes.ts";
-import { HeardFloors } from "./forgetting/heard-floors.ts";
-import { Attending } from "./membership/attending.ts";
+import { ForwardedChanges } from "./cluster-config/forwarded-changes.ts";
+import { PeerWatermarks } from "./tombstone-gc/peer-watermarks.ts";
+import { CoordinatorHeartbeat } from "./membership/coordinator-heartbeat.ts";
 import type { MembershipOptions } from "./membership/membership.ts";
 import { MemberReplicas } from "./peers/member-replicas.ts";
-import { MissedWritesTeller } from "./repair/missed-writes.ts";
+import { MissedWritesReporter } from "./repair/missed-writes.ts";
 import type { ServedNode } from "./served-node.ts";
-import { StampLease } from "./store/stamp-lease.ts";
+import { TimestampLease } from "./store/timestamp-lease.ts";
 
 const NO_VOTE = { directory: undefined, claims: false } as const;
 const RUN_BYTES = 3;
 const NAME_LENGTH_MAX = 24;
 
-type CoordinatorNodeOptions = CoordinationOptions & MembershipOptions & SpareOptions;
+type CoordinatorNodeOptions = CoordinationOptions & MembershipOptions & HedgingOptions;
 
 interface CoordinatorNodeParts extends BaseNodeParts {
-  readonly heartbeats: Attending;
-  readonly missedWrites: MissedWritesTeller;
+  readonly heartbeats: CoordinatorHeartbeat;
+  readonly missedWrites: MissedWritesReporter;
 }
 
 /**
@@ -65,20 +65,20 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     const cluster = createClusterParts(options, environment, {
       coordinators: undefined,
       hasPart: () => true,
-      store: { hadDocument: false, putDocument: async () => {} },
+      store: { hadConfig: false, putDocument: async () => {} },
       voter: () => NO_VOTE,
     });
     const { client, documents, membership } = cluster;
-    const stamps = await openEphemeralTimestamps(options, environment, cluster);
-    const watermarks = new HeardFloors(() => document().layout.members.map(({ id }) => id));
+    const timestamps = await openEphemeralTimestamps(options, environment, cluster);
+    const watermarks = new PeerWatermarks(() => document().layout.members.map(({ id }) => id));
     const replicas = new MemberReplicas(self, {
       clock,
       document,
-      isArriving: () => false,
+      isInbound: () => false,
       membership,
       replica: undefined,
     });
-    const missedWrites = new MissedWritesTeller({
+    const missedWrites = new MissedWritesReporter({
       clock,
       document,
       membership,
@@ -86,16 +86,16 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     });
     replicas.watch((replica, key) => missedWrites.add(replica, key));
     const coordination = createCoordination(options, environment, cluster, {
-      forgetting: watermarks,
-      minters: replicas.minters(undefined),
+      tombstoneGc: watermarks,
+      sequencers: replicas.sequencers(undefined),
       replicas,
-      spares: new Spares(options),
-      stamps,
+      hedging: new Hedging(options),
+      timestamps,
     });
     const heartbeats = createHeartbeats(options, environment, cluster, watermarks);
     documents.watch(() => {
       membership.follow();
-      heartbeats.onDocument();
+      heartbeats.onConfig();
     });
     await transport.open({
       // No peer connects to a coordinator-only node.
@@ -113,7 +113,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     heartbeats.start();
     membership.start();
     coordination.start();
-    telemetry.log.info({ actor: stamps.actor }, "node is open, and coordinates only");
+    telemetry.log.info({ actor: timestamps.actor }, "node is open, and coordinates only");
     const changes = new ForwardedChanges({ client, clock, documents, membership });
     return new CoordinatorNode({
       environment,
@@ -127,7 +127,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
 
   get upgrade(): UpgradeView {
     const { membership } = this.#parts.cluster;
-    const programs = this.document.layout.members.map(({ id }): MemberProgram => {
+    const programs = this.document.layout.members.map(({ id }): MemberReleaseInfo => {
       const { directoryId, identity, release, since } = membership.introductionOf(id) ?? {};
       return { id, release, since, identity, directoryId };
     });
@@ -168,9 +168,9 @@ function createHeartbeats(
   options: CoordinatorNodeOptions,
   { clock, document, rng }: Environment,
   { documents, membership, reports }: ClusterParts,
-  watermarks: HeardFloors,
-): Attending {
-  return new Attending(options, {
+  watermarks: PeerWatermarks,
+): CoordinatorHeartbeat {
+  return new CoordinatorHeartbeat(options, {
     clock,
     document,
     membership,
@@ -191,23 +191,23 @@ function openEphemeralTimestamps(
   { clockOffsetMaxMs }: CoordinatorNodeOptions,
   { clock, rng }: Environment,
   { guards: { checkClock } }: ClusterParts,
-): Promise<StampLease> {
+): Promise<TimestampLease> {
   const actor = parseActorId(hex(rng.bytes(ACTOR_BYTES)));
   const modules = { checkClock, clock, clockOffsetMaxMs, rng, persist: async () => {} };
-  return StampLease.open({ actor, lease: NO_STAMP }, modules);
+  return TimestampLease.open({ actor, lease: NO_TIMESTAMP }, modules);
 }
 
 /** A member that was removed as dead may come back. The other members ignore it, so this node refuses it too. */
 function refusalOf(
   id: NodeId,
-  document: ClusterDocument,
+  document: ClusterConfig,
   member: { readonly peer: NodeId; readonly said: Introduction | undefined },
 ): string | undefined {
   if (document.layout.isDead(member.peer)) return removalOf(document, member);
   return refusalOfPeer({ id, finality: document.finality }, member);
 }
 
-function introductionOf({ finality, layout }: ClusterDocument, to: NodeId): Introduction {
+function introductionOf({ finality, layout }: ClusterConfig, to: NodeId): Introduction {
   return {
     release: VERSION,
     features: Object.keys(FEATURES),

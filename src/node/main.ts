@@ -3,7 +3,7 @@ import type { ClusterSecret } from "../core/access/cluster-secret.ts";
 import type { Address } from "../core/address.ts";
 import type { Config } from "../core/config/config.ts";
 import { KvError } from "../core/errors.ts";
-import { firstClusterDocument } from "../core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../core/layout/cluster-config.ts";
 import { payloadBytesMax } from "../core/messages/request.ts";
 import { MERGED_SIBLINGS_BYTES_MAX } from "../core/version/siblings/successor.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -16,10 +16,10 @@ import type { Storage } from "../ports/storage.ts";
 import type { Transport } from "../ports/transport.ts";
 import { CoordinatorNode, passingId } from "./coordinator-node.ts";
 import { drain } from "./drain.ts";
-import { awakeClock } from "./io/awake-clock.ts";
+import { suspendAwareClock } from "./io/suspend-aware-clock.ts";
 import { Certificates } from "./io/certificates.ts";
 import { Console } from "./io/http/console/console.ts";
-import { ownReport } from "./io/http/answer/node-report.ts";
+import { ownReport } from "./io/http/response/node-report.ts";
 import { HttpApi } from "./io/http/http-api.ts";
 import { KnownUsers } from "./io/http/known-users.ts";
 import { markForSalvage, openDatabase, directoryError } from "./io/level/database.ts";
@@ -36,7 +36,7 @@ import { liveView } from "./live-view.ts";
 import { Node } from "./node.ts";
 import type { ServedNode } from "./served-node.ts";
 import { Directory } from "./store/directory.ts";
-import { rescue } from "./resync/rescue.ts";
+import { salvageDatabase } from "./resync/salvage.ts";
 import { FIRST_WORDS_MS } from "./resync/resync.ts";
 
 export interface RunningNode {
@@ -139,7 +139,10 @@ async function outsideOf(config: Config): Promise<Omit<Outside, "dev">> {
   const following = { clock: systemClock, telemetry, secret };
   const users =
     config.users === undefined ? undefined : await KnownUsers.open(config.users, following);
-  const traffic = new TrafficLog({ clock: awakeClock(systemClock), requests: telemetry.requests });
+  const traffic = new TrafficLog({
+    clock: suspendAwareClock(systemClock),
+    requests: telemetry.requests,
+  });
   return { secret, telemetry, traffic, certificates, users };
 }
 
@@ -209,12 +212,12 @@ async function mark({ data }: Config, error: unknown): Promise<void> {
 async function openCoordinator(config: Config, outside: Outside): Promise<OpenedNode> {
   const { secret, telemetry } = outside;
   const rng = systemRng();
-  const clock = awakeClock(systemClock);
+  const clock = suspendAwareClock(systemClock);
   const node = await CoordinatorNode.open(config, {
     clock,
     rng,
     telemetry,
-    document: firstClusterDocument(config.peers),
+    document: firstClusterConfig(config.peers),
     transport: transportOf(config, { clock, rng }, outside),
     secret,
   });
@@ -236,14 +239,14 @@ async function openMember(
       rng,
       storage,
       telemetry,
-      document: firstClusterDocument(config.peers),
+      document: firstClusterConfig(config.peers),
       transport: transportOf(config, { clock: systemClock, rng }, outside),
       secret: outside.secret,
       onStorageError,
     });
   const modules = {
     telemetry,
-    rescue,
+    rescue: salvageDatabase,
     ownership: (storage: Storage) => Directory.ownership({ clusterId, nodeId }, storage),
   };
   const storage = await openDatabase(config, modules);

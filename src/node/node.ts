@@ -1,19 +1,19 @@
-import { LocalMinter } from "../coordinator/minting/minter.ts";
-import { Spares } from "../coordinator/rounds/spares.ts";
-import type { SpareOptions } from "../coordinator/rounds/spares.ts";
+import { LocalSequencer } from "../coordinator/sequencing/local-sequencer.ts";
+import { Hedging } from "../coordinator/rounds/hedging.ts";
+import type { HedgingOptions } from "../coordinator/rounds/hedging.ts";
 import type { NodeId } from "../core/ids.ts";
-import type { MemberProgram } from "../core/layout/programs.ts";
+import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import type { UpgradeView } from "../ports/node-view.ts";
 import type { Storage } from "../ports/storage.ts";
 import { BaseNode } from "./base-node.ts";
 import { createClusterParts, createCoordination, createEnvironment } from "./common-parts.ts";
 import type { ClusterParts, CommonModules, Environment } from "./common-parts.ts";
 import type { Coordination, CoordinationOptions } from "./coordination.ts";
-import { Ballots } from "./document/ballots.ts";
-import { DocumentChanges } from "./document/document-changes.ts";
-import { MajorityChanges } from "./document/majority-changes.ts";
-import { Holdings } from "./holdings.ts";
-import type { HoldingsOptions } from "./holdings.ts";
+import { Ballots } from "./cluster-config/ballots.ts";
+import { ConfigChanges } from "./cluster-config/config-changes.ts";
+import { MajorityChanges } from "./cluster-config/majority-changes.ts";
+import { Ownership } from "./ownership.ts";
+import type { OwnershipOptions } from "./ownership.ts";
 import { Coordinators } from "./membership/coordinators.ts";
 import type { MembershipOptions } from "./membership/membership.ts";
 import { Peering } from "./peering.ts";
@@ -21,26 +21,26 @@ import type { PeeringOptions } from "./peering.ts";
 import { Introductions } from "./peers/introductions.ts";
 import { MemberReplicas } from "./peers/member-replicas.ts";
 import { Replica } from "./replica/replica.ts";
-import { firstEntries } from "./resync/wholeness.ts";
+import { firstEntries } from "./resync/resync-state.ts";
 import type { MemberStatus, ServedNode } from "./served-node.ts";
 import { StateGauges } from "./state-gauges.ts";
 import { Directory } from "./store/directory.ts";
-import { StampLease } from "./store/stamp-lease.ts";
+import { TimestampLease } from "./store/timestamp-lease.ts";
 import { Store } from "./store/store.ts";
 import type { StoreOptions } from "./store/store.ts";
-import { isMember } from "./store/stored-document.ts";
-import { Upkeep } from "./upkeep.ts";
-import type { UpkeepOptions } from "./upkeep.ts";
+import { isMember } from "./store/stored-config.ts";
+import { Maintenance } from "./maintenance.ts";
+import type { MaintenanceOptions } from "./maintenance.ts";
 
 export interface NodeOptions
   extends
     CoordinationOptions,
-    HoldingsOptions,
+    OwnershipOptions,
     MembershipOptions,
     PeeringOptions,
-    SpareOptions,
+    HedgingOptions,
     StoreOptions,
-    UpkeepOptions {
+    MaintenanceOptions {
   readonly readQueueMax: number;
 }
 
@@ -57,8 +57,8 @@ export interface NodeModules extends CommonModules {
 interface PersistentParts {
   readonly store: Store;
   readonly coordinators: Coordinators;
-  readonly stamps: StampLease;
-  readonly holdings: Holdings;
+  readonly timestamps: TimestampLease;
+  readonly holdings: Ownership;
   readonly ballots: Ballots;
 }
 
@@ -66,14 +66,14 @@ interface PersistentParts {
 interface RequestParts {
   readonly replica: Replica;
   readonly replicas: MemberReplicas;
-  readonly minter: LocalMinter;
+  readonly sequencer: LocalSequencer;
   readonly coordination: Coordination;
 }
 
 /** The parts that change the cluster configuration, run background work and serve peers. */
 interface ControlParts {
-  readonly changes: DocumentChanges;
-  readonly upkeep: Upkeep;
+  readonly changes: ConfigChanges;
+  readonly upkeep: Maintenance;
   readonly peering: Peering;
   readonly gauges: StateGauges;
 }
@@ -128,14 +128,14 @@ export class Node extends BaseNode implements ServedNode {
       voter: () => store.directory.voter,
     });
     const { documents, guards, membership } = cluster;
-    const stamps = await StampLease.open(store.directory, {
+    const timestamps = await TimestampLease.open(store.directory, {
       checkClock: guards.checkClock,
       clock,
       clockOffsetMaxMs: options.clockOffsetMaxMs,
       persist: (lease) => store.put(Directory.leaseWrite(lease)),
       rng,
     });
-    const holdings = await Holdings.open(options, {
+    const holdings = await Ownership.open(options, {
       clock,
       document,
       documents,
@@ -143,7 +143,11 @@ export class Node extends BaseNode implements ServedNode {
       store,
       telemetry,
     });
-    const requests = createRequestParts(options, environment, cluster, { holdings, stamps, store });
+    const requests = createRequestParts(options, environment, cluster, {
+      holdings,
+      timestamps,
+      store,
+    });
     const ballots = await Ballots.open(storage, {
       coordinators,
       documents,
@@ -151,7 +155,7 @@ export class Node extends BaseNode implements ServedNode {
       resync: holdings.resync,
       store,
     });
-    const persistent = { store, coordinators, stamps, holdings, ballots };
+    const persistent = { store, coordinators, timestamps, holdings, ballots };
     const zone = modules.document.layout.members.find(({ id }) => id === self)?.zone;
     const control = createControlParts(
       options,
@@ -181,16 +185,16 @@ export class Node extends BaseNode implements ServedNode {
 
   /** Closes the parts that send requests before the parts that serve them. */
   async close(): Promise<void> {
-    const { holdings, stamps, store } = this.#parts.persistent;
-    const { minter, replica } = this.#parts.requests;
+    const { holdings, timestamps, store } = this.#parts.persistent;
+    const { sequencer, replica } = this.#parts.requests;
     const { peering, upkeep } = this.#parts.control;
     await peering.announceStop();
-    await minter.close();
+    await sequencer.close();
     await upkeep.close();
     await holdings.close();
     await peering.close();
     await replica.close();
-    await store.close(() => (minter.isTrusted ? stamps.lastMinted : undefined));
+    await store.close(() => (sequencer.isTrusted ? timestamps.lastAssigned : undefined));
   }
 }
 
@@ -198,31 +202,31 @@ function createRequestParts(
   options: NodeOptions,
   environment: Environment,
   cluster: ClusterParts,
-  { holdings, stamps, store }: Pick<PersistentParts, "holdings" | "stamps" | "store">,
+  { holdings, timestamps, store }: Pick<PersistentParts, "holdings" | "timestamps" | "store">,
 ): RequestParts {
   const { self, buggify, clock, document, rng, telemetry } = environment;
   const { guards, membership } = cluster;
-  const { arrivals, forgetting, resync } = holdings;
+  const { arrivals, tombstoneGc, resync } = holdings;
   const replica = new Replica(options, {
     cache: store.cache,
     changeLog: store.changeLog,
     clock,
-    clockReading: () => stamps.reading(),
+    clockReading: () => timestamps.reading(),
     commits: store.commits,
     directory: store.directory,
-    fence: () => forgetting.highestFence,
-    horizon: () => forgetting.horizon,
-    isWhole: (partition) => resync.isWhole(partition),
+    fence: () => tombstoneGc.highestFence,
+    clusterWatermark: () => tombstoneGc.clusterWatermark,
+    isInSync: (partition) => resync.isInSync(partition),
     quarantine: store.quarantine,
     storage: store.storage,
     stored: store.stored,
     telemetry,
   });
-  const isArriving = (): boolean => !arrivals.isWholeEverywhere;
-  const replicas = new MemberReplicas(self, { clock, document, isArriving, membership, replica });
+  const isInbound = (): boolean => !arrivals.isFullyInSync;
+  const replicas = new MemberReplicas(self, { clock, document, isInbound, membership, replica });
   // The minter and the coordinator share one budget of hedged requests.
-  const spares = new Spares(options);
-  const minter = new LocalMinter(options, {
+  const hedging = new Hedging(options);
+  const sequencer = new LocalSequencer(options, {
     buggify,
     caughtUp: guards.caughtUp,
     checkClock: guards.checkClock,
@@ -235,19 +239,19 @@ function createRequestParts(
     replicas,
     rightToAct: guards.rightToAct,
     rng,
-    spares,
-    stamps,
+    hedging,
+    timestamps,
     telemetry,
   });
   const coordination = createCoordination(options, environment, cluster, {
-    forgetting,
-    minters: replicas.minters(minter),
+    tombstoneGc,
+    sequencers: replicas.sequencers(sequencer),
     replicas,
-    spares,
-    stamps,
+    hedging,
+    timestamps,
   });
   store.commits.watch((key) => coordination.changed(key));
-  return { replica, replicas, minter, coordination };
+  return { replica, replicas, sequencer, coordination };
 }
 
 /** @param zone the zone that this node was started with, which may differ from the one in the stored configuration */
@@ -259,7 +263,7 @@ function createControlParts(
   const { self, clock, document, rng, telemetry, transport } = parts.environment;
   const { documents, membership, reports } = parts.cluster;
   const { ballots, coordinators, holdings, store } = parts.persistent;
-  const { coordination, minter, replica, replicas } = parts.requests;
+  const { coordination, sequencer, replica, replicas } = parts.requests;
   const introductions = new Introductions({
     self,
     document,
@@ -269,9 +273,9 @@ function createControlParts(
     store,
     zone,
   });
-  const programs = (): readonly MemberProgram[] => introductions.programs();
+  const programs = (): readonly MemberReleaseInfo[] => introductions.programs();
   const changes = createConfigurationChanges(parts, programs);
-  const upkeep = new Upkeep(options, {
+  const upkeep = new Maintenance(options, {
     changes,
     clock,
     coordinator: coordination.coordinator,
@@ -295,7 +299,7 @@ function createControlParts(
     holdings,
     introductions,
     membership,
-    minter,
+    sequencer,
     replica,
     reports,
     rng,
@@ -317,8 +321,8 @@ function createControlParts(
 
 function createConfigurationChanges(
   parts: Pick<NodeParts, "cluster" | "environment" | "persistent">,
-  programs: () => readonly MemberProgram[],
-): DocumentChanges {
+  programs: () => readonly MemberReleaseInfo[],
+): ConfigChanges {
   const { self, clock, rng } = parts.environment;
   const { client, documents, membership } = parts.cluster;
   const { ballots, store } = parts.persistent;
@@ -332,13 +336,13 @@ function createConfigurationChanges(
     rng,
     store,
   });
-  const isAnswering = (peer: NodeId): boolean => membership.isAtLeast(peer, "late");
-  return new DocumentChanges({
+  const isResponding = (peer: NodeId): boolean => membership.isAtLeast(peer, "late");
+  return new ConfigChanges({
     self,
     client,
     clock,
     documents,
-    isAnswering,
+    isResponding,
     majority,
     programs,
   });

@@ -1,48 +1,48 @@
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { Clock } from "../ports/clock.ts";
-import type { Minter } from "../ports/minter.ts";
+import type { Sequencer } from "../ports/sequencer.ts";
 import type { PeerHandler } from "../ports/peer-handler.ts";
 import type { Rng } from "../ports/rng.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { Transport } from "../ports/transport.ts";
-import type { Ballots } from "./document/ballots.ts";
-import type { DocumentChanges } from "./document/document-changes.ts";
-import { DocumentServer } from "./document/document-server.ts";
-import type { Documents } from "./document/documents.ts";
-import type { Holdings } from "./holdings.ts";
+import type { Ballots } from "./cluster-config/ballots.ts";
+import type { ConfigChanges } from "./cluster-config/config-changes.ts";
+import { ConfigServer } from "./cluster-config/config-server.ts";
+import type { ConfigManager } from "./cluster-config/config-manager.ts";
+import type { Ownership } from "./ownership.ts";
 import type { Coordinators } from "./membership/coordinators.ts";
-import { FreshStamps } from "./membership/fresh-stamps.ts";
+import { FutureTimestamps } from "./membership/future-timestamps.ts";
 import { Heartbeats } from "./membership/heartbeats.ts";
 import type { Introductions } from "./peers/introductions.ts";
 import type { Membership } from "./membership/membership.ts";
-import type { RestOptions } from "./membership/rest.ts";
+import type { IdleModeOptions } from "./membership/idle-mode.ts";
 import type { Store } from "./store/store.ts";
-import type { Upkeep } from "./upkeep.ts";
+import type { Maintenance } from "./maintenance.ts";
 import { PeerServer } from "./peers/peer-server.ts";
 import type { Reports } from "./peers/reports.ts";
 
-export interface PeeringOptions extends RestOptions {
+export interface PeeringOptions extends IdleModeOptions {
   readonly clockOffsetMaxMs: number;
 }
 
 interface PeeringModules {
   readonly ballots: Ballots;
-  readonly changes: DocumentChanges;
+  readonly changes: ConfigChanges;
   readonly clock: Clock;
   readonly coordinators: Coordinators;
-  readonly document: () => ClusterDocument;
-  readonly documents: Documents;
-  readonly holdings: Holdings;
+  readonly document: () => ClusterConfig;
+  readonly documents: ConfigManager;
+  readonly holdings: Ownership;
   readonly introductions: Introductions;
   readonly membership: Membership;
-  readonly minter: Minter;
+  readonly sequencer: Sequencer;
   readonly replica: PeerHandler;
   readonly reports: Reports;
   readonly rng: Rng;
   readonly store: Store;
   readonly telemetry: Telemetry;
   readonly transport: Transport;
-  readonly upkeep: Upkeep;
+  readonly upkeep: Maintenance;
 }
 
 /** What the other members have of this node: its answers, and its heartbeats. */
@@ -53,21 +53,21 @@ export class Peering {
 
   constructor(options: PeeringOptions, modules: PeeringModules) {
     const { document, documents, holdings, reports, store, upkeep } = modules;
-    const { forgetting, resync } = holdings;
+    const { tombstoneGc, resync } = holdings;
     this.#modules = modules;
     this.#heartbeats = new Heartbeats(options, {
       ...modules,
       report: () => ({
         directory: store.directory.state,
         documentVersion: this.#isHeeded ? documents.announced : 0,
-        resynchronising: !resync.isWholeEverywhere,
+        resynchronising: !resync.isFullyInSync,
         readOnly: store.space.readOnly,
         transferring: holdings.isTransferring,
         listening: !this.#isHeeded && documents.announced > 0,
         counts: document().voters !== undefined && modules.membership.propagation.checkInEffect(),
         lagging: modules.coordinators.areLagging,
         claims: document().voters !== undefined && store.directory.claims,
-        floor: forgetting.state,
+        floor: tombstoneGc.state,
       }),
       remembered: (peer) => resync.remembered(peer),
       onHeard: (peer, answer) => {
@@ -82,11 +82,11 @@ export class Peering {
       },
       onAsked: (heartbeat) => resync.onAsked(heartbeat),
     });
-    const documentServer = new DocumentServer(modules);
+    const configServer = new ConfigServer(modules);
     this.#server = new PeerServer({
       ...modules,
       onHeartbeat: (heartbeat) => this.#heartbeats.answer(heartbeat),
-      onAttendance: (attendance) => {
+      onCoordinatorHeartbeat: (attendance) => {
         const wantsReport = reports.wants(attendance.from);
         const told = { ...this.#heartbeats.told(), wantsReport };
         const isTold = told.documentVersion > 0 && modules.coordinators.asked(attendance);
@@ -98,14 +98,14 @@ export class Peering {
       onReport: () => reports.own(),
       onTold: (told) => reports.told(told),
       isVouchedFor: () => resync.isVouchedFor,
-      highestFloor: () => forgetting.highestFloor,
-      onDocument: (question, deadline) => documentServer.answer(question, deadline),
+      highestWatermark: () => tombstoneGc.highestWatermark,
+      onConfig: (question, deadline) => configServer.answer(question, deadline),
       onScan: (scan, deadline) => resync.scan(scan, deadline),
-      freshStamps: new FreshStamps(options, modules),
+      futureTimestamps: new FutureTimestamps(options, modules),
     });
     documents.watch(() => {
       for (const peer of modules.membership.follow()) this.#heartbeats.beat(peer);
-      holdings.onDocument();
+      holdings.onConfig();
       // Who is alone hears no heartbeat that would wake it.
       upkeep.enrolment.wake();
     });

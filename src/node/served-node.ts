@@ -1,8 +1,8 @@
-import type { DiskLack } from "../core/bounds/free-space.ts";
+import type { DiskLack } from "../core/limits/free-space.ts";
 import type { NodeId } from "../core/ids.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
-import type { DocumentChange } from "../core/layout/document-change.ts";
-import type { Awaited } from "../core/plans/awaited.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import type { ConfigChange } from "../core/layout/config-change.ts";
+import type { AwaitedMember } from "../core/plans/blockers.ts";
 import type { MemberView, ResyncView, UpgradeView } from "../ports/node-view.ts";
 import type { Operations } from "../ports/operations.ts";
 import type { Reports } from "./peers/reports.ts";
@@ -12,7 +12,7 @@ export interface ServedNode {
   readonly operations: Operations;
   /** The status reports of all nodes, including this one. */
   readonly reports: Reports;
-  readonly document: ClusterDocument;
+  readonly document: ClusterConfig;
   /** False until this node has learned from the members which cluster configuration is the newest. */
   readonly isInformed: boolean;
   /** Why this node's clock prevents it from coordinating; undefined if it does not. */
@@ -22,8 +22,8 @@ export interface ServedNode {
   readonly upgrade: UpgradeView;
   /** undefined on a coordinator-only node, which has no data directory and no vote. */
   readonly memberStatus: MemberStatus | undefined;
-  /** Changes the cluster configuration. @throws KvError as `DocumentChanges.change` */
-  change(change: DocumentChange, timeoutMs?: number): Promise<ClusterDocument>;
+  /** Changes the cluster configuration. @throws KvError as `ConfigChanges.change` */
+  change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig>;
   /** What this node knows about a member, which may be itself. */
   member(node: NodeId): MemberView;
   /** Updates the gauges of the node's state before a scrape. */
@@ -48,7 +48,7 @@ export interface MemberStatus {
   /** The estimated time to copy them; undefined if unknown. */
   readonly arrivingMs: number | undefined;
   /** The nodes that the current stage of the rebalance waits for, and why. */
-  readonly awaited: readonly Awaited[];
+  readonly awaited: readonly AwaitedMember[];
   /** The coordinator-only nodes that are connected to this member. */
   readonly coordinators: readonly NodeId[];
   /** The disk is too full for client writes. */

@@ -1,16 +1,16 @@
 import type { NodeId } from "../core/ids.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { partitionHealth } from "../core/layout/partition-health.ts";
 import { partitionsOf } from "../core/resync/sources.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
-import type { Holdings } from "./holdings.ts";
+import type { Ownership } from "./ownership.ts";
 import type { Membership } from "./membership/membership.ts";
 import type { Replica } from "./replica/replica.ts";
 import type { Store } from "./store/store.ts";
 
 interface StateGaugesModules {
-  readonly document: () => ClusterDocument;
-  readonly holdings: Holdings;
+  readonly document: () => ClusterConfig;
+  readonly holdings: Ownership;
   readonly membership: Membership;
   readonly replica: Replica;
   readonly store: Store;
@@ -44,6 +44,6 @@ export class StateGauges {
   /** A peer does not say which partitions it lacks, so while it lacks any it counts for none. */
   #isThere(node: NodeId, partition: number): boolean {
     const { holdings, membership } = this.#modules;
-    return node === this.#id ? holdings.resync.isWhole(partition) : membership.isWhole(node);
+    return node === this.#id ? holdings.resync.isInSync(partition) : membership.isInSync(node);
   }
 }

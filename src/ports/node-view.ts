@@ -1,11 +1,11 @@
 import type { BucketProperties } from "../core/buckets/bucket.ts";
-import type { DiskLack } from "../core/bounds/free-space.ts";
+import type { DiskLack } from "../core/limits/free-space.ts";
 import type { BucketName, NodeId } from "../core/ids.ts";
 import type { Report } from "../core/messages/report.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ClockOffset } from "../core/membership/peer-clock.ts";
-import type { Awaited } from "../core/plans/awaited.ts";
-import type { MemberProgram } from "../core/layout/programs.ts";
+import type { AwaitedMember } from "../core/plans/blockers.ts";
+import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import type { PeerState } from "./transport.ts";
 
 export type MemberState =
@@ -41,7 +41,7 @@ export interface AccessView {
 
 /** How far the cluster's upgrade to the release of this node's program is. */
 export interface UpgradeView {
-  readonly programs: readonly MemberProgram[];
+  readonly programs: readonly MemberReleaseInfo[];
   /** When it becomes final by itself, in milliseconds since 1970; undefined: not before something else happens. */
   readonly finalAtMs: number | undefined;
 }
@@ -65,7 +65,7 @@ export interface NodeView {
    */
   readonly state: "ready" | "read-only" | "starting" | "draining" | "left";
   readonly access: AccessView;
-  readonly document: ClusterDocument;
+  readonly document: ClusterConfig;
   readonly clockOffsetMaxMs: number;
   /**
    * Set while this node coordinates nothing because of its clock, and says why; undefined: the clock is right,
@@ -85,7 +85,7 @@ export interface NodeView {
   /** Partitions that are moving to this node, because members join or leave, and that it has not copied yet. */
   readonly arriving: number;
   /** Whom the transfer that is under way waits for in its present stage, and why. */
-  readonly awaited: readonly Awaited[];
+  readonly awaited: readonly AwaitedMember[];
   readonly upgrade: UpgradeView;
   /** Nodes that coordinate only, and are connected to this one. */
   readonly coordinators: readonly NodeId[];

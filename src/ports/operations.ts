@@ -1,7 +1,7 @@
 import type { BucketProperties, Durability } from "../core/buckets/bucket.ts";
 import type { Explanation } from "../core/explain/explanation.ts";
 import type { KvError, Outcome } from "../core/errors.ts";
-import type { Stamp } from "../core/hlc.ts";
+import type { HlcTimestamp } from "../core/hlc.ts";
 import type { BucketName, Key, WriteId } from "../core/ids.ts";
 import type { Epoch, Member } from "../core/layout/layout.ts";
 import type { Condition } from "../core/version/strong/condition.ts";
@@ -51,7 +51,7 @@ export interface WriteRequest extends Traced {
 }
 
 /** What bounds a value that its client has yet to send. */
-export interface ValueBounds {
+export interface ValueLimits {
   readonly bytesMax: number;
   /** As the client asked for it; a large value may have to wait before it is read. */
   readonly timeoutMs: number | undefined;
@@ -207,7 +207,7 @@ export interface ExplainRequest extends Traced {
 
 export interface ExplainResult extends Explanation {
   /** The coordinator's clock when all replicas had answered. */
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
 }
 
 /**
@@ -228,7 +228,7 @@ export interface Operations {
    */
   put(
     request: Omit<WriteRequest, "content">,
-    receive: (bounds: ValueBounds) => Promise<Received>,
+    receive: (bounds: ValueLimits) => Promise<Received>,
   ): Promise<WriteResult>;
   /**
    * One page of a bucket's live keys. R replicas vouch for it, and for there being no key between it and the

@@ -1,9 +1,13 @@
-import type { OnAnswer } from "../core/answer.ts";
+import type { OnResponse } from "../core/response.ts";
 import type { Durability } from "../core/buckets/bucket.ts";
-import type { Stamp } from "../core/hlc.ts";
-import type { DigestAnswer, LearnAnswer, ReadAnswer } from "../core/messages/answer.ts";
-import type { LogAnswer, LogRequest } from "../core/messages/changes.ts";
-import type { ListAnswer, ListRequest } from "../core/messages/list.ts";
+import type { HlcTimestamp } from "../core/hlc.ts";
+import type {
+  DigestResponse,
+  TimestampQueryResponse,
+  ReadResponse,
+} from "../core/messages/response.ts";
+import type { LogResponse, LogRequest } from "../core/messages/changes.ts";
+import type { ListResponse, ListRequest } from "../core/messages/list.ts";
 import type { AcceptRequest, PromiseRequest } from "../core/messages/request.ts";
 import type { Vote } from "../core/messages/vote.ts";
 import type { RecordKey } from "../core/record-key.ts";
@@ -18,7 +22,7 @@ export interface ReplicaWrite {
   /** A repair carries what other replicas already hold, so a replica takes it even while it refuses client writes. */
   readonly purpose: "client" | "repair";
   /** A value that is not stamped above this may have been deleted, and the delete forgotten: it is refused. */
-  readonly above?: Stamp | undefined;
+  readonly above?: HlcTimestamp | undefined;
   /** It comes with the whole partition, most of which others have told of long ago. */
   readonly isCopy?: true;
 }
@@ -29,29 +33,29 @@ export interface ReplicaWrite {
  * has passed is refused, not done late.
  */
 export interface PeerHandler {
-  read(key: RecordKey, deadline: Instant, onAnswer: OnAnswer<ReadAnswer>): void;
+  read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>): void;
   /** As `read`, but answers only with a digest, which shows whether two records differ. */
-  digest(key: RecordKey, deadline: Instant, onAnswer: OnAnswer<DigestAnswer>): void;
+  digest(key: RecordKey, deadline: Instant, onResponse: OnResponse<DigestResponse>): void;
   /** The newest stamp that the replica stores for the key, and what it knows of this write. */
   learn(
     question: { readonly key: RecordKey; readonly idHash: WriteIdHash },
     deadline: Instant,
-    onAnswer: OnAnswer<LearnAnswer>,
+    onResponse: OnResponse<TimestampQueryResponse>,
   ): void;
   /**
    * Merges the record into what is stored. `ok` means that the result, this record or one that
    * supersedes it, has the durability asked for.
    */
-  write(write: ReplicaWrite, deadline: Instant, onAnswer: OnAnswer<"applied">): void;
+  write(write: ReplicaWrite, deadline: Instant, onResponse: OnResponse<"applied">): void;
   /**
    * First phase of a proposal: the replica promises to accept nothing below this ballot, and tells what it has
    * accepted.
    */
-  promise(request: PromiseRequest, deadline: Instant, onAnswer: OnAnswer<Vote>): void;
+  promise(request: PromiseRequest, deadline: Instant, onResponse: OnResponse<Vote>): void;
   /** Second phase: the replica stores the proposal as it is, unless it has promised a higher ballot. */
-  accept(proposal: AcceptRequest, deadline: Instant, onAnswer: OnAnswer<Vote>): void;
+  accept(proposal: AcceptRequest, deadline: Instant, onResponse: OnResponse<Vote>): void;
   /** One page of the keys in some of the replica's partitions; refused if any record in it is in doubt. */
-  list(request: ListRequest, deadline: Instant, onAnswer: OnAnswer<ListAnswer>): void;
+  list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void;
   /** What the replica remembers of the changes in a bucket. */
-  log(request: LogRequest, deadline: Instant, onAnswer: OnAnswer<LogAnswer>): void;
+  log(request: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void;
 }

@@ -119,13 +119,13 @@ export interface Storage {
   close(): Promise<void>;
 }
 
-/** Large records are stored apart from their outlines, which can be read without them: `core/version/outlined.ts`. */
-export interface OutlineStorage extends Storage {
+/** Large records are stored apart from their outlines, which can be read without them: `core/version/metadata-record.ts`. */
+export interface MetadataStorage extends Storage {
   /** As `getMany`, but what is large comes as its outline. Those of `keys` that are in `whole` come whole. */
-  getOutlines(
+  getMetadata(
     keys: readonly Uint8Array[],
     whole?: ReadonlySet<Uint8Array>,
   ): Promise<readonly (Uint8Array | undefined)[]>;
   /** As `scan`, but what is large comes as its outline, and counts as large as that is. */
-  scanOutlines(range: ScanRange, bounds: ScanBounds): Promise<StoragePage>;
+  scanMetadata(range: ScanRange, bounds: ScanBounds): Promise<StoragePage>;
 }

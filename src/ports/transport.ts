@@ -1,10 +1,10 @@
-import type { Doubt } from "../core/answer.ts";
+import type { Doubt } from "../core/response.ts";
 import type { Address } from "../core/address.ts";
 import type { ByteWriter } from "../core/encoding/codec.ts";
 import type { Introduction } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Layout, Member } from "../core/layout/layout.ts";
-import type { Patience } from "../core/membership/suspicion.ts";
+import type { DetectorThresholds } from "../core/membership/failure-detector.ts";
 import type { Instant } from "./clock.ts";
 
 /** How a request to a peer ended. Only `not-sent` proves that the peer never saw it. */
@@ -18,7 +18,7 @@ export interface OutgoingRequest {
   /** Nobody waits for the answer after this. */
   readonly deadline: Instant;
   /** For what it may wait at a peer that is well. */
-  readonly waitsFor?: Patience | undefined;
+  readonly waitsFor?: DetectorThresholds | undefined;
   /** Appends the payload to the bytes that are sent next; called within `send`, at most once. */
   readonly encode: (writer: ByteWriter) => void;
   /** Called exactly once, perhaps within `send`. The payload belongs to the caller. */

@@ -1,17 +1,17 @@
 import { DEFAULT_BUCKET } from "../core/buckets/bucket.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
 import type { NodeId } from "../core/ids.ts";
-import { firstClusterDocument } from "../core/layout/cluster-document.ts";
-import type { ClusterDocument } from "../core/layout/cluster-document.ts";
-import type { DocumentChange } from "../core/layout/document-change.ts";
+import { firstClusterConfig } from "../core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { Member } from "../core/layout/layout.ts";
 
 /** The document of a cluster that begins with these machines, with these properties of the bucket `default`. */
-export function documentOf(
+export function clusterConfigOf(
   ids: readonly NodeId[],
   properties: Partial<BucketProperties> = {},
-): ClusterDocument {
-  const document = firstClusterDocument(ids.map(memberOf));
+): ClusterConfig {
+  const document = firstClusterConfig(ids.map(memberOf));
   const buckets = new Map(document.buckets);
   const usual = buckets.get(DEFAULT_BUCKET);
   if (usual !== undefined) buckets.set(DEFAULT_BUCKET, { ...usual, ...properties });
@@ -19,7 +19,7 @@ export function documentOf(
 }
 
 /** The change that makes the machine's node join, or stay if it is leaving. */
-export function additionOf({ id }: { readonly id: NodeId }): DocumentChange {
+export function additionOf({ id }: { readonly id: NodeId }): ConfigChange {
   return { kind: "add-member", member: memberOf(id) };
 }
 

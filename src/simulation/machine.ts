@@ -85,7 +85,7 @@ export class Machine {
   }
 
   /** The node holds all that it acknowledged; also true while it does not run. */
-  get isWhole(): boolean {
+  get isInSync(): boolean {
     return this.#node?.memberStatus?.resync === undefined;
   }
 

@@ -1,6 +1,6 @@
 import { assert } from "../core/assert.ts";
 import { ByteWriter } from "../core/encoding/codec.ts";
-import { claimsAsMember, isToldToStranger } from "../core/membership/refused-peer.ts";
+import { claimsAsMember, isToldToStranger } from "../core/membership/peer-rejection.ts";
 import type { Introduction } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Member } from "../core/layout/layout.ts";
@@ -106,7 +106,7 @@ export class InProcessTransport implements Transport, Host {
       const isFirst = arrivals === 1;
       const answer = { from: to, to: this.#self, leg: "answer", request: payload } as const;
       const reply: Parameters<RequestHandler>[1] = (encode) => {
-        if (isFirst) this.#carryAnswer({ ...answer, payload: encoded(encode) }, correlation);
+        if (isFirst) this.#carryResponse({ ...answer, payload: encoded(encode) }, correlation);
       };
       handler(payload, reply, link.own);
     });
@@ -251,7 +251,7 @@ export class InProcessTransport implements Transport, Host {
   }
 
   /** Runs at the peer; the node that asked may be gone by now. */
-  #carryAnswer(answer: Message, correlation: number): void {
+  #carryResponse(answer: Message, correlation: number): void {
     this.#modules.network.carry(answer, this.#self, (host) => {
       if (host === this) this.#receive(answer.from, correlation, answer.payload);
     });

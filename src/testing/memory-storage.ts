@@ -300,7 +300,7 @@ export class MemoryStorage implements Storage {
   reopen(): Promise<void> {
     if (this.#state === "abandoned") return never();
     if (this.#state === "closed") return Promise.reject(closed());
-    this.#reopening ??= this.#openAnew().finally(() => {
+    this.#reopening ??= this.#reopen().finally(() => {
       this.#reopening = undefined;
     });
     return this.#reopening;
@@ -314,8 +314,8 @@ export class MemoryStorage implements Storage {
     this.#modules.onClose();
   }
 
-  async #openAnew(): Promise<void> {
-    this.#checkRoom();
+  async #reopen(): Promise<void> {
+    this.#checkCapacity();
     this.#state = "shut";
     await Promise.allSettled(this.#underWay);
     await this.#pause("reopen");
@@ -323,7 +323,7 @@ export class MemoryStorage implements Storage {
     this.#state = "open";
   }
 
-  #checkRoom(): void {
+  #checkCapacity(): void {
     if (this.#modules.freeBytes() > 0) return;
     throw new StorageError("no-space", "the disk has no room to open");
   }

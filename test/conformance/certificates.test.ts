@@ -5,7 +5,7 @@ import { flagOf } from "../../src/core/config/config.ts";
 import { Certificates } from "../../src/node/io/certificates.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
-import { Authority } from "../support/processes/authority.ts";
+import { Authority } from "../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { needs } from "../support/needs.ts";
 

@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import type { Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
-import { stampOfMs } from "../../src/core/hlc.ts";
+import { timestampOfMs } from "../../src/core/hlc.ts";
 import { parseWriteId } from "../../src/core/ids.ts";
 import type { Certificates } from "../../src/node/io/certificates.ts";
 import type { HttpApi } from "../../src/node/io/http/http-api.ts";
@@ -39,7 +39,7 @@ async function turns(): Promise<void> {
 const OPERATIONS: Partial<Operations> = {
   write: async () => {
     await turns();
-    const version = { stamp: stampOfMs(5), writeId: parseWriteId("w") };
+    const version = { stamp: timestampOfMs(5), writeId: parseWriteId("w") };
     return { version, context: undefined, quorum };
   },
   read: () => turns().then(() => ABSENT),

@@ -4,9 +4,9 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
 import { hex, utf8 } from "../../src/core/encoding/bytes.ts";
 import { parsePeers } from "../../src/core/config/config.ts";
-import { stampOfMs } from "../../src/core/hlc.ts";
+import { timestampOfMs } from "../../src/core/hlc.ts";
 import { parseClusterId, parseKey, parseNodeId } from "../../src/core/ids.ts";
-import { firstClusterDocument } from "../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../src/core/layout/cluster-config.ts";
 import { parseRecordKey, recordKey, recordKeyPrefix } from "../../src/core/record-key.ts";
 import { decodeRecord } from "../../src/core/version/record.ts";
 import { unconfirmedBytes } from "../../src/core/version/unconfirmed.ts";
@@ -16,9 +16,12 @@ import { markForSalvage, openDatabase } from "../../src/node/io/level/database.t
 import { diesCompacting } from "../../src/node/io/level/level-child.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
-import { APART_BYTES_MIN, ApartStorage } from "../../src/node/store/apart-storage.ts";
+import {
+  SEPARATED_BYTES_MIN,
+  ValueSeparatingStorage,
+} from "../../src/node/store/value-separation.ts";
 import { Directory } from "../../src/node/store/directory.ts";
-import { rescue } from "../../src/node/resync/rescue.ts";
+import { salvageDatabase } from "../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../src/testing/memory-storage.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { SeededRng } from "../../src/testing/seeded-rng.ts";
@@ -26,11 +29,11 @@ import { putKeysOutOfOrder } from "../jepsen-like/nemesis/bit-rot.ts";
 import { addressOf, textOf, writeOf } from "../unit/node/support.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
-const LAYOUT = firstClusterDocument(parsePeers("n1=h:1,n2=h:2,n3=h:3")).layout;
+const LAYOUT = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")).layout;
 const OWNER = { clusterId: parseClusterId("c1"), nodeId: parseNodeId("n1") };
 /** Divisible by the number of runs that write them. */
 const COUNT = 1_998;
-const LEASE = stampOfMs(1_234);
+const LEASE = timestampOfMs(1_234);
 const VALUE = "v".repeat(300);
 const ALL = { after: recordKeyPrefix(0), before: recordKeyPrefix(256) };
 const PAGE = { entriesMax: 100_000, bytesMax: 64 * 1024 * 1024 };
@@ -51,7 +54,7 @@ function opened(options: { salvage?: boolean; nodeId?: string } = {}): Promise<L
     { data, salvage: options.salvage ?? false },
     {
       telemetry,
-      rescue,
+      rescue: salvageDatabase,
       ownership: (storage) => Directory.ownership({ ...OWNER, nodeId }, storage),
     },
   );
@@ -112,7 +115,11 @@ describe("a data directory that the system gives to nobody", () => {
       const file = join(data, "file");
       await writeFile(file, "");
       const path = kind === "a file" ? file : join(file, "deeper");
-      const modules = { telemetry, rescue, ownership: () => Promise.resolve("own" as const) };
+      const modules = {
+        telemetry,
+        rescue: salvageDatabase,
+        ownership: () => Promise.resolve("own" as const),
+      };
       await expect(openDatabase({ data: path, salvage: false }, modules)).rejects.toMatchObject({
         code: "directory-unusable",
         message: expect.stringContaining(path),
@@ -406,7 +413,7 @@ describe("whose it is", () => {
         ownership: (from) => Directory.ownership(OWNER, from),
         async rescue(parts) {
           await expect(opened()).rejects.toMatchObject({ code: "directory-in-use" });
-          return rescue(parts);
+          return salvageDatabase(parts);
         },
       },
     );
@@ -505,7 +512,7 @@ test("an older version of a key, from another part of the database, gives way to
     for (const { key, record } of order) {
       const from = await new MemoryDisk().open();
       await from.batch([{ key, value: record.bytes }], { sync: true });
-      await rescue({ from, to });
+      await salvageDatabase({ from, to });
     }
     const [bytes] = await to.getMany([older.key]);
     const record = decodeRecord(older.key, bytes ?? utf8(""));
@@ -514,14 +521,14 @@ test("an older version of a key, from another part of the database, gives way to
 });
 
 describe("records that stand apart from their outlines", () => {
-  const LARGE = "x".repeat(APART_BYTES_MIN);
+  const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
   const KEYS = Array.from({ length: 40 }, (_, i) => `large-${i}`);
 
   /** Each key has a newer value than at first. A few are small by now, and one is gone. */
   async function fillApart(): Promise<void> {
     await fill();
     for (const at of [1, 2]) {
-      const storage = new ApartStorage(await opened(), { isFinal: () => true });
+      const storage = new ValueSeparatingStorage(await opened(), { isFinal: () => true });
       const writes = KEYS.map((name, i) => {
         const { key, record } = writeOf(name, at === 2 && i < 5 ? "small" : `${LARGE}${at}`, at);
         return { key, value: record.bytes };
@@ -555,7 +562,7 @@ describe("records that stand apart from their outlines", () => {
   /** The entries of one large record: its outline and itself. */
   async function entriesOf(text: string, at: number): Promise<readonly [Entry, Entry]> {
     const disk = new MemoryDisk();
-    const storage = new ApartStorage(await disk.open(), { isFinal: () => true });
+    const storage = new ValueSeparatingStorage(await disk.open(), { isFinal: () => true });
     const { key, record } = writeOf("k", text, at);
     await storage.batch([{ key, value: record.bytes }], { sync: true });
     const [outline, value] = disk.entries();
@@ -574,7 +581,7 @@ describe("records that stand apart from their outlines", () => {
       const disk = new MemoryDisk();
       for (const [key, value] of entries) disk.overwrite(key, value);
       damage(disk);
-      await rescue({ from: await disk.open(), to, isPart });
+      await salvageDatabase({ from: await disk.open(), to, isPart });
     }
     const [bytes] = await to.getMany([addressOf("k")]);
     const record = bytes && decodeRecord(addressOf("k"), bytes);

@@ -176,8 +176,8 @@ test.each(["keys", "entries"])(
             ? await storage.scanKeys(range, size)
             : await storage.scan(range, { entriesMax: size, bytesMax: 2 ** 20 });
         const found = "keys" in page ? page.keys : page.entries.map(({ key }) => key);
-        const isWhole = found.map(utf8Text).join() === keys.slice(at, at + size).join();
-        states.add(page.damaged ? "damaged" : isWhole ? "whole" : "short");
+        const isComplete = found.map(utf8Text).join() === keys.slice(at, at + size).join();
+        states.add(page.damaged ? "damaged" : isComplete ? "whole" : "short");
       }
       expect([size, ...[...states].toSorted()]).toEqual([size, "damaged", "whole"]);
     }

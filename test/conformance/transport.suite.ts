@@ -21,7 +21,7 @@ export interface TransportWorld {
   close(): Promise<void>;
 }
 
-type SendAnswer = Parameters<RequestHandler>[1];
+type SendResponse = Parameters<RequestHandler>[1];
 
 const ONE = parseNodeId("n1");
 const TWO = parseNodeId("n2");
@@ -38,7 +38,7 @@ export function transportSuite(
     let world: TransportWorld;
     let one: Transport;
     /** Requests that n2 has and has not answered. */
-    let held: { payload: Uint8Array; answer: SendAnswer }[];
+    let held: { payload: Uint8Array; answer: SendResponse }[];
 
     beforeEach(async () => {
       world = await makeWorld([ONE, TWO], LIMITS);

@@ -10,7 +10,7 @@ import { InProcessNetwork } from "../../src/testing/in-process-network.ts";
 import { InProcessTransport } from "../../src/testing/in-process-transport.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../src/testing/virtual-clock.ts";
-import { Authority } from "../support/processes/authority.ts";
+import { Authority } from "../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { needs } from "../support/needs.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";

@@ -4,7 +4,7 @@ import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { openBrowser } from "../support/browser.ts";
 import { needs } from "../support/needs.ts";
-import { Authority } from "../support/processes/authority.ts";
+import { Authority } from "../support/processes/certificate-authority.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";

@@ -1,7 +1,7 @@
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { Agent, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { Authority } from "../support/processes/authority.ts";
+import { Authority } from "../support/processes/certificate-authority.ts";
 import { startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";

@@ -6,7 +6,7 @@ import { startFront } from "../support/front/front.ts";
 import { NGINX } from "../support/front/front-programs.ts";
 import { NODE_NAMES, tlsEdits } from "../support/front/tls-edits.ts";
 import { needs } from "../support/needs.ts";
-import { Authority } from "../support/processes/authority.ts";
+import { Authority } from "../support/processes/certificate-authority.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { healthyStatus } from "../support/processes/healthy.ts";

@@ -7,11 +7,11 @@ import {
 } from "../../src/checker/check-all.ts";
 import type { Checker, Operation } from "../../src/checker/history.ts";
 import { linearizableRegister } from "../../src/checker/linearizable/linearizable-register.ts";
-import { expiry } from "../../src/checker/promises/expiry.ts";
-import type { Deciding } from "../../src/checker/promises/expiry.ts";
-import { oneDocument } from "../../src/checker/promises/one-document.ts";
-import { lostSiblings } from "../../src/checker/promises/lost-siblings.ts";
-import { monotonicReads } from "../../src/checker/promises/monotonic-reads.ts";
+import { expiry } from "../../src/checker/guarantees/expiry.ts";
+import type { Deciding } from "../../src/checker/guarantees/expiry.ts";
+import { oneConfig } from "../../src/checker/guarantees/one-config.ts";
+import { lostSiblings } from "../../src/checker/guarantees/lost-siblings.ts";
+import { monotonicReads } from "../../src/checker/guarantees/monotonic-reads.ts";
 import { monotonicWrites } from "../../src/checker/sessions/monotonic-writes.ts";
 import { sessionMonotonicReads } from "../../src/checker/sessions/session-monotonic-reads.ts";
 import { writesFollowReads } from "../../src/checker/sessions/writes-follow-reads.ts";
@@ -51,7 +51,7 @@ export function checkersOf(world: World): readonly Checker[] {
       .filter((it) => it !== writesFollowReads || !mayLoseReads(scenario))
       .filter((it) => !LOST_IN_BACKGROUND.includes(it) || scenario.changesReadRepair !== true)
       .map((it) => byClocks.get(it) ?? it),
-    oneDocument,
+    oneConfig,
     ...(scenario.siblings === undefined ? [judged] : []),
     // Two replicas may mint one attempt under one stamp. Where clocks are judged, each may give it an expiry of its own.
     ...(scenario.siblings !== undefined && !isGuarded(scenario) ? [ofEachSibling(judged)] : []),

@@ -8,12 +8,12 @@ import { Workload } from "./clients/workload.ts";
 import { LoneFaults } from "./nemesis/lone-faults.ts";
 import { Nemesis } from "./nemesis/nemesis.ts";
 import { BucketOwner } from "./operators/bucket-owner.ts";
-import { Followers } from "./operators/followers.ts";
+import { Followers } from "./operators/subscribers.ts";
 import { Scaler } from "./operators/scaler.ts";
 import { Steward } from "./operators/steward.ts";
 import { Upgrade } from "./operators/upgrade.ts";
 import { checkCaughtUp } from "./recovery/caught-up.ts";
-import { heal, HEAL_MS_MAX, isWhole, repairRotten } from "./recovery/heal.ts";
+import { heal, HEAL_MS_MAX, isHealed, repairRotten } from "./recovery/heal.ts";
 import { checkWhole, readLast } from "./recovery/liveness.ts";
 import { readEverywhere } from "./recovery/replicas.ts";
 import { isStrong, keysOf } from "./scenario/scenario.ts";
@@ -51,7 +51,7 @@ export async function simulate(
   const world = new World(scenario, { trace, former });
   const { time, machines, sometimes } = world;
   for (const machine of machines) machine.start();
-  await time.runUntil(() => isWhole(world), { withinMs: HEAL_MS_MAX });
+  await time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
   const nemesis = scenario.loneFaults === true ? new LoneFaults(world) : new Nemesis(world);
   const steward = new Steward(world);
   const owner = new BucketOwner(world);
@@ -69,7 +69,7 @@ export async function simulate(
   await owner.end();
   await steward.end();
   // Peers may still be dialling the node that joined last.
-  await time.runUntil(() => isWhole(world), { withinMs: HEAL_MS_MAX });
+  await time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
   // A node may have become whole when a request that was lost long ago ran out. Its peer is suspect until the next
   // heartbeat.
   if (scenario.joiners !== undefined) await time.advance(2 * scenario.heartbeatEveryMs);

@@ -1,5 +1,5 @@
 import { cursorText } from "../../src/core/changes/change-cursor.ts";
-import { NO_STAMP } from "../../src/core/hlc.ts";
+import { NO_TIMESTAMP } from "../../src/core/hlc.ts";
 import {
   BUCKET_NAME_LENGTH_MAX,
   KEY_BYTES_MAX,
@@ -31,9 +31,9 @@ export function longestChangesRequest({
     { followed: { bucket, prefix }, document, members: ids },
     {
       since: 1,
-      fence: NO_STAMP,
+      fence: NO_TIMESTAMP,
       members: new Map(ids.map((id) => [id, { directory: "0".repeat(16), number: 1 }])),
-      anew: { fence: NO_STAMP, after: prefix, hasCopy: true },
+      anew: { fence: NO_TIMESTAMP, after: prefix, hasCopy: true },
     },
   );
   const query = `prefix=${"%ff".repeat(KEY_BYTES_MAX)}&since=${cursor}&values`;

@@ -1,5 +1,5 @@
 import { countersOf, meets } from "../indexed/collection-history.ts";
-import type { AnsweredRead } from "../indexed/collection-history.ts";
+import type { CompletedRead } from "../indexed/collection-history.ts";
 import type { Addition } from "../collection-operation.ts";
 import { Evidence } from "../evidence.ts";
 import type { Finding, History } from "../history.ts";
@@ -40,7 +40,7 @@ function checkRead(
     read: { operation, value },
     effective,
     evidence,
-  }: { read: AnsweredRead<number>; effective: readonly Amount[]; evidence: Evidence },
+  }: { read: CompletedRead<number>; effective: readonly Amount[]; evidence: Evidence },
 ): void {
   let certain = 0;
   const pending: number[] = [];

@@ -1,5 +1,5 @@
 import { meets } from "../indexed/collection-history.ts";
-import type { AnsweredRead, CollectionHistory } from "../indexed/collection-history.ts";
+import type { CompletedRead, CollectionHistory } from "../indexed/collection-history.ts";
 import type { Addition, CollectionOperation, CollectionRead } from "../collection-operation.ts";
 
 /** A read that does not show an element, and an earlier operation that had told that the element is there. */
@@ -73,7 +73,7 @@ export function elementsOf(
   return [...elements.values()];
 }
 
-type Reads = readonly AnsweredRead<readonly string[]>[];
+type Reads = readonly CompletedRead<readonly string[]>[];
 
 /** The last read that can be expected to show the element and does not, unless a later read shows it. */
 export function lastAbsence(element: SetElement, reads: Reads): Absence | undefined {

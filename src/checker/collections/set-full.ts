@@ -1,5 +1,5 @@
 import { setsOf } from "../indexed/collection-history.ts";
-import type { AnsweredRead } from "../indexed/collection-history.ts";
+import type { CompletedRead } from "../indexed/collection-history.ts";
 import { Evidence } from "../evidence.ts";
 import type { AnyOperation, Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
@@ -39,7 +39,7 @@ export function setFull(history: History): Finding {
   return evidence.finding(tally.text);
 }
 
-type Read = AnsweredRead<readonly string[]>;
+type Read = CompletedRead<readonly string[]>;
 
 /** What is wrong with one element. */
 interface Broken {

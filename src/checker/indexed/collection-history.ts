@@ -1,7 +1,7 @@
 import type { Addition, CollectionOperation, CollectionRead } from "../collection-operation.ts";
 
 /** A read that was answered, with what it was answered. */
-export interface AnsweredRead<T> {
+export interface CompletedRead<T> {
   readonly operation: CollectionRead;
   readonly value: T;
 }
@@ -11,7 +11,7 @@ export interface CollectionHistory<A, T> {
   readonly key: string;
   readonly additions: readonly (Addition & { readonly value: A })[];
   /** In the order of their calls. */
-  readonly reads: readonly AnsweredRead<T>[];
+  readonly reads: readonly CompletedRead<T>[];
 }
 
 type Sets = readonly CollectionHistory<string, readonly string[]>[];
@@ -40,7 +40,7 @@ function collections<A extends Addition["value"], T extends CollectionRead["valu
 ): readonly CollectionHistory<A, T>[] {
   const byKey = new Map<
     string,
-    { key: string; additions: (Addition & { value: A })[]; reads: AnsweredRead<T>[] }
+    { key: string; additions: (Addition & { value: A })[]; reads: CompletedRead<T>[] }
   >();
   for (const operation of operations.toSorted((a, b) => a.call - b.call)) {
     const { key } = operation;

@@ -15,7 +15,7 @@ import type { LogicalWrite, WritesOfKey } from "./logical-writes.ts";
  *
  * A write that was attempted once keeps its identity, and so does a write whose stamp nobody was told.
  */
-export function incarnationsApart(
+export function splitIncarnations(
   history: History,
   writes: ReadonlyMap<string, WritesOfKey>,
 ): History {
@@ -40,21 +40,21 @@ export function incarnationsApart(
 }
 
 function isSplit(write: LogicalWrite): boolean {
-  if (write.attempts.length < 2 && (mintsOnce(write) || write.stamps.size < 2)) return false;
-  for (const stamp of write.stamps) if (stamp !== undefined) return true;
+  if (write.attempts.length < 2 && (assignsOnce(write) || write.timestamps.size < 2)) return false;
+  for (const stamp of write.timestamps) if (stamp !== undefined) return true;
   return false;
 }
 
 /** Whether each attempt mints one version at most. Where siblings are kept, two replicas may mint the same attempt. */
-function mintsOnce({ attempts }: LogicalWrite): boolean {
+function assignsOnce({ attempts }: LogicalWrite): boolean {
   return attempts.every(({ causality }) => causality === undefined);
 }
 
 function* attemptsOf(split: ReadonlyMap<string, WritesOfKey>): Generator<Operation> {
   for (const writes of split.values()) {
     for (const [version, write] of writes) {
-      for (const stamp of write.stamps) {
-        for (const attempt of mintersOf(write, stamp)) {
+      for (const stamp of write.timestamps) {
+        for (const attempt of sequencersOf(write, stamp)) {
           const named = { ...renamed(attempt, split), version: nameOf(version, stamp) };
           yield attempt.found === undefined ? named : { ...named, found: undefined };
         }
@@ -64,9 +64,9 @@ function* attemptsOf(split: ReadonlyMap<string, WritesOfKey>): Generator<Operati
 }
 
 /** The attempts that may have minted an incarnation. */
-function mintersOf(write: LogicalWrite, stamp: number | undefined): readonly Operation[] {
+function sequencersOf(write: LogicalWrite, stamp: number | undefined): readonly Operation[] {
   const claims = write.stampedBy(stamp);
-  const others = mintsOnce(write) ? write.unstamped : write.effective;
+  const others = assignsOnce(write) ? write.unstamped : write.effective;
   if (claims.length > 0) {
     const call = Math.min(...claims.map((it) => it.call));
     return [...claims, ...others.filter((it) => it.call < call).map(inDoubt)];

@@ -1,7 +1,7 @@
 import type { CollectionOperation } from "../collection-operation.ts";
-import type { DocumentHistory } from "../document-history.ts";
+import type { ConfigHistory } from "../config-history.ts";
 import type { History, Operation, ReplicaState } from "../history.ts";
-import { incarnationsApart } from "./incarnations.ts";
+import { splitIncarnations } from "./incarnations.ts";
 import { KeyHistory } from "./key-history.ts";
 import { logicalWrites } from "./logical-writes.ts";
 import type { WritesOfKey } from "./logical-writes.ts";
@@ -19,7 +19,7 @@ export class IndexedHistory implements History {
   readonly tellsExpired: boolean;
   readonly collections: readonly CollectionOperation[];
   readonly n: number | undefined;
-  readonly documents: DocumentHistory | undefined;
+  readonly documents: ConfigHistory | undefined;
   readonly writes: ReadonlyMap<string, WritesOfKey>;
   readonly keys = new Map<string, KeyHistory>();
   #siblings: readonly SiblingHistory[] | undefined;
@@ -33,7 +33,7 @@ export class IndexedHistory implements History {
     this.n = history.n;
     this.documents = history.documents;
     this.writes = logicalWrites(history);
-    const { operations, replicas } = incarnationsApart(history, this.writes);
+    const { operations, replicas } = splitIncarnations(history, this.writes);
     const expiries = firstExpiries(operations);
     for (const operation of operations) {
       if (this.tellsExpired || !mayBeExpired(operation, expiries))

@@ -30,10 +30,10 @@ export class LogicalWrite {
   }
 
   /** All stamps that anybody was told, in no particular order. */
-  get stamps(): ReadonlySet<number | undefined> {
-    const stamps = new Set(this.sighted);
-    for (const { stamp } of this.effective) if (stamp !== undefined) stamps.add(stamp);
-    return stamps;
+  get timestamps(): ReadonlySet<number | undefined> {
+    const timestamps = new Set(this.sighted);
+    for (const { stamp } of this.effective) if (stamp !== undefined) timestamps.add(stamp);
+    return timestamps;
   }
 
   /** Stamps that were seen although no effective attempt was told them. */

@@ -1,5 +1,5 @@
 import type { History, Operation, SeenSibling } from "../history.ts";
-import { learnsFrom } from "./version-history.ts";
+import { queriesFrom } from "./version-history.ts";
 
 /**
  * The siblings that were seen together: those that a get was shown, or those that all replicas
@@ -244,7 +244,7 @@ export class SiblingHistory {
   #overwrote(write: SiblingWrite, { version, dot }: SeenSibling): boolean {
     const other = this.writes.get(version);
     if (other === undefined || !write.overwrites || !other.sync) return false;
-    const needed = Math.max(...write.attempts.map(learnsFrom));
+    const needed = Math.max(...write.attempts.map(queriesFrom));
     return other.gets.some(
       ({ end = Infinity, r, causality }) =>
         end < write.call &&

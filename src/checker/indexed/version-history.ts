@@ -23,8 +23,8 @@ export class VersionHistory {
   ackedBy: Operation | undefined;
   /** W of that acknowledgement: at least this many replicas hold the version or something newer. */
   w = 0;
-  /** The greatest {@link learnsFrom} of its attempts, because any of them may have minted it. */
-  learnsFrom = 0;
+  /** The greatest {@link queriesFrom} of its attempts, because any of them may have minted it. */
+  queriesFrom = 0;
   /** No attempt renounced durability. What power loss may take is not promised to be seen again. */
   sync = true;
   stamp: number | undefined;
@@ -49,14 +49,14 @@ export class VersionHistory {
       this.call = call;
     }
     this.effective += 1;
-    this.learnsFrom = Math.max(this.learnsFrom, learnsFrom(operation));
+    this.queriesFrom = Math.max(this.queriesFrom, queriesFrom(operation));
     if (operation.durability === "async") this.sync = false;
     if (outcome === "ok" && (end ?? Infinity) < this.ackedAt) {
       this.ackedAt = end ?? Infinity;
       this.ackedBy = operation;
       this.w = w;
     }
-    this.#tellStamp(operation);
+    this.#reportTimestamp(operation);
   }
 
   /**
@@ -84,7 +84,7 @@ export class VersionHistory {
   read(operation: Operation): void {
     this.#seen = undefined;
     this.reads.push(operation);
-    this.#tellStamp(operation);
+    this.#reportTimestamp(operation);
   }
 
   hold(record: ReplicaRecord): void {
@@ -96,7 +96,7 @@ export class VersionHistory {
     this.stamp ??= stamp;
   }
 
-  #tellStamp(operation: Operation): void {
+  #reportTimestamp(operation: Operation): void {
     if (this.stamp !== undefined || operation.stamp === undefined) return;
     this.stamp = operation.stamp;
     this.stampedBy = operation;
@@ -118,7 +118,7 @@ export function isMajority({ n, r }: Operation): boolean {
  * attempt to be certain to meet it: L + W > N with L = max(R, N + 1 − R). Infinity: no W suffices, the
  * request asks for R + W ≤ N and may learn from fewer than L.
  */
-export function learnsFrom({ n, r, w }: Operation): number {
+export function queriesFrom({ n, r, w }: Operation): number {
   return r + w > n ? Math.min(r, n + 1 - r) : Infinity;
 }
 
@@ -128,5 +128,5 @@ export function learnsFrom({ n, r, w }: Operation): number {
  * not have been acknowledged in turn, because it minted after it had learned.
  */
 export function precedes(earlier: VersionHistory, later: VersionHistory): boolean {
-  return earlier.sync && earlier.surelyAckedAt < later.call && earlier.w >= later.learnsFrom;
+  return earlier.sync && earlier.surelyAckedAt < later.call && earlier.w >= later.queriesFrom;
 }

@@ -1,6 +1,6 @@
 import { closeUnknown } from "./close-unknown.ts";
 import { Evidence } from "../evidence.ts";
-import { forgottenAttempts } from "../searches/forgotten-attempts.ts";
+import { evictedAttempts } from "../searches/evicted-attempts.ts";
 import type { Finding, History, Operation } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 import type { KeyHistory } from "../indexed/key-history.ts";
@@ -114,7 +114,7 @@ function operationsOf(key: KeyHistory): readonly Operation[] {
     const { stamp } = version;
     const write = { ...asWrite(written), call, end, outcome, stamp, expiresAt } as const;
     // They get no version: all that anybody saw of them is that the key held nothing.
-    const earlier = forgottenAttempts(version, key).map((it) => ({ ...it, version: undefined }));
+    const earlier = evictedAttempts(version, key).map((it) => ({ ...it, version: undefined }));
     return [write, ...earlier.map(asWrite)];
   });
   const reads = key.reads.map(({ operation }) => operation);

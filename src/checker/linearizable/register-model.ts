@@ -1,4 +1,4 @@
-import { GRANULARITY } from "../promises/expiry.ts";
+import { GRANULARITY } from "../guarantees/expiry.ts";
 import type { Operation, Present } from "../history.ts";
 
 /** What a register holds, as a number; below 0: it was never written. */
@@ -92,11 +92,11 @@ export class RegisterModel {
 
   /** The writes whose stamps are known, in the order of the stamps. */
   stamped(): readonly number[] {
-    const stampOf = (index: number): number => this.#operations[index]?.stamp ?? NaN;
+    const timestampOf = (index: number): number => this.#operations[index]?.stamp ?? NaN;
     const known = [...this.#operations.keys()].filter(
-      (index) => !this.isLook(index) && !Number.isNaN(stampOf(index)),
+      (index) => !this.isLook(index) && !Number.isNaN(timestampOf(index)),
     );
-    return known.sort((a, b) => stampOf(a) - stampOf(b));
+    return known.sort((a, b) => timestampOf(a) - timestampOf(b));
   }
 
   versionOf(index: number): Held {

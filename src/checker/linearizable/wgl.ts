@@ -53,8 +53,8 @@ export function linearize(
   const model = new RegisterModel(operations, clockAhead);
   const stamped = model.stamped();
   if (stamped.length > 1) {
-    const byStamps = new Search(operations, { model, stamped }).run(stepsMax);
-    if (byStamps.verdict === "true") return byStamps;
+    const byTimestamps = new Search(operations, { model, stamped }).run(stepsMax);
+    if (byTimestamps.verdict === "true") return byTimestamps;
   }
   return new Search(operations, { model, stamped: [] }).run(stepsMax);
 }

@@ -22,13 +22,13 @@ export function* missedWrites(
   acknowledgements: readonly Acknowledgement[],
 ): Generator<MissedWrite> {
   const calls = new Peaks<Acknowledgement>();
-  const stamps = new Peaks<Acknowledgement>();
+  const timestamps = new Peaks<Acknowledgement>();
   let next = 0;
   for (const read of reads) {
     const { operation, version } = read;
     for (let ack = acknowledgements[next]; ack !== undefined; ack = acknowledgements[++next]) {
       if (!((ack.by.end ?? Infinity) < operation.call)) break;
-      note(ack, { calls, stamps });
+      note(ack, { calls, timestamps });
     }
     const reach = operation.n - operation.r + 1;
     const later = version.sync ? calls.highest({ reach, floor: version.w }) : undefined;
@@ -37,7 +37,7 @@ export function* missedWrites(
       continue;
     }
     const stamp = operation.stamp ?? version.stamp;
-    const greater = stamps.highest({ reach, floor: Infinity });
+    const greater = timestamps.highest({ reach, floor: Infinity });
     if (greater !== undefined && stamp !== undefined && greater.height > stamp) {
       yield { read, write: greater.by, older: "by-stamps" };
     }
@@ -46,8 +46,11 @@ export function* missedWrites(
 
 type AckPeaks = Peaks<Acknowledgement>;
 
-function note(ack: Acknowledgement, { calls, stamps }: { calls: AckPeaks; stamps: AckPeaks }) {
+function note(
+  ack: Acknowledgement,
+  { calls, timestamps }: { calls: AckPeaks; timestamps: AckPeaks },
+) {
   const { version, by } = ack;
-  calls.note({ reach: by.w, floor: version.learnsFrom }, version.call, ack);
-  if (version.stamp !== undefined) stamps.note({ reach: by.w, floor: 0 }, version.stamp, ack);
+  calls.note({ reach: by.w, floor: version.queriesFrom }, version.call, ack);
+  if (version.stamp !== undefined) timestamps.note({ reach: by.w, floor: 0 }, version.stamp, ack);
 }

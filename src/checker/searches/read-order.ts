@@ -25,18 +25,18 @@ export function checkReadOrder(reads: Reads, evidence: Evidence): void {
  * Compares each get with the greatest stamp, and with the version written last, among the gets that ended before it.
  */
 function checkPairs({ key, byCall, byEnd }: Reads, evidence: Evidence): void {
-  const stamps = new Peaks<Read>();
+  const timestamps = new Peaks<Read>();
   const calls = new Peaks<Read>();
   let next = 0;
   for (const read of byCall) {
     const { operation, version } = read;
     for (let ended = byEnd[next]; ended !== undefined; ended = byEnd[++next]) {
       if (!((ended.operation.end ?? Infinity) < operation.call)) break;
-      if (ended.version.sync) noteSeen(ended, stamps, calls);
+      if (ended.version.sync) noteSeen(ended, timestamps, calls);
     }
     evidence.examine();
     const stamp = operation.stamp ?? version.stamp;
-    const greater = stamps.highest({ reach: operation.n - operation.r + 1, floor: Infinity });
+    const greater = timestamps.highest({ reach: operation.n - operation.r + 1, floor: Infinity });
     if (greater !== undefined && stamp !== undefined && greater.height > stamp) {
       wentBack(key, { earlier: greater.by, later: read }, evidence);
       continue;
@@ -49,12 +49,12 @@ function checkPairs({ key, byCall, byEnd }: Reads, evidence: Evidence): void {
   }
 }
 
-function noteSeen(read: Read, stamps: Peaks<Read>, calls: Peaks<Read>): void {
+function noteSeen(read: Read, timestamps: Peaks<Read>, calls: Peaks<Read>): void {
   const { operation, version } = read;
   const stamp = operation.stamp ?? version.stamp;
-  if (stamp !== undefined) stamps.note({ reach: operation.r, floor: 0 }, stamp, read);
+  if (stamp !== undefined) timestamps.note({ reach: operation.r, floor: 0 }, stamp, read);
   if (isMajority(operation)) {
-    calls.note({ reach: 0, floor: version.learnsFrom }, version.call, read);
+    calls.note({ reach: 0, floor: version.queriesFrom }, version.call, read);
   }
 }
 

@@ -1,5 +1,5 @@
 import { Evidence } from "../evidence.ts";
-import { checkFollowers } from "../searches/followers.ts";
+import { checkDependentWrites } from "../searches/dependent-writes.ts";
 import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 
@@ -13,7 +13,7 @@ export function monotonicWrites(history: History): Finding {
   for (const key of indexed(history).keys.values()) {
     for (const { acknowledgements, wrote } of key.sessions) {
       const known = acknowledgements.map((ack) => ({ ...ack, reach: ack.by.w }));
-      checkFollowers(key, { known, wrote }, evidence);
+      checkDependentWrites(key, { known, wrote }, evidence);
     }
   }
   return evidence.finding();

@@ -1,5 +1,5 @@
 import { Evidence } from "../evidence.ts";
-import { checkFollowers } from "../searches/followers.ts";
+import { checkDependentWrites } from "../searches/dependent-writes.ts";
 import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 
@@ -17,7 +17,7 @@ export function writesFollowReads(history: History): Finding {
         by: operation,
         reach: operation.r,
       }));
-      checkFollowers(key, { known, wrote }, evidence);
+      checkDependentWrites(key, { known, wrote }, evidence);
     }
   }
   return evidence.finding();

@@ -6,7 +6,7 @@ import { BEGIN, END_BYTES, manifestPlace } from "./frame.ts";
 import type { Place } from "./frame.ts";
 import { FORMAT, manifestOf } from "./manifest.ts";
 import type { Block, Manifest } from "./manifest.ts";
-import { sha256Of, unpack } from "./packing.ts";
+import { sha256Of, decompress } from "./compression.ts";
 
 /** A million blocks take less. */
 const MANIFEST_BYTES_MAX = 512 * 1024 * 1024;
@@ -61,7 +61,7 @@ export class BackupFile implements AsyncDisposable {
   /** The rows of a block. @throws Damaged */
   async rowsOf(block: Block): Promise<readonly string[]> {
     const packed = await this.check(block);
-    const text = await unpack(packed, BLOCK_BYTES_MAX).catch((error: unknown) => {
+    const text = await decompress(packed, BLOCK_BYTES_MAX).catch((error: unknown) => {
       throw new Damaged(`'${this.path}' cannot be unpacked: ${String(error)}`);
     });
     return text.toString().trimEnd().split("\n");
@@ -118,7 +118,7 @@ async function manifestIn(path: string, { handle, bytes }: OpenFile): Promise<Ma
     throw new Damaged(`'${path}' is damaged: bytes are missing in its middle`);
   }
   const packed = await read(path, handle, place);
-  const text = sha256Of(packed) === place.sha256 && (await unpack(packed, MANIFEST_BYTES_MAX));
+  const text = sha256Of(packed) === place.sha256 && (await decompress(packed, MANIFEST_BYTES_MAX));
   const manifest = text === false ? undefined : manifestOf(JSON.parse(text.toString()));
   if (manifest === undefined) throw new Damaged(`'${path}' is damaged: its manifest is unreadable`);
   if (manifest.format <= FORMAT) return manifest;

@@ -4,7 +4,7 @@ import type { Sink } from "../rows/sink.ts";
 import { BEGIN, endOf } from "./frame.ts";
 import type { Place } from "./frame.ts";
 import type { Block, Manifest } from "./manifest.ts";
-import { pack, sha256Of } from "./packing.ts";
+import { compress, sha256Of } from "./compression.ts";
 
 /** Of text, in characters: small enough to go on in the middle, and large enough to pack well. */
 const BLOCK_LENGTH = 4 * 1024 * 1024;
@@ -50,7 +50,7 @@ export class BackupWriter {
   async finish(about: Omit<Manifest, "blocks">): Promise<number> {
     await this.#end();
     await this.#before;
-    const manifest = await pack(`${JSON.stringify({ ...about, blocks: this.#blocks })}\n`);
+    const manifest = await compress(`${JSON.stringify({ ...about, blocks: this.#blocks })}\n`);
     await this.#append(endOf(await this.#place(manifest)));
     return this.#at;
   }
@@ -65,7 +65,7 @@ export class BackupWriter {
   }
 
   async #write(lines: readonly string[], kind: Kind): Promise<void> {
-    const packed = await pack(lines.join(""));
+    const packed = await compress(lines.join(""));
     const place = await this.#place(packed);
     this.#blocks.push({ ...place, ...kind, rows: lines.length });
   }

@@ -23,7 +23,7 @@ export interface Copied extends Omit<BucketCopy, "properties"> {
   /** Whatever was acknowledged by then is in the copy. */
   readonly fromMs: number;
   /** Why it is whole although the earlier backup has a cursor. */
-  readonly whyWhole?: string | undefined;
+  readonly fullCopyReason?: string | undefined;
 }
 
 /**
@@ -35,7 +35,7 @@ export class BucketCopier {
   readonly #modules: CopyModules;
   #cursor: string | undefined;
   /** All keys were listed, not only changes. */
-  #isWhole = false;
+  #isFullCopy = false;
   #listedMs = 0;
   #rows = 0;
 
@@ -58,17 +58,17 @@ export class BucketCopier {
       if (!hasCode(error, "cursor-too-old", "cursor-invalid", "changes-off")) throw error;
       await this.#list();
       // The node's advice is for subscribers; an operator must not read it as "discard your backup".
-      const whyWhole = error.message.replace(/: [^:]*without a cursor$/, "");
-      return { ...(await this.#finish()), whyWhole };
+      const fullCopyReason = error.message.replace(/: [^:]*without a cursor$/, "");
+      return { ...(await this.#finish()), fullCopyReason };
     }
   }
 
   async #finish(): Promise<Copied> {
     // A bucket that was removed while it was listed may be there again.
-    if (this.#cursor === undefined && !this.#isWhole) await this.#list();
+    if (this.#cursor === undefined && !this.#isFullCopy) await this.#list();
     const since = this.#cursor;
     const followed = since === undefined ? { fromMs: this.#listedMs } : await this.#follow(since);
-    return { isWhole: this.#isWhole, rows: this.#rows, ...followed };
+    return { isWhole: this.#isFullCopy, rows: this.#rows, ...followed };
   }
 
   async #list(): Promise<void> {
@@ -88,7 +88,7 @@ export class BucketCopier {
     for await (const { entries } of client.list(options)) {
       for (const entry of entries) await this.#add(entry.key, contentsOf(entry));
     }
-    this.#isWhole = true;
+    this.#isFullCopy = true;
   }
 
   /** @returns undefined when the bucket cannot be followed */

@@ -46,7 +46,7 @@ export async function createBackup(
   const copies = await copying.finish();
   for (const copy of earlier === undefined ? [] : copies) {
     const cursor = earlier && cursorIn(earlier, copy.properties.name);
-    if (copy.copied.isWhole) await onNote(whyWhole(copy, cursor));
+    if (copy.copied.isWhole) await onNote(fullCopyReason(copy, cursor));
   }
   const fromMs = Math.min(listedMs, ...copies.map(({ copied }) => copied.fromMs));
   const about = {
@@ -126,14 +126,14 @@ function cursorIn({ last }: Chain, bucket: string): string | undefined {
   return last.manifest.buckets.find(({ properties }) => properties.name === bucket)?.cursor;
 }
 
-function whyWhole({ properties, copied }: Copy, cursor: string | undefined): string {
+function fullCopyReason({ properties, copied }: Copy, cursor: string | undefined): string {
   const { name, changes } = properties;
   const why =
     changes !== "on"
       ? `it does not remember changes: kv bucket set ${name} --changes on makes it`
       : cursor === undefined
         ? "the earlier backup does not say where its changes go on"
-        : `its changes since the earlier backup cannot be told (${copied.whyWhole})`;
+        : `its changes since the earlier backup cannot be told (${copied.fullCopyReason})`;
   return `bucket '${name}' is copied whole: ${why}`;
 }
 
@@ -143,7 +143,7 @@ function neededBy(copies: readonly Copy[], earlier: Chain | undefined): readonly
   const begins = copies
     .filter(({ copied }) => !copied.isWhole)
     .map(({ properties }) =>
-      wholeAt(
+      fullBackupAt(
         files.map(({ manifest }) => manifest),
         properties.name,
       ),
@@ -155,7 +155,10 @@ function neededBy(copies: readonly Copy[], earlier: Chain | undefined): readonly
 }
 
 /** The last of these backups in which the bucket is whole. */
-export function wholeAt(manifests: readonly Pick<Manifest, "buckets">[], bucket: string): number {
+export function fullBackupAt(
+  manifests: readonly Pick<Manifest, "buckets">[],
+  bucket: string,
+): number {
   const at = manifests.findLastIndex(({ buckets }) =>
     buckets.some(({ properties, isWhole }) => properties.name === bucket && isWhole),
   );

@@ -1,4 +1,4 @@
-import { plainMember } from "./packing.ts";
+import { plainMember } from "./compression.ts";
 
 /**
  * A backup is one gzip file of JSON lines, so that any tool can read it: a first line that names the format, the rows in

@@ -4,7 +4,7 @@ import type { Entry, Fields } from "../rows/reading/entry.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { Damaged } from "./backup-file.ts";
 import type { Chain } from "./chain.ts";
-import { wholeAt } from "./create.ts";
+import { fullBackupAt } from "./create.ts";
 import { RowNumbers } from "./row-numbers.ts";
 import type { Block } from "./manifest.ts";
 
@@ -44,7 +44,7 @@ export class LatestRows {
         .filter(({ properties }) => buckets.includes(properties.name))
         .map(({ properties: { name } }) => [
           name,
-          wholeAt(
+          fullBackupAt(
             files.map(({ manifest }) => manifest),
             name,
           ),

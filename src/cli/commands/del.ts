@@ -7,7 +7,7 @@ import type { WriteFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Exits } from "../exits.ts";
 import type { Shell } from "../shell.ts";
-import { tellWritten, underWriteId } from "../output/written.ts";
+import { reportWritten, underWriteId } from "../output/written.ts";
 
 export function addDel(program: KvCommand, shell: Shell, exits: Exits): void {
   const command = program
@@ -33,7 +33,7 @@ export function addDel(program: KvCommand, shell: Shell, exits: Exits): void {
       const written = await underWriteId(flags, (identity) =>
         client.delete(key, { ...options, ...identity }),
       );
-      await tellWritten(output, { bucket, key, written, note: `deleted ${keyName(key)}` });
+      await reportWritten(output, { bucket, key, written, note: `deleted ${keyName(key)}` });
       return EXIT.ok;
     }),
   );

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
-import type { Found } from "../../client/answers/reading.ts";
+import type { Found } from "../../client/responses/reading.ts";
 import { utf8Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";

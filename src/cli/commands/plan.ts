@@ -6,7 +6,7 @@ import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { nodeIds, peers, replicaCounts, weights, zones } from "../member/arguments.ts";
 import type { Pairs } from "../member/arguments.ts";
-import { look } from "../status/follow.ts";
+import { look } from "../status/wait-for-rebalance.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import { makePlan, planned } from "../plan/make.ts";

@@ -14,7 +14,7 @@ import type { WriteFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Exits } from "../exits.ts";
 import type { Shell } from "../shell.ts";
-import { tellWritten, underWriteId } from "../output/written.ts";
+import { reportWritten, underWriteId } from "../output/written.ts";
 
 interface PutFlags extends WriteFlags {
   readonly contentType?: string;
@@ -69,7 +69,7 @@ export function addPut(program: KvCommand, shell: Shell, exits: Exits): void {
         const written = await underWriteId(flags, (identity) =>
           client.put(key, value, { ...options, ...limits, ...identity }),
         );
-        await tellWritten(output, { bucket, key, written, note: `stored ${keyName(key)}` });
+        await reportWritten(output, { bucket, key, written, note: `stored ${keyName(key)}` });
         return EXIT.ok;
       },
     ),

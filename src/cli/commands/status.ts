@@ -12,7 +12,7 @@ import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
 import { examine } from "../status/examine.ts";
 import type { EndpointReport, Health } from "../../health/report.ts";
-import { judge } from "../../health/judge.ts";
+import { assessHealth } from "../../health/assess.ts";
 import { statusLines } from "../status/status-lines.ts";
 
 interface StatusFlags extends GlobalFlags {
@@ -45,7 +45,7 @@ export function addStatus(program: KvCommand, shell: Shell, exits: Exits): void 
         const reports = await Promise.all(
           endpoints.map((endpoint) => examine(client, endpoint, options)),
         );
-        const health = judge(reports);
+        const health = assessHealth(reports);
         await output.list({ ...health, endpoints: reports }, statusLines(reports, health), () =>
           printTable(output, reports, health),
         );

@@ -8,12 +8,12 @@ import { endpointsOf } from "../settings/global-flags.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import { addTimeout } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
-import { look } from "../status/follow.ts";
+import { look } from "../status/wait-for-rebalance.ts";
 import type { Output } from "../output/output.ts";
 import type { Exits } from "../exits.ts";
 import { givenTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
-import { formerOf, timeText, upgradeOf, wayBack } from "../../health/upgrade.ts";
+import { formerOf, timeText, upgradeOf, rollbackAdvice } from "../../health/upgrade.ts";
 import type { Upgrade } from "../../health/upgrade.ts";
 
 interface FinaliseFlags extends GlobalFlags {
@@ -125,5 +125,5 @@ function standing(status: Upgrade["status"]): string {
   if (awaited !== null) return `The upgrade to ${release} cannot become final yet: ${awaited}.`;
   return final === release
     ? `Release ${release} is final: no node can go back to an earlier one.`
-    : `All members run ${release}. ${wayBack(status)}`;
+    : `All members run ${release}. ${rollbackAdvice(status)}`;
 }

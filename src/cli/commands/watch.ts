@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
-import type { Reading } from "../../client/answers/reading.ts";
+import type { Reading } from "../../client/responses/reading.ts";
 import { CliError, EXIT, isPassing } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { hasSiblings } from "../output/has-siblings.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
 import { addKey, addReadQuorum, keyOf } from "../key-options.ts";
-import { followChanges } from "../listing/follow-changes.ts";
-import type { FollowFlags, FollowModules } from "../listing/follow-changes.ts";
+import { watchChanges } from "../listing/watch-changes.ts";
+import type { WatchChangesFlags, WatchChangesModules } from "../listing/watch-changes.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
@@ -19,7 +19,7 @@ import type { Shell } from "../shell.ts";
 const LINE_FEED = 10;
 const PAUSE_MS = 1_000;
 
-interface WatchFlags extends FollowFlags {
+interface WatchFlags extends WatchChangesFlags {
   readonly r?: QuorumChoice;
 }
 
@@ -53,7 +53,7 @@ export function addWatch(program: KvCommand, shell: Shell, exits: Exits): void {
       await using client = await openClient(flags);
       const modules = { client, output, signal };
       try {
-        await (text === undefined ? followChanges(flags, modules) : watchKey(text, flags, modules));
+        await (text === undefined ? watchChanges(flags, modules) : watchKey(text, flags, modules));
       } catch (error) {
         if (!readEnd.aborted) throw error;
       }
@@ -79,7 +79,7 @@ function checkChoice(key: string | undefined, { r, prefix, since, values }: Watc
 async function watchKey(
   text: string,
   { bucket, keyEncoding, r, timeout: timeoutMs }: WatchFlags,
-  { client, output, signal }: FollowModules,
+  { client, output, signal }: WatchChangesModules,
 ): Promise<void> {
   const key = keyOf(text, keyEncoding);
   const watch = () => client.watch(key, { bucket, r, timeoutMs, signal });

@@ -7,7 +7,7 @@ import type { DevEvent } from "./dev-control.ts";
 import type { DevNode } from "./dev-node.ts";
 import type { NodeProcess, NodeProcessOptions } from "./node-process.ts";
 import { STOP_TIMEOUT_MS } from "./occupied.ts";
-import { SupervisedNode, tellAll } from "./supervised-node.ts";
+import { SupervisedNode, notifyAll } from "./supervised-node.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 const POLL_MS = 100;
@@ -24,7 +24,7 @@ export class DevCluster {
 
   static async start(nodes: readonly DevNode[], options: NodeProcessOptions): Promise<DevCluster> {
     const started = await Promise.all(nodes.map((node) => SupervisedNode.start(node, options)));
-    tellAll(started);
+    notifyAll(started);
     return new DevCluster(started);
   }
 

@@ -3,11 +3,11 @@ import { messageOf } from "../../core/errors.ts";
 import type { DevAction, DevNodeView } from "../../ports/dev-nodes.ts";
 import { startedByHand } from "./dev-node.ts";
 import { START_NOTICED_MS } from "./messages.ts";
-import type { Ask, FromNode } from "./messages.ts";
+import type { DevRequest, FromNode } from "./messages.ts";
 import type { Ending, NodeProcess } from "./node-process.ts";
-import { objectionTo } from "./objection.ts";
+import { unmetPrecondition } from "./precondition.ts";
 import { occupiedOf } from "./occupied.ts";
-import { tellAll } from "./supervised-node.ts";
+import { notifyAll } from "./supervised-node.ts";
 import type { SupervisedNode } from "./supervised-node.ts";
 
 /** So long a node that asks for its own end may take to answer its client. */
@@ -70,7 +70,7 @@ export class DevControl {
     process.onMessage((message) => this.#heard(node, message));
     const ended = async (): Promise<void> => {
       const ending = await process.ended;
-      tellAll(this.#nodes);
+      notifyAll(this.#nodes);
       await this.#tell(
         this.#killed.has(process) ? { kind: "kill", node } : { kind: "ended", node, ending },
       );
@@ -85,7 +85,7 @@ export class DevControl {
     else if (message.kind === "ask") void this.#serve(node, message);
   }
 
-  async #serve(from: SupervisedNode, ask: Ask): Promise<void> {
+  async #serve(from: SupervisedNode, ask: DevRequest): Promise<void> {
     const { process } = from;
     const { id, action } = ask;
     try {
@@ -100,13 +100,16 @@ export class DevControl {
   }
 
   /** @throws Error with the reason why it is not done */
-  async #act(from: SupervisedNode, { action, expiresAt, id, node }: Ask): Promise<SupervisedNode> {
+  async #act(
+    from: SupervisedNode,
+    { action, expiresAt, id, node }: DevRequest,
+  ): Promise<SupervisedNode> {
     if (this.#isClosed) throw new Error("kv dev is stopping");
     if (Date.now() > expiresAt) throw new Error("it was asked for too long ago");
     const target = this.#nodes.find(({ about }) => about.id === node);
     if (target === undefined) throw new Error(`there is no '${node}'`);
     const views = this.#nodes.map(({ view }) => view);
-    const objection = (await strangerIn(target)) ?? objectionTo(action, target.view, views);
+    const objection = (await strangerIn(target)) ?? unmetPrecondition(action, target.view, views);
     if (objection !== undefined) throw new Error(objection);
     if (target.state === GOALS[action]) {
       // It may have been paused from a terminal.
@@ -115,7 +118,7 @@ export class DevControl {
     }
     if (target === from) await this.#agree(from.process, id);
     await this.#change(target, action);
-    tellAll(this.#nodes);
+    notifyAll(this.#nodes);
     // The end of its process is told anyway.
     if (action !== "kill") this.#tell({ kind: action, node: target }).catch(this.#fail);
     return target;

@@ -7,11 +7,11 @@ export const START_NOTICED_MS = 10_000;
 export type FromNode =
   /** It takes requests, and knows what `kv dev` runs. */
   | { readonly kind: "serving" }
-  | Ask
+  | DevRequest
   /** The client that had asked for it knows that it will be done. */
   | { readonly kind: "answered"; readonly id: number };
 
-export interface Ask {
+export interface DevRequest {
   readonly kind: "ask";
   readonly id: number;
   readonly node: string;

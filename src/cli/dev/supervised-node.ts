@@ -58,7 +58,7 @@ export class SupervisedNode {
 }
 
 /** Tells each node how all are. One that is paused would hear all of it at once later, and hears the newest when it is resumed. */
-export function tellAll(nodes: readonly SupervisedNode[]): void {
+export function notifyAll(nodes: readonly SupervisedNode[]): void {
   const views = nodes.map(({ view }) => view);
   for (const { process, state } of nodes) {
     if (state === "running") process.tell({ kind: "nodes", nodes: views });

@@ -1,4 +1,4 @@
-import type { KeyExplanation, KeyPlacement } from "../../client/answers/key-explanation.ts";
+import type { KeyExplanation, KeyPlacement } from "../../client/responses/key-explanation.ts";
 import { hasProperty } from "../../core/buckets/bucket-properties.ts";
 import type { Output } from "../output/output.ts";
 import { harmlessWord } from "../output/terminal-text.ts";

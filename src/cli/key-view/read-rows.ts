@@ -1,4 +1,4 @@
-import type { ExplainedRead, KeyExplanation } from "../../client/answers/key-explanation.ts";
+import type { ExplainedRead, KeyExplanation } from "../../client/responses/key-explanation.ts";
 import type { VersionLabels } from "../../health/key/version-labels.ts";
 
 export const READ_HEAD = ["READ", "RETURNS", "WHEN THESE ANSWER", ""];

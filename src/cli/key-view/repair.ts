@@ -1,4 +1,4 @@
-import type { KeyExplanation } from "../../client/answers/key-explanation.ts";
+import type { KeyExplanation } from "../../client/responses/key-explanation.ts";
 import { changedReplicas } from "../../health/key/repair.ts";
 import { VersionLabels } from "../../health/key/version-labels.ts";
 import type { Output } from "../output/output.ts";

@@ -2,8 +2,8 @@ import type {
   ExplainedReplica,
   KeyExplanation,
   PlacedReplica,
-} from "../../client/answers/key-explanation.ts";
-import { reasonText } from "../../core/answer.ts";
+} from "../../client/responses/key-explanation.ts";
+import { reasonText } from "../../core/response.ts";
 import { sizeText } from "./version-lines.ts";
 import type { VersionLabels } from "../../health/key/version-labels.ts";
 

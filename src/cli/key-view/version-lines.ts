@@ -1,4 +1,4 @@
-import type { ExplainedVersion, KeyExplanation } from "../../client/answers/key-explanation.ts";
+import type { ExplainedVersion, KeyExplanation } from "../../client/responses/key-explanation.ts";
 import type { VersionLabels } from "../../health/key/version-labels.ts";
 
 const BYTES_IN_A_KIB = 1_024;

@@ -1,4 +1,4 @@
-import type { Conflict, Found } from "../../client/answers/reading.ts";
+import type { Conflict, Found } from "../../client/responses/reading.ts";
 import { base64, utf8Text } from "../../core/encoding/bytes.ts";
 import type { Output } from "../output/output.ts";
 

@@ -1,5 +1,5 @@
 import type { KvClient, MemberList, PlanGiven, PlanStatus } from "../../client/client.ts";
-import type { AskOptions } from "../../client/calls/call-options.ts";
+import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import { addressText } from "../../core/address.ts";
 import type { MemberChange } from "../../core/layout/member-change.ts";
@@ -12,9 +12,9 @@ import type { GlobalFlags } from "../settings/global-flags.ts";
 import type { Output } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
 import { newestOf } from "../../health/progress.ts";
-import { follow, look } from "../status/follow.ts";
+import { waitForRebalance, look } from "../status/wait-for-rebalance.ts";
 import { printPlan } from "../plan/show.ts";
-import { mayPlan } from "../../health/may-plan.ts";
+import { supportsPlans } from "../../health/plan-support.ts";
 import { givenMember } from "./arguments.ts";
 import { movesIn, movesOf } from "./moves.ts";
 import { showMembers } from "./show.ts";
@@ -48,7 +48,7 @@ export async function changeMembers(
       throw new CliError(EXIT.unreachable, "no node answered", "`kv status` tells why.");
     }
     const ask = () => client.makePlan({ ...planOf(asked), dryRun: true }, { signal });
-    await showMoves(output, asked, newest, mayPlan(newest) ? await ask() : undefined);
+    await showMoves(output, asked, newest, supportsPlans(newest) ? await ask() : undefined);
     return EXIT.ok;
   }
   const deadline = performance.now() + (flags.timeout ?? Infinity);
@@ -62,7 +62,7 @@ export async function changeMembers(
     return EXIT.ok;
   }
   const about = { endpoints, since: begun.documentVersion, deadline, signal };
-  const ended = steady(await follow(client, output, about));
+  const ended = steady(await waitForRebalance(client, output, about));
   const isMember = ended.members.some((member) => member.id === id);
   if (isMember !== (asked.kind === "add-member")) {
     throw new CliError(EXIT.conflict, `${standing(ended, id)}: somebody cancelled the change`);
@@ -72,7 +72,7 @@ export async function changeMembers(
   return EXIT.ok;
 }
 
-function make(client: KvClient, asked: Asked, options: AskOptions): Promise<MemberList> {
+function make(client: KvClient, asked: Asked, options: RequestOptions): Promise<MemberList> {
   if (asked.kind === "remove-member") return client.removeMember(asked.id, options);
   const { address, id, weight, zone } = asked.member;
   return client.addMember(id, { address: addressText(address), zone, weight }, options);

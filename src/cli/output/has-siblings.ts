@@ -1,4 +1,4 @@
-import type { Conflict } from "../../client/answers/reading.ts";
+import type { Conflict } from "../../client/responses/reading.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
 /** The error of a command that has room for one value only. */

@@ -4,7 +4,7 @@ import { ERRORS, KvError, messageOf } from "../../core/errors.ts";
 import { wantsColors } from "./colors.ts";
 import { CliError, Interrupted } from "../exit-code.ts";
 import type { Format } from "./formats.ts";
-import { tell, write } from "../shell.ts";
+import { report, write } from "../shell.ts";
 import type { Shell } from "../shell.ts";
 import { harmless, harmlessPainted, harmlessWord } from "./terminal-text.ts";
 
@@ -43,7 +43,7 @@ export class Output {
 
   /** Prints a result. A closed pipe is no error: the outcome stands whether or not somebody reads all of it. */
   data(data: string | Uint8Array): Promise<void> {
-    return tell(this.#shell.stdout, this.#shown(data));
+    return report(this.#shell.stdout, this.#shown(data));
   }
 
   /** Prints one of many pieces. It rejects when nobody reads them any more, so that no more are made. */
@@ -105,12 +105,12 @@ export class Output {
 
   /** What happened, for a human; `-q` silences it. */
   async note(text: string): Promise<void> {
-    if (!this.#quiet) await tell(this.#shell.stderr, `kv: ${this.#told(text)}\n`);
+    if (!this.#quiet) await report(this.#shell.stderr, `kv: ${this.#told(text)}\n`);
   }
 
   /** What should not be overlooked; `-q` does not silence it. */
   warn(text: string): Promise<void> {
-    return tell(this.#shell.stderr, `kv: ${this.#errorColors.yellow(this.#told(text))}\n`);
+    return report(this.#shell.stderr, `kv: ${this.#errorColors.yellow(this.#told(text))}\n`);
   }
 
   #told(text: string): string {
@@ -122,7 +122,7 @@ export class Output {
     const red = this.#errorColors.red(this.#told(line));
     const others = [...again, ...(this.#quiet ? [] : advice)];
     const told = [`kv: ${red}`, ...others.map((one) => this.#told(one))];
-    await tell(this.#shell.stderr, `${told.join("\n  ")}\n`);
+    await report(this.#shell.stderr, `${told.join("\n  ")}\n`);
   }
 }
 
@@ -160,8 +160,8 @@ function describe(error: unknown): Described {
   // A server may send several lines, of which the second could pass for one of kv.
   const line = `${title}: ${error.message.replaceAll(/\s*\n\s*/g, " ")} [${error.code}]`;
   // Nothing is wrong, so there is nothing to advise. The code's doc is about fields that only the HTTP answer has.
-  const isAnswer = error.code === "key-not-found" || error.code === "condition-unmet";
-  if (isAnswer && error.outcome === "not-applied") return { line, advice: [] };
+  const isResponse = error.code === "key-not-found" || error.code === "condition-unmet";
+  if (isResponse && error.outcome === "not-applied") return { line, advice: [] };
   // The doc describes only the attempt that was refused, for example that nothing was sent. That would mislead
   // where an earlier attempt may have been applied.
   return { line, again, advice: inDoubt && outcome === "not-applied" ? [] : [doc] };

@@ -1,4 +1,4 @@
-import type { Absent, Conflict, Found, Sibling } from "../../client/answers/reading.ts";
+import type { Absent, Conflict, Found, Sibling } from "../../client/responses/reading.ts";
 import { valueFields } from "./json-bytes.ts";
 
 /** A change does not tell what only a read of the key does. */

@@ -1,4 +1,4 @@
-import type { Written } from "../../client/answers/results.ts";
+import type { Written } from "../../client/responses/results.ts";
 import { Interrupted } from "../exit-code.ts";
 import { keyFields } from "./json-bytes.ts";
 import type { Output } from "./output.ts";
@@ -17,7 +17,7 @@ export async function underWriteId(
 }
 
 /** What a command says after a write was acknowledged. */
-export async function tellWritten(
+export async function reportWritten(
   output: Output,
   {
     bucket,

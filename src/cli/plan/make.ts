@@ -4,7 +4,7 @@ import { toConfirm } from "../../health/plans/confirming.ts";
 import { isReached } from "../../health/plans/reached.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { CHANGE_MS_MAX } from "../key-options.ts";
-import { follow } from "../status/follow.ts";
+import { waitForRebalance } from "../status/wait-for-rebalance.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
@@ -50,11 +50,11 @@ export async function makePlan(
     await output.note("the cluster is as you want it, and nothing is under way");
     return EXIT.ok;
   }
-  return await followPlan(client, begun, { flags, output, shell }, deadline);
+  return await waitForPlan(client, begun, { flags, output, shell }, deadline);
 }
 
 /** Says that it has begun and, if asked to, waits for its end. @returns the exit code */
-export async function followPlan(
+export async function waitForPlan(
   client: KvClient,
   begun: PlanStatus,
   { flags, output, shell }: PlanMeans,
@@ -74,7 +74,7 @@ export async function followPlan(
     signal: shell.signal,
     isBrief: !output.forPrograms,
   };
-  const ended = await follow(client, output, about);
+  const ended = await waitForRebalance(client, output, about);
   if (begun.plan !== null && !isReached(ended, begun.plan)) {
     const advice = "`kv plan show` and `kv member ls` show what became of it.";
     throw new CliError(EXIT.conflict, "somebody has cancelled the change, or changed it", advice);

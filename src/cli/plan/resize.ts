@@ -1,5 +1,5 @@
 import type { BucketGiven, KvClient } from "../../client/client.ts";
-import type { AskOptions } from "../../client/calls/call-options.ts";
+import type { RequestOptions } from "../../client/calls/call-options.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { Output } from "../output/output.ts";
 import { makePlan } from "./make.ts";
@@ -20,7 +20,7 @@ export function dryResize({ name, given }: Resized, means: PlanMeans): Promise<n
 export async function previewResize(
   client: KvClient,
   output: Output,
-  { name, given, ...options }: Resized & AskOptions,
+  { name, given, ...options }: Resized & RequestOptions,
 ): Promise<void> {
   if (given.n === undefined || output.forPrograms) return;
   try {

@@ -1,4 +1,4 @@
-import { contentsOf } from "../../client/answers/reading.ts";
+import { contentsOf } from "../../client/responses/reading.ts";
 import { exitCodeOf } from "../exit-code.ts";
 import { ordered } from "./ordered.ts";
 import { Outage } from "./outage.ts";

@@ -1,8 +1,8 @@
 import type { GetOptions, PutOptions } from "../../client/calls/call-options.ts";
 import type { BatchOperation, BatchResult, KvClient } from "../../client/client.ts";
-import { contentsOf } from "../../client/answers/reading.ts";
-import type { Reading } from "../../client/answers/reading.ts";
-import type { Written } from "../../client/answers/results.ts";
+import { contentsOf } from "../../client/responses/reading.ts";
+import type { Reading } from "../../client/responses/reading.ts";
+import type { Written } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
 import { openClient } from "../open-client.ts";
 import { endpointsOf } from "../settings/global-flags.ts";

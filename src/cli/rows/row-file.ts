@@ -10,7 +10,7 @@ import { etcdRows, jsonLines, jsonObjects } from "./reading/json-rows.ts";
 import { Peeked } from "./reading/peeked.ts";
 import type { Choice, Reading } from "./reading/reading.ts";
 import { tableRows } from "./reading/table.ts";
-import { packingOf, unpacked } from "./reading/unpacked.ts";
+import { compressionOf, decompressed } from "./reading/decompress.ts";
 import { openSource } from "./source.ts";
 
 /** A file of rows, in any format that people have them in. */
@@ -43,8 +43,8 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
   const source = await openSource(file, shell);
   try {
     let peeked = new Peeked(source.chunks);
-    const packing = await packingOf(peeked);
-    if (packing !== undefined) peeked = new Peeked(unpacked(peeked, packing));
+    const packing = await compressionOf(peeked);
+    if (packing !== undefined) peeked = new Peeked(decompressed(peeked, packing));
     await refuseForeign(peeked, file);
     const encoding = choice.encoding ?? (await markedEncoding(peeked)) ?? "";
     if (encoding !== "") peeked = new Peeked(inUtf8(peeked, encoding));

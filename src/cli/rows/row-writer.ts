@@ -1,5 +1,5 @@
 import type { PutOptions } from "../../client/calls/call-options.ts";
-import type { Written } from "../../client/answers/results.ts";
+import type { Written } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
 import type { RowClient, RowPutOptions } from "./row-client.ts";
 import type { Content, Row } from "./row.ts";

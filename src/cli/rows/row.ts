@@ -1,4 +1,4 @@
-import { UNTYPED } from "../../client/answers/reading.ts";
+import { UNTYPED } from "../../client/responses/reading.ts";
 import { base64, base64url, utf8, utf8Text } from "../../core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../core/ids.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";

@@ -1,5 +1,5 @@
 import type { KvClient } from "../../client/client.ts";
-import type { AskOptions } from "../../client/calls/call-options.ts";
+import type { RequestOptions } from "../../client/calls/call-options.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { ErrorCode } from "../../core/errors.ts";
 import { errorLine } from "../output/output.ts";
@@ -9,7 +9,7 @@ import type { EndpointReport } from "../../health/report.ts";
 export async function examine(
   client: KvClient,
   endpoint: string,
-  options: AskOptions,
+  options: RequestOptions,
 ): Promise<EndpointReport> {
   try {
     // Both at once, so that a slow node costs the time of one question only.

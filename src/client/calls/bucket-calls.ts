@@ -1,9 +1,9 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseBucketName } from "../../core/ids.ts";
 import { checkWord, shown } from "../arguments.ts";
-import { refusalOf } from "../answers/answer.ts";
-import { interpretObject } from "./document-call.ts";
-import type { DocumentCall } from "./document-call.ts";
+import { refusalOf } from "../responses/response.ts";
+import { interpretObject } from "./config-call.ts";
+import type { ConfigCall } from "./config-call.ts";
 
 /** A bucket as nodes describe it. */
 export interface Bucket {
@@ -35,7 +35,7 @@ export type BucketGiven = Partial<Omit<Bucket, "name">>;
 /** `absent`: create it. `present`: change what exists. Without it: whichever applies. */
 export type BucketExpectation = "absent" | "present";
 
-export const LIST_BUCKETS: DocumentCall<BucketList> = {
+export const LIST_BUCKETS: ConfigCall<BucketList> = {
   method: "GET",
   target: "/v1/buckets",
   headers: {},
@@ -43,7 +43,7 @@ export const LIST_BUCKETS: DocumentCall<BucketList> = {
   interpret: (answer) => interpretObject(answer, "buckets"),
 };
 
-export function showBucketCall(name: string): DocumentCall<Bucket> {
+export function showBucketCall(name: string): ConfigCall<Bucket> {
   return {
     method: "GET",
     target: bucketTarget(name),
@@ -57,7 +57,7 @@ export function putBucketCall(
   name: string,
   given: BucketGiven,
   expect: BucketExpectation | undefined,
-): DocumentCall<Bucket> {
+): ConfigCall<Bucket> {
   if (typeof given !== "object") {
     throw new TypeError(`a bucket's properties are an object, not ${shown(given)}`);
   }
@@ -74,7 +74,7 @@ export function putBucketCall(
   };
 }
 
-export function removeBucketCall(name: string): DocumentCall<undefined> {
+export function removeBucketCall(name: string): ConfigCall<undefined> {
   return {
     method: "DELETE",
     target: bucketTarget(name),

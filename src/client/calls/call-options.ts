@@ -1,7 +1,7 @@
 import type { Durability } from "../../core/buckets/bucket.ts";
 import type { Course } from "../sending/attempts.ts";
 import type { Value } from "./content.ts";
-import type { SiblingContent } from "../answers/reading.ts";
+import type { SiblingContent } from "../responses/reading.ts";
 import type { Session } from "../session.ts";
 
 /** A quorum of the bucket's N replicas. */
@@ -11,7 +11,7 @@ export type QuorumChoice = number | "one" | "quorum" | "all";
 export const COURSE = Symbol("course");
 
 /** Options of every call. */
-export interface AskOptions {
+export interface RequestOptions {
   /** @internal */
   readonly [COURSE]?: Course | undefined;
   readonly timeoutMs?: number | undefined;
@@ -19,7 +19,7 @@ export interface AskOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface CallOptions extends AskOptions {
+export interface CallOptions extends RequestOptions {
   /** Default `default`. */
   readonly bucket?: string | undefined;
 }
@@ -59,7 +59,7 @@ export interface ListOptions extends CallOptions, InSession {
   readonly values?: boolean | undefined;
 }
 
-export interface ChangesOptions extends AskOptions {
+export interface ChangesOptions extends RequestOptions {
   /** What the keys begin with, text or bytes. */
   readonly prefix?: string | Uint8Array | undefined;
   /**

@@ -1,12 +1,12 @@
 import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
 import { parseBucketName } from "../../core/ids.ts";
-import { jsonObject, refusalOf } from "../answers/answer.ts";
-import type { HttpAnswer, Refusal } from "../answers/answer.ts";
-import { readable } from "../answers/readable.ts";
-import type { HasNone } from "../answers/readable.ts";
-import type { Conflict, Found } from "../answers/reading.ts";
-import { heldIn } from "../answers/value-fields.ts";
-import type { Held } from "../answers/value-fields.ts";
+import { jsonObject, refusalOf } from "../responses/response.ts";
+import type { HttpResponse, Refusal } from "../responses/response.ts";
+import { readable } from "../responses/readable.ts";
+import type { HasNone } from "../responses/readable.ts";
+import type { Conflict, Found } from "../responses/reading.ts";
+import { heldIn } from "../responses/value-fields.ts";
+import type { Held } from "../responses/value-fields.ts";
 import { checkOptions, checkWord } from "../arguments.ts";
 import type { Call } from "../sending/attempts.ts";
 import type { ChangesPageOptions } from "./call-options.ts";
@@ -98,7 +98,7 @@ function changedValue(change: Change, fields: Fields): ChangedValue | undefined 
 }
 
 function interpretPage(
-  answer: HttpAnswer,
+  answer: HttpResponse,
   itemOf: (change: Change, fields: Fields) => Change | undefined,
 ): { readonly value: ChangesPage } | Refusal {
   const page = answer.status === 200 ? jsonObject(answer.body) : undefined;

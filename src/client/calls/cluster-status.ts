@@ -1,4 +1,4 @@
-import { jsonObject } from "../answers/answer.ts";
+import { jsonObject } from "../responses/response.ts";
 import type { Bucket } from "./bucket-calls.ts";
 
 /** A node's own view of its cluster, as `GET /v1/cluster` tells it. */

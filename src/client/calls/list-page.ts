@@ -1,9 +1,9 @@
 import { fromBase64url } from "../../core/encoding/bytes.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
-import { jsonObject, quorumOf, refusalOf } from "../answers/answer.ts";
-import type { HttpAnswer, QuorumFacts, Refusal } from "../answers/answer.ts";
-import type { Conflict, Found } from "../answers/reading.ts";
-import { readingIn } from "../answers/value-fields.ts";
+import { jsonObject, quorumOf, refusalOf } from "../responses/response.ts";
+import type { HttpResponse, QuorumFacts, Refusal } from "../responses/response.ts";
+import type { Conflict, Found } from "../responses/reading.ts";
+import { readingIn } from "../responses/value-fields.ts";
 
 /** A page of a bucket's keys, in byte order. */
 export interface ListPage {
@@ -25,11 +25,11 @@ export interface ValuesPage extends ListPage {
 
 type Interpreted<Page> = { readonly value: Page } | Refusal;
 
-export function interpretList(answer: HttpAnswer): Interpreted<ListPage> {
+export function interpretList(answer: HttpResponse): Interpreted<ListPage> {
   return interpretPage(answer, (keys) => ({ keys }));
 }
 
-export function interpretValues(answer: HttpAnswer): Interpreted<ValuesPage> {
+export function interpretValues(answer: HttpResponse): Interpreted<ValuesPage> {
   return interpretPage(answer, (keys, items, quorum) => {
     const entries = items.map((item, at): KeyValue | undefined => {
       const found = readingIn(fieldsOf(item) ?? new Map(), quorum);
@@ -42,7 +42,7 @@ export function interpretValues(answer: HttpAnswer): Interpreted<ValuesPage> {
 }
 
 function interpretPage<Content extends object>(
-  answer: HttpAnswer,
+  answer: HttpResponse,
   contentOf: (
     keys: ListPage["keys"],
     items: readonly unknown[],

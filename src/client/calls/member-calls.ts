@@ -1,8 +1,8 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseNodeId } from "../../core/ids.ts";
 import { checkWord } from "../arguments.ts";
-import { interpretObject } from "./document-call.ts";
-import type { DocumentCall } from "./document-call.ts";
+import { interpretObject } from "./config-call.ts";
+import type { ConfigCall } from "./config-call.ts";
 
 /** A member of the cluster as nodes describe it. */
 export interface Member {
@@ -40,7 +40,7 @@ export interface Removal {
   readonly acceptDataLoss?: boolean | undefined;
 }
 
-export const LIST_MEMBERS: DocumentCall<MemberList> = {
+export const LIST_MEMBERS: ConfigCall<MemberList> = {
   method: "GET",
   target: "/v1/members",
   headers: {},
@@ -51,7 +51,7 @@ export const LIST_MEMBERS: DocumentCall<MemberList> = {
 export function addMemberCall(
   id: string,
   { address, weight, zone }: MemberPlace,
-): DocumentCall<MemberList> {
+): ConfigCall<MemberList> {
   checkWord("a member's address", address);
   return {
     method: "PUT",
@@ -65,7 +65,7 @@ export function addMemberCall(
 export function removeMemberCall(
   id: string,
   { acceptDataLoss = false, dead = false }: Removal = {},
-): DocumentCall<MemberList> {
+): ConfigCall<MemberList> {
   const query = [
     ...(dead ? ["dead=true"] : []),
     ...(acceptDataLoss ? ["acceptDataLoss=true"] : []),

@@ -1,7 +1,7 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { shown } from "../arguments.ts";
-import { interpretObject } from "./document-call.ts";
-import type { DocumentCall } from "./document-call.ts";
+import { interpretObject } from "./config-call.ts";
+import type { ConfigCall } from "./config-call.ts";
 import type { MemberPlace } from "./member-calls.ts";
 
 /** N, R and W of a bucket. */
@@ -81,7 +81,7 @@ export interface PlanStatus {
   readonly plan: Plan | null;
 }
 
-export const SHOW_PLAN: DocumentCall<PlanStatus> = {
+export const SHOW_PLAN: ConfigCall<PlanStatus> = {
   method: "GET",
   target: "/v1/plan",
   headers: {},
@@ -89,9 +89,9 @@ export const SHOW_PLAN: DocumentCall<PlanStatus> = {
   interpret,
 };
 
-export const CANCEL_PLAN: DocumentCall<PlanStatus> = { ...SHOW_PLAN, method: "DELETE" };
+export const CANCEL_PLAN: ConfigCall<PlanStatus> = { ...SHOW_PLAN, method: "DELETE" };
 
-export function makePlanCall(given: PlanGiven): DocumentCall<PlanStatus> {
+export function makePlanCall(given: PlanGiven): ConfigCall<PlanStatus> {
   if (typeof given !== "object" || given === null) {
     throw new TypeError(`a plan is an object, not ${shown(given)}`);
   }

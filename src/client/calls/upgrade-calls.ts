@@ -1,9 +1,9 @@
 import { checkWord } from "../arguments.ts";
 import type { UpgradeStatus } from "./cluster-status.ts";
-import { interpretObject } from "./document-call.ts";
-import type { DocumentCall } from "./document-call.ts";
+import { interpretObject } from "./config-call.ts";
+import type { ConfigCall } from "./config-call.ts";
 
-export function finaliseUpgradeCall(release: string): DocumentCall<UpgradeStatus> {
+export function finaliseUpgradeCall(release: string): ConfigCall<UpgradeStatus> {
   checkWord("a release", release);
   return {
     method: "PUT",

@@ -3,8 +3,8 @@ import type { Call } from "../sending/attempts.ts";
 import { COURSE } from "./call-options.ts";
 import type { DeleteOptions, PutOptions } from "./call-options.ts";
 import { contentOf } from "./content.ts";
-import { interpretWrite } from "../answers/results.ts";
-import type { Written } from "../answers/results.ts";
+import { interpretWrite } from "../responses/results.ts";
+import type { Written } from "../responses/results.ts";
 import { targetOf } from "./target.ts";
 
 type WriteCall = Call<Pick<Written, "etag" | "context" | "quorum">> & Identity;

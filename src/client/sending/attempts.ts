@@ -1,9 +1,9 @@
 import { ERRORS, KvError } from "../../core/errors.ts";
 import type { ErrorCode } from "../../core/errors.ts";
-import type { HttpAnswer, Refusal } from "../answers/answer.ts";
+import type { HttpResponse, Refusal } from "../responses/response.ts";
 import { backoffMs } from "./backoff.ts";
-import type { AttemptEnd, CallQueue, NoPlace, Place, Wish } from "./call-queue.ts";
-import { connectionError, wordsOf } from "../answers/connection-error.ts";
+import type { AttemptEnd, CallQueue, NoPlace, Place, QueueRequest } from "./call-queue.ts";
+import { connectionError, wordsOf } from "../responses/connection-error.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
 import { exchange } from "./exchange.ts";
 import type { Exchanged, HttpRequest } from "./exchange.ts";
@@ -44,7 +44,7 @@ export interface Call<T> {
   readonly course?: Course | undefined;
   readonly session?: Session | undefined;
   /** Takes the value from a success, or the error from any other answer. */
-  readonly interpret: (answer: HttpAnswer) => { readonly value: T } | Refusal;
+  readonly interpret: (answer: HttpResponse) => { readonly value: T } | Refusal;
 }
 
 export interface Means {
@@ -151,8 +151,8 @@ function attemptMs<T>(
 ): number {
   // A node that is asked to wait needs time to do so.
   if (waitMs !== undefined) {
-    const answerMs = limits.attemptTimeoutMs ?? limits.timeoutMs / 2;
-    return waitMs + Math.max(answerMs, ATTEMPT_TIMEOUT_MIN_MS);
+    const responseMs = limits.attemptTimeoutMs ?? limits.timeoutMs / 2;
+    return waitMs + Math.max(responseMs, ATTEMPT_TIMEOUT_MIN_MS);
   }
   const shareMs = isLast ? remainingMs : Math.max(ATTEMPT_TIMEOUT_MIN_MS, remainingMs / 2);
   const cappedMs = limits.attemptTimeoutMs ?? shareMs;
@@ -162,7 +162,7 @@ function attemptMs<T>(
 /** Waits for room, unless the call waits for a change: such calls stand in nobody's way. */
 function placeFor<T>(
   call: Call<T>,
-  { tried, hasBegun }: Pick<Wish, "tried" | "hasBegun">,
+  { tried, hasBegun }: Pick<QueueRequest, "tried" | "hasBegun">,
   { endpoints, queue, modules }: Means,
 ): Promise<Place | NoPlace> | Place {
   const { signal, timeoutMs } = call;

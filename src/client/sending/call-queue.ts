@@ -13,7 +13,7 @@ const SMALL_BYTES_MAX = 64 * 1024;
 const LOOK_MS_MIN = 10;
 
 /** What a call needs for its next attempt. */
-export interface Wish {
+export interface QueueRequest {
   /** Size of the request's body. */
   readonly bytes: number;
   /** Endpoints to avoid if there is another. */
@@ -44,7 +44,7 @@ export interface Place {
 /** Too many calls wait already, or no endpoint has answered anything for as long as the call may take. */
 export type NoPlace = "too-many" | "silence";
 
-interface Waiting extends Wish {
+interface Waiting extends QueueRequest {
   readonly since: number;
   readonly resolve: (place: Place | NoPlace) => void;
   readonly reject: (reason: unknown) => void;
@@ -88,7 +88,7 @@ export class CallQueue {
    *
    * @throws the signal's reason
    */
-  take(wish: Wish): Promise<Place | NoPlace> {
+  take(wish: QueueRequest): Promise<Place | NoPlace> {
     if (this.#count >= this.#waitingMax && !wish.hasBegun) return Promise.resolve("too-many");
     return new Promise((resolve, reject) => {
       const isLarge = wish.bytes > SMALL_BYTES_MAX;

@@ -1,7 +1,7 @@
 import { Pool } from "undici";
 import { KvError } from "../../core/errors.ts";
 import type { ClientCredentials, ClientLimits, ClientModules } from "../options.ts";
-import { Window } from "./window.ts";
+import { CongestionWindow } from "./congestion-window.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
 /** With how many requests, and bytes, a client begins at an endpoint, and the least to which it goes back. */
@@ -22,8 +22,8 @@ export interface Endpoint {
   /** How long it rests; 0: it has answered since it failed. */
   restMs: number;
   /** Requests on their way, and the bytes of the large ones among them. */
-  readonly calls: Window;
-  readonly bytes: Window;
+  readonly calls: CongestionWindow;
+  readonly bytes: CongestionWindow;
 }
 
 /** The endpoints of one client, each with its connections, asked in turn. */
@@ -63,8 +63,8 @@ export class EndpointSet {
   pickFree(tried: ReadonlySet<Endpoint>, bytes: number): Endpoint | undefined {
     const free = this.#inOrder(tried).find(
       (endpoint, place) =>
-        endpoint.calls.hasRoom(1) &&
-        endpoint.bytes.hasRoom(bytes) &&
+        endpoint.calls.hasCapacity(1) &&
+        endpoint.bytes.hasCapacity(bytes) &&
         (place === 0 || !this.#rests(endpoint)),
     );
     return free && this.#ask(free);
@@ -135,8 +135,8 @@ export class EndpointSet {
     const watchPool = new Pool(url, { ...options, connections: this.#limits.watchesMax });
     const headers = token === undefined ? {} : { authorization: `Bearer ${checkedToken(token)}` };
     const { connectionsMax, bytesInFlightMax } = this.#limits;
-    const calls = new Window({ ...CALLS, max: connectionsMax });
-    const bytes = new Window({ ...BYTES, max: bytesInFlightMax });
+    const calls = new CongestionWindow({ ...CALLS, max: connectionsMax });
+    const bytes = new CongestionWindow({ ...BYTES, max: bytesInFlightMax });
     return { url, pool, watchPool, headers, restsUntil: 0, restMs: 0, calls, bytes };
   }
 }

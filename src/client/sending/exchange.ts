@@ -1,6 +1,6 @@
 import type { Dispatcher } from "undici";
 import { concatBytes } from "../../core/encoding/bytes.ts";
-import type { HttpAnswer } from "../answers/answer.ts";
+import type { HttpResponse } from "../responses/response.ts";
 import { onAbort } from "../shared-signal.ts";
 import { TIMER_MS_MAX } from "./timer.ts";
 
@@ -13,7 +13,7 @@ export interface HttpRequest {
 
 /** Only `unsent` proves that no node saw the request. */
 export type Exchanged =
-  | { readonly kind: "answered"; readonly answer: HttpAnswer }
+  | { readonly kind: "answered"; readonly answer: HttpResponse }
   | { readonly kind: "lost" | "unsent"; readonly cause: Error; readonly timedOut: boolean };
 
 /**

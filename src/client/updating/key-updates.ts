@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import { Fifo } from "../sending/fifo.ts";
 import type { ClientModules } from "../options.ts";
-import { Pace } from "../sending/pace.ts";
+import { ContentionBackoff } from "../sending/contention-backoff.ts";
 import { SignalGroups } from "../shared-signal.ts";
 import { TIMER_MS_MAX } from "../sending/timer.ts";
 
@@ -15,7 +15,7 @@ interface Waiting {
 }
 
 interface Key {
-  readonly pace: Pace;
+  readonly pace: ContentionBackoff;
   readonly waiting: Fifo<Waiting>;
   isBusy: boolean;
   /** When an update last succeeded, and why the one after it failed. */
@@ -53,7 +53,11 @@ export class KeyUpdates {
    * @throws KvError `overloaded`; `write-unavailable` when no update of the key has succeeded for as long as this one
    * may take
    */
-  async inTurn<T>(id: string, limits: Limits, update: (pace: Pace) => Promise<T>): Promise<T> {
+  async inTurn<T>(
+    id: string,
+    limits: Limits,
+    update: (pace: ContentionBackoff) => Promise<T>,
+  ): Promise<T> {
     const { now } = this.#modules;
     const since = now();
     const key = this.#keyOf(id);
@@ -85,7 +89,7 @@ export class KeyUpdates {
     if (known !== undefined) return known;
     const { now, random } = this.#modules;
     const key = {
-      pace: new Pace(random),
+      pace: new ContentionBackoff(random),
       waiting: new Fifo<Waiting>(),
       isBusy: false,
       succeededAt: now(),

@@ -10,10 +10,10 @@ import type {
 } from "../calls/call-options.ts";
 import type { Value } from "../calls/content.ts";
 import type { ClientModules } from "../options.ts";
-import type { Pace } from "../sending/pace.ts";
-import { contentsOf, etagOf } from "../answers/reading.ts";
-import type { Reading } from "../answers/reading.ts";
-import type { Written } from "../answers/results.ts";
+import type { ContentionBackoff } from "../sending/contention-backoff.ts";
+import { contentsOf, etagOf } from "../responses/reading.ts";
+import type { Reading } from "../responses/reading.ts";
+import type { Written } from "../responses/results.ts";
 
 /** Many, because the call's time is to end first. */
 const ROUNDS_MAX = 100;
@@ -30,7 +30,7 @@ interface UpdateMeans {
   readonly options: UpdateOptions & { readonly timeoutMs: number };
   readonly calls: Calls;
   readonly modules: ClientModules;
-  readonly pace: Pace;
+  readonly pace: ContentionBackoff;
 }
 
 /**

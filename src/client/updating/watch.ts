@@ -1,7 +1,7 @@
-import type { HttpAnswer, Refusal } from "../answers/answer.ts";
+import type { HttpResponse, Refusal } from "../responses/response.ts";
 import type { Call } from "../sending/attempts.ts";
-import { etagOf, interpretReading } from "../answers/reading.ts";
-import type { Reading } from "../answers/reading.ts";
+import { etagOf, interpretReading } from "../responses/reading.ts";
+import type { Reading } from "../responses/reading.ts";
 
 /** Nodes wait no longer than this unless their operator says so. One attempt takes half of it. */
 export const WATCH_MS = 30_000;
@@ -54,7 +54,7 @@ export class ShownVersions {
 }
 
 function interpretNews(
-  answer: HttpAnswer,
+  answer: HttpResponse,
   last: Reading,
 ): { readonly value: Reading | undefined } | Refusal {
   if (answer.status === UNCHANGED) return { value: undefined };

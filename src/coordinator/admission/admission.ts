@@ -2,7 +2,7 @@ import type { Mode } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { Outcome } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
@@ -11,7 +11,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { OperationLog } from "./operation-log.ts";
 import type { OperationLogOptions } from "./operation-log.ts";
-import { OVERLOAD_RETRY_AFTER_MS } from "./slots.ts";
+import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 
 export interface AdmissionOptions extends OperationLogOptions {
   readonly requestTimeoutMs: number;
@@ -21,7 +21,7 @@ export interface AdmissionOptions extends OperationLogOptions {
 
 export interface AdmissionModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly telemetry: Telemetry;
   /** @throws KvError `clock-unsafe`: the clock is wrong, so nothing is coordinated. */
   readonly checkClock: () => void;
@@ -42,13 +42,13 @@ export interface AdmissionModules {
 }
 
 /** What a client wants of a bucket, which may not be known yet. */
-export interface Wanted {
+export interface AdmissionRequest {
   readonly op: "read" | "write" | "delete" | "explain" | "list" | "changes";
   readonly bucket: BucketName;
 }
 
 /** What is known of an operation before it begins. */
-interface OperationFacts extends Pick<Wanted, "op"> {
+interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   readonly mode: Mode;
   /** undefined: the operation concerns many keys. */
   readonly key: RecordKey | undefined;
@@ -90,17 +90,21 @@ export class Admission {
    * Waits for the newest buckets as {@link AdmissionModules.caughtUp} does.
    * @param wanted undefined: what waits is no operation on keys
    */
-  caughtUp(outcome: Outcome, until: Instant, wanted?: Wanted): Promise<void> | undefined {
+  caughtUp(outcome: Outcome, until: Instant, wanted?: AdmissionRequest): Promise<void> | undefined {
     return this.#counted(this.#modules.caughtUp(outcome, until), wanted);
   }
 
   /** Waits for the right to act as {@link AdmissionModules.rightToAct} does. */
-  rightToAct(outcome: Outcome, until: Instant, wanted: Wanted): Promise<void> | undefined {
+  rightToAct(
+    outcome: Outcome,
+    until: Instant,
+    wanted: AdmissionRequest,
+  ): Promise<void> | undefined {
     return this.#counted(this.#modules.rightToAct(outcome, until), wanted);
   }
 
   /** An operation that may not even begin has failed like any other. */
-  #counted(wait: Promise<void> | undefined, wanted?: Wanted): Promise<void> | undefined {
+  #counted(wait: Promise<void> | undefined, wanted?: AdmissionRequest): Promise<void> | undefined {
     if (wait === undefined || wanted === undefined) return wait;
     return wait.catch((error: unknown) => {
       const { document, telemetry } = this.#modules;

@@ -1,7 +1,7 @@
 import type { Mode } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
-import { LineBudget } from "../../core/bounds/line-budget.ts";
+import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { keyHash, partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -37,7 +37,7 @@ export interface EndedOperation {
 export class OperationLog {
   readonly #slowOperationMs: number;
   readonly #modules: { readonly clock: Clock; readonly telemetry: Telemetry };
-  readonly #budget = new LineBudget({ perSecond: LINES_PER_SECOND, burst: LINES_AT_ONCE });
+  readonly #budget = new LogRateLimiter({ perSecond: LINES_PER_SECOND, burst: LINES_AT_ONCE });
 
   constructor(
     { slowOperationMs }: OperationLogOptions,

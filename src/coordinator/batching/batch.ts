@@ -2,8 +2,8 @@ import { KvError } from "../../core/errors.ts";
 import type { BatchItem, BatchResult, Operations, ReadResult } from "../../ports/operations.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { ANSWER_BYTES_MAX } from "../admission/answer-room.ts";
-import type { AnswerRoom } from "../admission/answer-room.ts";
+import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
+import type { ResponseBudget } from "../admission/response-budget.ts";
 
 /** How many items of one batch run at a time, so that the node's other clients are served too. */
 const ITEMS_AT_ONCE = 16;
@@ -17,7 +17,7 @@ interface BatchModules {
   readonly clock: Clock;
   readonly operations: Pick<Operations, "read" | "write">;
   readonly telemetry: Telemetry;
-  readonly answerRoom: Pick<AnswerRoom, "learn">;
+  readonly responseBudget: Pick<ResponseBudget, "learn">;
 }
 
 /**
@@ -38,7 +38,7 @@ export async function batch(
     if (item.kind === "write") {
       return { kind: "write", result: await operations.write({ ...item, timeoutMs }) };
     }
-    if (bytes >= ANSWER_BYTES_MAX) {
+    if (bytes >= RESPONSE_BYTES_MAX) {
       telemetry.metrics.refused.with("batchAnswerBytesMax").add();
       throw new KvError(
         "batch-too-large",
@@ -47,7 +47,7 @@ export async function batch(
     }
     const result = await operations.read({ ...item, timeoutMs });
     const size = sizeOf(result);
-    modules.answerRoom.learn(size);
+    modules.responseBudget.learn(size);
     bytes += size;
     return { kind: "read", result };
   };

@@ -1,11 +1,11 @@
-import { Room } from "../../core/bounds/room.ts";
+import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { BatchRequest, BatchResult, Operations } from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "../admission/admission.ts";
-import { AnswerRoom } from "../admission/answer-room.ts";
-import { Turns } from "../admission/turns.ts";
-import type { WriteRoom } from "../admission/write-room.ts";
+import { ResponseBudget } from "../admission/response-budget.ts";
+import { AdmissionQueue } from "../admission/admission-queue.ts";
+import type { WriteBudget } from "../admission/write-budget.ts";
 import { batch } from "./batch.ts";
 
 /** How many batches this node runs at a time: each holds its request and its answers in memory. */
@@ -17,7 +17,7 @@ interface BatchesModules {
   /** Their writes do not wait for room: the batch has waited for all of them. */
   readonly operations: Pick<Operations, "read" | "write">;
   readonly telemetry: Telemetry;
-  readonly writeRoom: WriteRoom;
+  readonly writeBudget: WriteBudget;
 }
 
 /**
@@ -25,17 +25,17 @@ interface BatchesModules {
  * use up each other's time.
  */
 export class Batches {
-  readonly #modules: BatchesModules & { readonly answerRoom: AnswerRoom };
-  readonly #turns: Turns;
+  readonly #modules: BatchesModules & { readonly responseBudget: ResponseBudget };
+  readonly #turns: AdmissionQueue;
 
   constructor(options: { readonly requestTimeoutMaxMs: number }, modules: BatchesModules) {
-    this.#modules = { ...modules, answerRoom: new AnswerRoom(options, modules) };
+    this.#modules = { ...modules, responseBudget: new ResponseBudget(options, modules) };
     const about = { ...options, bound: "batchesMax", what: "batches" };
-    this.#turns = new Turns(about, new Room(BATCHES_MAX), modules);
+    this.#turns = new AdmissionQueue(about, new ByteBudget(BATCHES_MAX), modules);
   }
 
   async run({ items, timeoutMs }: BatchRequest): Promise<readonly BatchResult[]> {
-    const { admission, answerRoom, clock, writeRoom } = this.#modules;
+    const { admission, responseBudget, clock, writeBudget } = this.#modules;
     const refused = "not-applied";
     let [reads, size] = [0, 0];
     for (const item of items) {
@@ -47,8 +47,8 @@ export class Batches {
       return batch({ items, deadline }, this.#modules);
     };
     return this.#turns.run({ size: 1, timeoutMs, refused }, (leftMs) =>
-      answerRoom.run({ reads, timeoutMs: leftMs, refused }, (stillMs) =>
-        writeRoom.run({ size, timeoutMs: stillMs, refused }, run),
+      responseBudget.run({ reads, timeoutMs: leftMs, refused }, (stillMs) =>
+        writeBudget.run({ size, timeoutMs: stillMs, refused }, run),
       ),
     );
   }

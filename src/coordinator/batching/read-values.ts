@@ -1,4 +1,4 @@
-import { BATCH_ITEMS_MAX } from "../../core/bounds/batch-bounds.ts";
+import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import { KvError } from "../../core/errors.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { BatchItem, BatchResult, ReadResult } from "../../ports/operations.ts";

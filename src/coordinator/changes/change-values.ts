@@ -1,4 +1,4 @@
-import { Room } from "../../core/bounds/room.ts";
+import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { Change, ChangesRequest, ReadResult } from "../../ports/operations.ts";
 import { readValues } from "../batching/read-values.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
@@ -13,7 +13,7 @@ const WEIGHT_MAX = 4 * PAGE_WEIGHT_MAX;
 /** Reads the values for pages of changes. Its queue is no longer than the number of pages made at a time. */
 export class ChangeValues {
   readonly #modules: ReadValuesModules;
-  readonly #room = new Room(WEIGHT_MAX);
+  readonly #room = new ByteBudget(WEIGHT_MAX);
 
   constructor(modules: ReadValuesModules) {
     this.#modules = modules;

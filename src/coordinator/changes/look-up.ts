@@ -1,20 +1,20 @@
 import { compareBytes, EMPTY_BYTES, latin1Text } from "../../core/encoding/bytes.ts";
-import type { Stamp } from "../../core/hlc.ts";
-import { NO_STAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { BucketName, Key, NodeId } from "../../core/ids.ts";
-import type { ListAnswer } from "../../core/messages/list.ts";
+import type { ListResponse } from "../../core/messages/list.ts";
 import { keyOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Deadline } from "../rounds/deadline.ts";
-import { askAll } from "./ask-all.ts";
+import { queryMembers } from "./query-members.ts";
 
 export interface LookedUp {
   /** By node and key, for as many as the node could tell; undefined: it holds nothing. */
   readonly outlines: ReadonlyMap<NodeId, ReadonlyMap<string, KvRecord | undefined>>;
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
 }
 
 /** Asks nodes what they hold of some keys. */
@@ -26,17 +26,17 @@ export async function lookUp(
   const keysOf = new Map(
     [...wanted].map(([node, keys]) => [node, keys.map(keyOfRecordKey).toSorted(compareBytes)]),
   );
-  const answers = await askAll<ListAnswer>(
+  const answers = await queryMembers<ListResponse>(
     {
       nodes: [...wanted.keys()],
       deadline: modules.deadline,
-      ask: (replica, node, onAnswer) => {
+      ask: (replica, node, onResponse) => {
         const keys = keysOf.get(node) ?? [];
         const partitions = [...new Set((wanted.get(node) ?? []).map(partitionOfRecordKey))];
         const range = { bucket, prefix: EMPTY_BYTES, after: undefined };
         const request = { range, keys, entriesMax: keys.length, withRecent: false };
         const ascending = partitions.toSorted((a, b) => a - b);
-        replica.list({ ...request, partitions: ascending }, modules.deadline.at, onAnswer);
+        replica.list({ ...request, partitions: ascending }, modules.deadline.at, onResponse);
       },
       // The keys of those who say nothing are read.
       isEnough: () => true,
@@ -48,13 +48,13 @@ export async function lookUp(
     outlines: new Map(
       [...answers].map(([node, answer]) => [node, toldBy(answer, keysOf.get(node) ?? [])]),
     ),
-    clock: Math.max(NO_STAMP, ...clocks) as Stamp,
+    clock: Math.max(NO_TIMESTAMP, ...clocks) as HlcTimestamp,
   };
 }
 
 /** An answer may end before the last key. */
 function toldBy(
-  { entries, ended }: ListAnswer,
+  { entries, ended }: ListResponse,
   keys: readonly Key[],
 ): ReadonlyMap<string, KvRecord | undefined> {
   const last = entries.at(-1)?.key;

@@ -1,18 +1,18 @@
 import type { CursorScope } from "../../core/changes/change-cursor.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Change } from "../../ports/operations.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import type { Stamps } from "../../ports/stamps.ts";
+import type { Timestamps } from "../../ports/timestamps.ts";
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 import { propertiesOf } from "../target.ts";
-import type { TellModules } from "./tell.ts";
+import type { ResolveModules } from "./resolve-changes.ts";
 
 /** One answer to a follower. */
 export interface ChangesPlan extends CursorScope {
@@ -27,12 +27,12 @@ export interface ChangesPlan extends CursorScope {
   readonly fill: (changes: readonly Change[]) => Promise<readonly Change[]>;
 }
 
-export interface ChangesModules extends TellModules {
+export interface ChangesModules extends ResolveModules {
   readonly clock: Clock;
   /** Up to this stamp all replicas hold the same. */
-  readonly horizon: () => Stamp;
+  readonly clusterWatermark: () => HlcTimestamp;
   readonly replicas: Replicas;
-  readonly stamps: Pick<Stamps, "latest">;
+  readonly timestamps: Pick<Timestamps, "latest">;
 }
 
 export interface ChangesPage {
@@ -47,11 +47,11 @@ export interface ChangesPage {
 type Places = Pick<ChangesPlan, "replicasOf" | "members">;
 
 /** Many followers ask by the same document. */
-const PLACES = new WeakMap<ClusterDocument, Map<BucketName, Places>>();
+const PLACES = new WeakMap<ClusterConfig, Map<BucketName, Places>>();
 
 /** @throws KvError `bucket-not-found`, `changes-off` */
 export function planOf(
-  document: ClusterDocument,
+  document: ClusterConfig,
   { followed, ...bounds }: Pick<ChangesPlan, "followed" | "limit" | "deadline" | "fill">,
 ): ChangesPlan {
   const { bucket } = followed;
@@ -73,7 +73,7 @@ export function planOf(
   };
 }
 
-function placesOf(document: ClusterDocument, bucket: BucketName): Places {
+function placesOf(document: ClusterConfig, bucket: BucketName): Places {
   const properties = propertiesOf(document, bucket);
   const sets = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
     document.layout.replicaSet(partition, properties),

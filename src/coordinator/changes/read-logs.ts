@@ -1,22 +1,22 @@
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { partitionsMissed } from "../../core/changes/counting.ts";
-import type { Counts } from "../../core/changes/counting.ts";
+import { partitionsMissed } from "../../core/changes/coverage.ts";
+import type { Counts } from "../../core/changes/coverage.ts";
 import { sharesOf, without } from "../../core/changes/share.ts";
-import type { Held } from "../../core/changes/held.ts";
+import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
 import type { LogShare } from "../../core/changes/share.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_STAMP } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
-import type { LogAnswer, LogPosition } from "../../core/messages/changes.ts";
+import type { LogResponse, LogPosition } from "../../core/messages/changes.ts";
 import { keyOfRecordKey, partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { askAll, isLogStarting } from "./ask-all.ts";
+import { queryMembers, isLogStarting } from "./query-members.ts";
 import { lookUp } from "./look-up.ts";
 import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
-import { tell } from "./tell.ts";
+import { resolveChanges } from "./resolve-changes.ts";
 
 /** Too few members can tell what has changed in some partitions. */
 export interface Missed {
@@ -35,16 +35,16 @@ export async function readLogs(
   modules: ChangesModules,
 ): Promise<ChangesPage | Missed> {
   // Whatever is below it is on all replicas by now, and therefore in their logs.
-  const horizon = modules.horizon();
-  const answers = await askForLogs(cursor, plan, modules);
+  const clusterWatermark = modules.clusterWatermark();
+  const answers = await requestLogs(cursor, plan, modules);
   const partitions = partitionsMissed(plan.replicasOf, countsIn(answers));
   if (partitions.length > 0) {
     return { partitions, silent: plan.members.filter((node) => !answers.has(node)) };
   }
   const shares = sharesOf(answers, plan.limit);
   const { helds, clock } = await holdings(shares, { answers, plan, modules });
-  const now = modules.stamps.latest(clock);
-  const told = await tell(helds, { replicasOf: plan.replicasOf, now }, modules);
+  const now = modules.timestamps.latest(clock);
+  const told = await resolveChanges(helds, { replicasOf: plan.replicasOf, now }, modules);
   const [failure] = told.open.values();
   if (told.changes.length === 0 && failure !== undefined) throw failure;
   const changes = await plan.fill(told.changes);
@@ -58,14 +58,14 @@ export async function readLogs(
     changes,
     cursor: {
       since: plan.since,
-      fence: isCurrent && horizon > cursor.fence ? horizon : cursor.fence,
+      fence: isCurrent && clusterWatermark > cursor.fence ? clusterWatermark : cursor.fence,
       members: positionsAfter(cursor, answers, done),
     },
     isCurrent,
   };
 }
 
-export function countsIn(answers: ReadonlyMap<NodeId, LogAnswer>): Counts {
+export function countsIn(answers: ReadonlyMap<NodeId, LogResponse>): Counts {
   return new Map(
     [...answers].flatMap(([node, { counts, through }]) =>
       through === undefined ? [] : [[node, counts] as const],
@@ -73,21 +73,21 @@ export function countsIn(answers: ReadonlyMap<NodeId, LogAnswer>): Counts {
   );
 }
 
-function askForLogs(
+function requestLogs(
   cursor: ChangeCursor,
   { followed, since, replicasOf, members, limit, deadline }: ChangesPlan,
   modules: ChangesModules,
-): Promise<ReadonlyMap<NodeId, LogAnswer>> {
-  const request = { ...followed, since, fence: cursor.fence, withOutlines: true };
+): Promise<ReadonlyMap<NodeId, LogResponse>> {
+  const request = { ...followed, since, fence: cursor.fence, withMetadata: true };
   const entriesMax = Math.min(limit, LOG_ENTRIES_MAX);
-  return askAll<LogAnswer>(
+  return queryMembers<LogResponse>(
     {
       isRetried: isLogStarting,
       nodes: members,
       deadline,
-      ask: (replica, node, onAnswer) => {
+      ask: (replica, node, onResponse) => {
         const position = cursor.members.get(node);
-        replica.log({ ...request, entriesMax, position }, deadline.at, onAnswer);
+        replica.log({ ...request, entriesMax, position }, deadline.at, onResponse);
       },
       isEnough: (answers) => partitionsMissed(replicasOf, countsIn(answers)).length === 0,
     },
@@ -98,7 +98,7 @@ function askForLogs(
 /** Members that are away keep their place, and those that cannot go on there lose it. */
 function positionsAfter(
   cursor: ChangeCursor,
-  answers: ReadonlyMap<NodeId, LogAnswer>,
+  answers: ReadonlyMap<NodeId, LogResponse>,
   done: ReadonlyMap<NodeId, LogShare>,
 ): ReadonlyMap<NodeId, LogPosition> {
   const members = new Map(cursor.members);
@@ -119,11 +119,11 @@ interface Known {
 async function holdings(
   shares: ReadonlyMap<NodeId, LogShare>,
   given: {
-    readonly answers: ReadonlyMap<NodeId, LogAnswer>;
+    readonly answers: ReadonlyMap<NodeId, LogResponse>;
     readonly plan: ChangesPlan;
     readonly modules: ChangesModules;
   },
-): Promise<{ readonly helds: readonly Held[]; readonly clock: Stamp }> {
+): Promise<{ readonly helds: readonly ReplicaVersions[]; readonly clock: HlcTimestamp }> {
   const { answers, plan, modules } = given;
   const { bucket } = plan.followed;
   const known = new Map<string, Known>();
@@ -159,6 +159,6 @@ async function holdings(
       key,
       outlines: [...outlines.values()],
     })),
-    clock: Math.max(NO_STAMP, looked.clock, ...clocks) as Stamp,
+    clock: Math.max(NO_TIMESTAMP, looked.clock, ...clocks) as HlcTimestamp,
   };
 }

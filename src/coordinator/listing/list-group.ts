@@ -1,6 +1,6 @@
 import { KvError } from "../../core/errors.ts";
-import { NO_STAMP } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Key, NodeId } from "../../core/ids.ts";
 import type { KeyRange } from "../../core/listing/key-range.ts";
 import { isWithin } from "../../core/listing/key-range.ts";
@@ -8,12 +8,12 @@ import { mergeLive, clearDoubts } from "../../core/listing/merge-live.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
 import type { MergedPages, OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
 import type { ReplicaGroup } from "../../core/listing/replica-groups.ts";
-import type { ListAnswer, ListRequest } from "../../core/messages/list.ts";
+import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
 import { ListQuorum } from "../../core/quorum/list-quorum.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { askingOrder, Round } from "../rounds/round.ts";
+import { queryOrder, Round } from "../rounds/round.ts";
 import type { RoundEnd, RoundModules } from "../rounds/round.ts";
 
 export interface GroupPlan {
@@ -22,7 +22,7 @@ export interface GroupPlan {
   readonly r: number;
   readonly deadline: Deadline;
   /** What is dead at this reading of a clock need not be told. */
-  readonly aliveAt: Stamp;
+  readonly aliveAt: HlcTimestamp;
 }
 
 /**
@@ -37,7 +37,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   /** At least this many of the key's own replicas vouch for each key. */
   acked = Infinity;
   /** The greatest reading of the answering replicas' clocks. */
-  clock: Stamp = NO_STAMP;
+  clock: HlcTimestamp = NO_TIMESTAMP;
   /** All keys up to this one are known. */
   through: Key | undefined;
   readonly #plan: GroupPlan;
@@ -54,7 +54,8 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   async ask(entriesMax: number, modules: RoundModules): Promise<void> {
     const { range } = this.#plan;
     const told =
-      (await this.#askForLive(entriesMax, modules)) ?? (await this.#askForAll(entriesMax, modules));
+      (await this.#requestLiveKeys(entriesMax, modules)) ??
+      (await this.#requestAll(entriesMax, modules));
     const { entries, through, acked, clock } = told;
     this.entries = [...this.entries, ...entries.map(({ key, values }) => ({ key, value: values }))];
     this.ended = through === undefined;
@@ -74,7 +75,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     return this.#replicas.length - this.#plan.n;
   }
 
-  async #askForAll(entriesMax: number, modules: RoundModules): Promise<Told> {
+  async #requestAll(entriesMax: number, modules: RoundModules): Promise<Told> {
     const asked = await this.#ask(this.#replicas, { entriesMax }, modules);
     if (asked.end !== "met") throw this.#failure(asked);
     return toldBy(asked.quorum, mergePages(asked.quorum.pages));
@@ -93,7 +94,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
    * Asks only for what is alive, and then for the keys on which the replicas do not agree.
    * @returns undefined: too few replicas can tell.
    */
-  async #askForLive(entriesMax: number, modules: RoundModules): Promise<Told | undefined> {
+  async #requestLiveKeys(entriesMax: number, modules: RoundModules): Promise<Told | undefined> {
     const { aliveAt, deadline } = this.#plan;
     const { clock, replicas } = modules;
     const isUp = (node: NodeId): boolean => replicas.isPrompt(node);
@@ -125,7 +126,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     until: Instant = this.#plan.deadline.at,
   ): Promise<Asked> {
     const { partitions } = this;
-    const order = askingOrder(modules.replicas, replicas);
+    const order = queryOrder(modules.replicas, replicas);
     const needed = this.#plan.r + this.#extra;
     const quorum = new ListQuorum({ replicas: order, needed });
     const range = { ...this.#plan.range, after: this.through };
@@ -133,14 +134,14 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     // Each round has a deadline of its own: they run concurrently here, and a deadline can tell only one.
     const deadline = new Deadline(modules.clock, until - modules.clock.now());
     try {
-      const round = new Round<ListAnswer>(
+      const round = new Round<ListResponse>(
         {
           name: "list",
           replicas: order,
           first: needed,
           quorum,
           deadline,
-          ask: (replica, onAnswer) => replica.list(request, deadline.at, onAnswer),
+          ask: (replica, onResponse) => replica.list(request, deadline.at, onResponse),
         },
         modules,
       );
@@ -161,7 +162,7 @@ interface Asked {
 /** What a quorum has told of the next keys. */
 interface Told extends MergedPages<KvRecord> {
   readonly acked: number;
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
 }
 
 function toldBy({ acked, clock }: ListQuorum, merged: MergedPages<KvRecord>): Told {

@@ -1,4 +1,4 @@
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Key } from "../../core/ids.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { LIST_ENTRIES_MAX, mergePages } from "../../core/listing/merge-pages.ts";
@@ -8,8 +8,8 @@ import { recordKey } from "../../core/record-key.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { isLive } from "../../core/version/view.ts";
-import type { Stamps } from "../../ports/stamps.ts";
-import { Spares } from "../rounds/spares.ts";
+import type { Timestamps } from "../../ports/timestamps.ts";
+import { Hedging } from "../rounds/hedging.ts";
 import { ListGroup } from "./list-group.ts";
 import type { GroupPlan } from "./list-group.ts";
 import type { RoundModules } from "../rounds/round.ts";
@@ -29,11 +29,11 @@ export interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r"> {
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly rOf: (replicas: ReplicaSet) => number;
   /** What has expired by this reading of a clock is not listed, whatever the clocks of the replicas show. */
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
 }
 
 export interface ListModules extends RoundModules {
-  readonly stamps: Stamps;
+  readonly timestamps: Timestamps;
 }
 
 export interface ListedPage {
@@ -46,8 +46,8 @@ export interface ListedPage {
 }
 
 /** All listings of a node share one delay and one budget, apart from those of its other operations. */
-export function listSpares(): Spares {
-  return new Spares({ spareDelayMs: SPARE_DELAY_MS, spareDelayMinMs: SPARE_DELAY_MIN_MS });
+export function listHedging(): Hedging {
+  return new Hedging({ spareDelayMs: SPARE_DELAY_MS, spareDelayMinMs: SPARE_DELAY_MIN_MS });
 }
 
 /**
@@ -60,7 +60,7 @@ export function listSpares(): Spares {
  */
 export async function list(plan: ListPlan, modules: ListModules): Promise<ListedPage> {
   const { clock } = modules;
-  const aliveAt = modules.stamps.reading();
+  const aliveAt = modules.timestamps.reading();
   const { replicasOf, rOf } = plan;
   const groups = replicaGroups(
     (partition) => replicasOf(partition).list,
@@ -70,9 +70,9 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
     return new ListGroup({ ...plan, aliveAt, n: replicas.n, r: rOf(replicas) }, group);
   });
   const halfway = (clock.now() + plan.deadline.at) / 2;
-  const page = new Page(plan, modules.stamps);
+  const page = new Page(plan, modules.timestamps);
   for (let rounds = 1; ; rounds++) {
-    await askFurther(groups, page.entriesWanted, modules);
+    await queryFurther(groups, page.entriesWanted, modules);
     page.add(groups);
     // A short page with a cursor is a success; a full page that comes too late is a failure.
     if (page.isOver || rounds === ROUNDS_MAX || clock.now() > halfway) return page;
@@ -80,7 +80,7 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
 }
 
 /** Asks the groups that hold less than their share of the wanted entries, all at once. */
-async function askFurther(
+async function queryFurther(
   groups: readonly ListGroup[],
   wanted: number,
   modules: ListModules,
@@ -107,11 +107,11 @@ class Page implements ListedPage {
   /** Keys dealt with, live or dead. */
   #seen = 0;
   readonly #plan: ListPlan;
-  readonly #stamps: Stamps;
+  readonly #timestamps: Timestamps;
 
-  constructor(plan: ListPlan, stamps: Stamps) {
+  constructor(plan: ListPlan, timestamps: Timestamps) {
     this.#plan = plan;
-    this.#stamps = stamps;
+    this.#timestamps = timestamps;
   }
 
   /** As many as are missing, and as many dead ones between them as there were so far. */
@@ -125,7 +125,7 @@ class Page implements ListedPage {
   add(groups: readonly ListGroup[]): void {
     const { clock, limit } = this.#plan;
     this.acked = Math.min(...groups.map(({ acked }) => acked));
-    const now = this.#stamps.latest(
+    const now = this.#timestamps.latest(
       groups.reduce((max, it) => (it.clock > max ? it.clock : max), clock),
     );
     const { entries, through } = mergePages(groups);
@@ -145,7 +145,7 @@ class Page implements ListedPage {
     if (through !== undefined) for (const group of groups) group.dealtWith(through);
   }
 
-  #isLive(key: Key, records: readonly KvRecord[], now: Stamp): boolean {
+  #isLive(key: Key, records: readonly KvRecord[], now: HlcTimestamp): boolean {
     const address = recordKey(this.#plan.range.bucket, key);
     const merged = records.reduce<KvRecord | undefined>(
       (all, record) => merge(address, all, record),

@@ -1,5 +1,5 @@
-import { NO_STAMP } from "../../core/hlc.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { CursorTokens } from "../../core/listing/cursor-tokens.ts";
 import { keyBelow } from "../../core/listing/key-range.ts";
 import type { SessionTokens } from "../../core/session/session-tokens.ts";
@@ -7,11 +7,11 @@ import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ListRequest, ListResult } from "../../ports/operations.ts";
 import type { Admission } from "../admission/admission.ts";
-import { Slots } from "../admission/slots.ts";
+import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { Deadline } from "../rounds/deadline.ts";
-import { dependsOnDocument } from "../../core/layout/replica-set.ts";
+import { dependsOnConfig } from "../../core/layout/replica-set.ts";
 import { bucketFor, quorumOf } from "../target.ts";
-import { list, listSpares } from "./list.ts";
+import { list, listHedging } from "./list.ts";
 import type { ListModules } from "./list.ts";
 
 /** How many pages of listings this node assembles at a time: each takes much memory and many reads. */
@@ -20,18 +20,21 @@ const LISTS_MAX = 16;
 interface ListingsModules extends ListModules {
   readonly admission: Admission;
   readonly cursors: CursorTokens;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly sessions: SessionTokens;
 }
 
 /** Lists buckets page by page, and remembers nothing from one page to the next: the client carries the cursor. */
 export class Listings {
   readonly #modules: ListingsModules;
-  readonly #slots: Slots;
+  readonly #slots: ConcurrencyLimit;
 
   constructor(modules: ListingsModules) {
-    this.#modules = { ...modules, spares: listSpares() };
-    this.#slots = new Slots({ bound: "listsMax", max: LISTS_MAX, what: "listings" }, modules);
+    this.#modules = { ...modules, hedging: listHedging() };
+    this.#slots = new ConcurrencyLimit(
+      { bound: "listsMax", max: LISTS_MAX, what: "listings" },
+      modules,
+    );
   }
 
   list(request: ListRequest): Promise<ListResult> {
@@ -59,7 +62,7 @@ export class Listings {
     };
     const replicasOf = (partition: number): ReplicaSet => layout.replicaSet(partition, properties);
     const r = rOf(replicasOf(0));
-    const unsure = dependsOnDocument(r, replicasOf(0))
+    const unsure = dependsOnConfig(r, replicasOf(0))
       ? admission.rightToAct("not-applied", until, wanted)
       : undefined;
     if (unsure !== undefined) {
@@ -70,7 +73,7 @@ export class Listings {
     const facts = { ...about, request, timeoutMs, begun, refused: "not-applied" } as const;
     const page = async (deadline: Deadline): Promise<ListResult> => {
       const range = { bucket, prefix, after };
-      const aliveAt = session?.state.clock ?? NO_STAMP;
+      const aliveAt = session?.state.clock ?? NO_TIMESTAMP;
       const plan = { range, limit, replicasOf, rOf, deadline, clock: aliveAt };
       const { keys, last, acked } = await list(plan, this.#modules);
       return {

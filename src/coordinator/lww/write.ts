@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
-import { NO_STAMP, stampAfter } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
-import { mergeRecent, recentOf } from "../../core/version/recent.ts";
+import { NO_TIMESTAMP, timestampAfter } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import { mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
 import { encodeRecord } from "../../core/version/lww/lww-record.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -9,12 +9,12 @@ import type { WriteResult } from "../../ports/operations.ts";
 import { writePlanOf } from "../protocol.ts";
 import type { ProtocolModules, WriteOperation } from "../protocol.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
-import { learn } from "../rounds/learn.ts";
-import { mintPromptly, versionOf } from "../rounds/mint-stamp.ts";
-import type { WriteModules } from "../rounds/mint-stamp.ts";
+import { queryTimestamp } from "../rounds/query-timestamp.ts";
+import { assignPromptly, versionOf } from "../rounds/assign-timestamp.ts";
+import type { WriteModules } from "../rounds/assign-timestamp.ts";
 import { checkConnected, replicate } from "../rounds/replicate.ts";
 import type { WritePlan, Written } from "../rounds/replicate.ts";
-import { askingOrder } from "../rounds/round.ts";
+import { queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
 /** @throws KvError `write-id-reused`, and as every protocol does */
@@ -26,7 +26,7 @@ export async function write(
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
   const { version, acked } = await (session === undefined
-    ? writeAbove(NO_STAMP, plan, modules)
+    ? writeAbove(NO_TIMESTAMP, plan, modules)
     : writeInSession(session, plan, modules));
   return {
     version,
@@ -49,7 +49,7 @@ async function writeInSession(
     return await writeAbove(session.newest, plan, modules);
   } catch (error) {
     if (!(error instanceof KvError) || error.outcome === "not-applied") throw error;
-    const token = session.tokenInDoubt((error.data.stamp ?? NO_STAMP) as Stamp);
+    const token = session.tokenInDoubt((error.data.stamp ?? NO_TIMESTAMP) as HlcTimestamp);
     const data = { ...error.data, session: token };
     throw new KvError(error.code, error.message, data, { cause: error.cause });
   }
@@ -65,19 +65,19 @@ async function writeInSession(
  * @param newestSeen the client's session has seen nothing newer of the key, and the write is stamped above it
  */
 async function writeAbove(
-  newestSeen: Stamp,
+  newestSeen: HlcTimestamp,
   plan: WritePlan,
   modules: WriteModules,
 ): Promise<Written> {
-  modules.stamps.prepare();
-  const order = askingOrder(modules.replicas, plan.preferenceList);
-  const { newest, recent, witnesses } = await learn(plan, order, modules);
+  modules.timestamps.prepare();
+  const order = queryOrder(modules.replicas, plan.preferenceList);
+  const { newest, recent, witnesses } = await queryTimestamp(plan, order, modules);
   if (witnesses.length > 0) return confirmKnown(plan, order, witnesses, modules);
   checkConnected(plan, modules);
   if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-  const minted = await mintPromptly(plan, modules.stamps);
+  const minted = await assignPromptly(plan, modules.timestamps);
   const above = newest > newestSeen ? newest : newestSeen;
-  const stamp = stampAfter({ own: minted.stamp, newest: above });
+  const stamp = timestampAfter({ own: minted.stamp, newest: above });
   const { writeId } = plan.identity;
   const version = versionOf(plan, { stamp, actor: minted.actor, latest: minted.latest });
   // With the writes that this node's own replica remembers: replicas that remember the same store these very bytes.

@@ -1,29 +1,31 @@
 import type { CausalContext } from "../../core/causal/causal-context.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { USUAL_W } from "../../core/messages/mint.ts";
-import type { MintAnswer, MintRequest } from "../../core/messages/mint.ts";
-import { MintQuorum } from "../../core/quorum/mint-quorum.ts";
-import type { Minters } from "../../ports/minter.ts";
+import { USUAL_W } from "../../core/messages/sequencer.ts";
+import type { SequencerResponse, SequencerRequest } from "../../core/messages/sequencer.ts";
+import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
+import type { Sequencers } from "../../ports/sequencer.ts";
 import { when, writeFailure } from "./replicate.ts";
 import type { WritePlan, Written } from "./replicate.ts";
 import { Round } from "./round.ts";
 import type { RoundEnd, RoundModules } from "./round.ts";
 
 export interface ForwardModules extends RoundModules {
-  readonly minters: Minters;
+  readonly sequencers: Sequencers;
 }
 
 /** What a replica has to know to do a whole operation. */
 export interface ForwardPlan
-  extends WritePlan, Pick<MintRequest, "intent" | "context" | "condition"> {}
+  extends WritePlan, Pick<SequencerRequest, "intent" | "context" | "condition"> {}
 
 export interface Forwarded extends Written {
   readonly context: CausalContext;
 }
 
 /** `unmet`: the condition did not hold, and nothing was written. */
-type Ended = ({ readonly kind: "written" } & Forwarded) | Extract<MintAnswer, { kind: "unmet" }>;
+type Ended =
+  | ({ readonly kind: "written" } & Forwarded)
+  | Extract<SequencerResponse, { kind: "unmet" }>;
 
 /**
  * Forwards a write to the first of these replicas that can be reached, which then coordinates it. The
@@ -64,17 +66,17 @@ async function ask(plan: ForwardPlan, replica: NodeId, modules: ForwardModules):
   const w = isUsual ? USUAL_W : plan.w;
   const { intent, context, condition } = plan;
   const request = { intent, key, identity, content, ttlSeconds, durability, w, context, condition };
-  const minter = modules.minters.of(replica);
-  const quorum = new MintQuorum();
-  const round = new Round<MintAnswer>(
+  const sequencer = modules.sequencers.of(replica);
+  const quorum = new SequencerQuorum();
+  const round = new Round<SequencerResponse>(
     {
       name: "mint",
       replicas: [replica],
       first: 1,
       quorum,
       deadline,
-      ask: (_replica, onAnswer) =>
-        minter.mint(request, deadline.at, (answer) => onAnswer(quorum.judge(answer))),
+      ask: (_replica, onResponse) =>
+        sequencer.mint(request, deadline.at, (answer) => onResponse(quorum.judge(answer))),
     },
     modules,
   );

@@ -1,9 +1,9 @@
-import type { Answer } from "../../core/answer.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
 import { KvError } from "../../core/errors.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ReadAnswer } from "../../core/messages/answer.ts";
-import type { Witness } from "../../core/quorum/learn-quorum.ts";
+import type { ReadResponse } from "../../core/messages/response.ts";
+import type { Witness } from "../../core/quorum/query-quorum.ts";
 import { Tally } from "../../core/quorum/tally.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { replicate, writeFailure } from "./replicate.ts";
@@ -44,14 +44,14 @@ export async function confirmKnown(
 /** The record of any of the replicas that know the write. */
 async function recordOfAny(
   plan: WritePlan,
-  { stamp, holders }: { readonly stamp: Stamp; readonly holders: readonly NodeId[] },
+  { stamp, holders }: { readonly stamp: HlcTimestamp; readonly holders: readonly NodeId[] },
   modules: RoundModules,
 ): Promise<KvRecord> {
   const { key, deadline } = plan;
   const tally = new Tally({ replicas: holders, needed: 1 });
   let record: KvRecord | undefined;
   const quorum = {
-    add(node: NodeId, answer: Answer<ReadAnswer>): void {
+    add(node: NodeId, answer: ReplicaResponse<ReadResponse>): void {
       const held = answer.kind === "ok" ? answer.value.record : undefined;
       record ??= held;
       // A replica that holds nothing has lost the record since it was asked first: as good as no answer.
@@ -59,14 +59,14 @@ async function recordOfAny(
     },
     verdict: () => tally.verdict(),
   };
-  const round = new Round<ReadAnswer>(
+  const round = new Round<ReadResponse>(
     {
       name: "read",
       replicas: holders,
       first: 1,
       quorum,
       deadline,
-      ask: (replica, onAnswer) => replica.read(key, deadline.at, onAnswer),
+      ask: (replica, onResponse) => replica.read(key, deadline.at, onResponse),
     },
     modules,
   );

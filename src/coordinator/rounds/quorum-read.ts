@@ -1,13 +1,13 @@
 import { assert } from "../../core/assert.ts";
 import type { ReadRepair } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { DigestAnswer, ReadAnswer } from "../../core/messages/answer.ts";
+import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
 import { ReadQuorum } from "../../core/quorum/read-quorum.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { BackgroundRepairs } from "./background-repairs.ts";
-import { askingOrder, Round } from "./round.ts";
+import { queryOrder, Round } from "./round.ts";
 import type { RoundEnd, RoundModules } from "./round.ts";
 import { writeBack } from "./write-back.ts";
 import type { WriteBackPlan } from "./write-back.ts";
@@ -18,9 +18,9 @@ export interface ReadPlan extends WriteBackPlan {
 
 export interface ReadModules extends RoundModules {
   /** Replicas are dropping the deletes and expired values up to this stamp. */
-  readonly horizon: () => Stamp;
+  readonly clusterWatermark: () => HlcTimestamp;
   /** No replica's horizon was ever higher. */
-  readonly highestFloor: () => Stamp;
+  readonly highestWatermark: () => HlcTimestamp;
   readonly backgroundRepairs: BackgroundRepairs;
 }
 
@@ -32,7 +32,7 @@ export interface Read {
   /** At least this many replicas each hold all that the record tells; 1 or less where only several together may. */
   readonly holders: number;
   /** The greatest reading of the answering replicas' clocks. */
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
 }
 
 /**
@@ -44,8 +44,8 @@ export interface Read {
  * absence that fewer than R replicas vouch for.
  */
 export async function read(plan: ReadPlan, modules: ReadModules): Promise<Read> {
-  const order = askingOrder(modules.replicas, plan.preferenceList);
-  let quorum = await askForDigests(plan, order, modules);
+  const order = queryOrder(modules.replicas, plan.preferenceList);
+  let quorum = await requestDigests(plan, order, modules);
   let action = quorum.finalAction();
   if (action.kind === "fetch") {
     quorum = await fetchRecords(plan, { quorum, from: action.from, order }, modules);
@@ -65,27 +65,27 @@ export async function read(plan: ReadPlan, modules: ReadModules): Promise<Read> 
   return { record: action.record, needed: plan.r, acked, holders, clock };
 }
 
-async function askForDigests(
+async function requestDigests(
   plan: ReadPlan,
   order: readonly NodeId[],
   modules: ReadModules,
 ): Promise<ReadQuorum> {
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
-  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.horizon());
+  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark());
   let asked = 0;
-  const round = new Round<ReadAnswer | DigestAnswer>(
+  const round = new Round<ReadResponse | DigestResponse>(
     {
       name: "read",
       replicas: order,
       first: r,
       quorum,
       deadline,
-      ask: (replica, onAnswer) => {
+      ask: (replica, onResponse) => {
         asked += 1;
         // A spare is asked for its record: it may stand in for the one replica that was to send one.
-        if (asked === 1 || asked > r) replica.read(key, deadline.at, onAnswer);
-        else replica.digest(key, deadline.at, onAnswer);
+        if (asked === 1 || asked > r) replica.read(key, deadline.at, onResponse);
+        else replica.digest(key, deadline.at, onResponse);
       },
     },
     modules,
@@ -103,17 +103,17 @@ async function fetchRecords(
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
   const { from, order } = at;
-  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.horizon());
+  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark());
   const known = quorum.adopt(at.quorum);
-  const spares = order.filter((node) => !from.includes(node) && !known.has(node));
-  const round = new Round<ReadAnswer>(
+  const hedging = order.filter((node) => !from.includes(node) && !known.has(node));
+  const round = new Round<ReadResponse>(
     {
       name: "read",
-      replicas: [...from, ...spares],
+      replicas: [...from, ...hedging],
       first: from.length,
       quorum,
       deadline,
-      ask: (replica, onAnswer) => replica.read(key, deadline.at, onAnswer),
+      ask: (replica, onResponse) => replica.read(key, deadline.at, onResponse),
     },
     modules,
   );

@@ -1,7 +1,7 @@
-import type { Answer } from "../../core/answer.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
 import type { Durability } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
@@ -40,13 +40,13 @@ export interface Written {
 export interface Replicated {
   readonly record: KvRecord;
   /** Stamp of this write. The record may hold a newer version that superseded it. */
-  readonly stamp: Stamp;
+  readonly stamp: HlcTimestamp;
   readonly purpose: ReplicaWrite["purpose"];
   /**
    * Receives the answer of this node's own replica. That replica is then asked first, because after failures no
    * further replica may be asked.
    */
-  readonly watchOwn?: (answer: Promise<Answer<"applied">>) => void;
+  readonly watchOwn?: (answer: Promise<ReplicaResponse<"applied">>) => void;
 }
 
 /**
@@ -77,19 +77,19 @@ export async function replicate(
       first: replicas.length,
       quorum,
       deadline,
-      ask: (replica, onAnswer) => {
+      ask: (replica, onResponse) => {
         sendsLeft -= 1;
         if (sendsLeft < 0) return;
         const write = { key, record, durability, purpose };
         if (watchOwn === undefined || replica !== own) {
-          return replica.write(write, deadline.at, onAnswer);
+          return replica.write(write, deadline.at, onResponse);
         }
         // No deadline: without this answer the node would have to become a new actor.
         watchOwn(
           new Promise((resolve) => {
             replica.write(write, Number.POSITIVE_INFINITY, (answer) => {
               resolve(answer);
-              onAnswer(answer);
+              onResponse(answer);
             });
           }),
         );
@@ -144,7 +144,7 @@ export function writeFailure(
     readonly acked: number;
     readonly detail: string;
     readonly lacksSpace?: boolean;
-    readonly stamp?: Stamp;
+    readonly stamp?: HlcTimestamp;
     readonly cause?: unknown;
   },
 ): KvError {

@@ -1,5 +1,5 @@
-import { reasonText } from "../../core/answer.ts";
-import type { Answer, OnAnswer } from "../../core/answer.ts";
+import { reasonText } from "../../core/response.ts";
+import type { ReplicaResponse, OnResponse } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Verdict } from "../../core/quorum/tally.ts";
 import type { Buggify } from "../../ports/buggify.ts";
@@ -9,7 +9,7 @@ import type { Purpose, Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { TIMER_GRAIN_MS } from "./deadline.ts";
 import type { Deadline, Phase } from "./deadline.ts";
-import type { Spares } from "./spares.ts";
+import type { Hedging } from "./hedging.ts";
 
 type RoundName =
   | "read"
@@ -26,13 +26,13 @@ const GOES_ON: ReadonlySet<RoundName> = new Set<RoundName>(["learn", "promise"])
 export type RoundEnd = "met" | "unreachable" | "deadline";
 
 interface Quorum<T> {
-  add(node: NodeId, answer: Answer<T>): void;
+  add(node: NodeId, answer: ReplicaResponse<T>): void;
   verdict(): Verdict;
   /** Called just before each replica is asked. */
   send?(): void;
   /** False: no further replica is to be asked. */
   wantsMore?(): boolean;
-  /** Called after the longest delay of {@link Spares}; it may change the verdict. */
+  /** Called after the longest delay of {@link Hedging}; it may change the verdict. */
   hurry?(): void;
 }
 
@@ -44,13 +44,13 @@ export interface RoundPlan<T> {
   readonly first: number;
   readonly quorum: Quorum<T>;
   readonly deadline: Deadline;
-  ask(replica: PeerHandler, onAnswer: OnAnswer<T>): void;
+  ask(replica: PeerHandler, onResponse: OnResponse<T>): void;
 }
 
 export interface RoundModules {
   readonly buggify: Buggify;
   readonly clock: Clock;
-  readonly spares: Spares;
+  readonly hedging: Hedging;
   readonly replicas: Replicas;
   readonly telemetry: Telemetry;
 }
@@ -73,7 +73,7 @@ const OWN_SILENCE_MS_MAX = 300;
 /**
  * Asks replicas until their quorum has a verdict or the deadline passes. A replica that fails is
  * replaced by a spare at once. Beside a silent replica a spare is asked too, after the delay of
- * {@link Spares} and within its budget. If the silent replica is suspect and the spare is not, the
+ * {@link Hedging} and within its budget. If the silent replica is suspect and the spare is not, the
  * spare costs no budget, because asking it is no guess. So one dead or slow replica costs a pause and
  * never the operation.
  */
@@ -85,7 +85,7 @@ export class Round<T> {
   #failed = 0;
   #begunAt: Instant = 0;
   #overBudget = false;
-  #spareTimer: Timer | undefined;
+  #hedgeTimer: Timer | undefined;
   #finish: ((end: RoundEnd, now: Instant) => void) | undefined;
 
   constructor(plan: RoundPlan<T>, modules: RoundModules) {
@@ -96,13 +96,13 @@ export class Round<T> {
   run(): Promise<RoundEnd> {
     const { deadline, first, quorum, replicas } = this.#plan;
     if (deadline.passed) return Promise.resolve("deadline");
-    const { clock, spares } = this.#modules;
+    const { clock, hedging } = this.#modules;
     const now = clock.now();
     this.#begunAt = now;
     return new Promise((resolve) => {
       this.#finish = (end, endedAt) => {
         this.#finish = undefined;
-        this.#spareTimer?.cancel();
+        this.#hedgeTimer?.cancel();
         deadline.onPass(undefined);
         this.#count(end, endedAt);
         resolve(end);
@@ -110,10 +110,10 @@ export class Round<T> {
       // If this process was held up, answers that came in time are read in this turn of the event loop.
       deadline.onPass(() => clock.soon(() => this.#finish?.("deadline", clock.now())));
       if (first < replicas.length || quorum.hurry !== undefined) {
-        spares.begun();
-        this.#lookAfter(spares.delayMs);
+        hedging.begun();
+        this.#lookAfter(hedging.delayMs);
       }
-      this.#askEnough(now);
+      this.#queryEnough(now);
       this.#decide(now);
     });
   }
@@ -137,49 +137,49 @@ export class Round<T> {
   }
 
   #lookAfter(delayMs: number): void {
-    this.#spareTimer = this.#modules.clock.after(delayMs, () => this.#look());
+    this.#hedgeTimer = this.#modules.clock.after(delayMs, () => this.#look());
   }
 
   /** Replicas are silent. A spare that neither the budget nor a suspicion allows now may be allowed later. */
   #look(): void {
     const { quorum, replicas } = this.#plan;
-    const { clock, spares } = this.#modules;
+    const { clock, hedging } = this.#modules;
     const now = clock.now();
-    const leftMs = this.#begunAt + spares.delayMsMax - now;
+    const leftMs = this.#begunAt + hedging.delayMsMax - now;
     const isLong = leftMs < TIMER_GRAIN_MS;
     if (isLong) {
       quorum.hurry?.();
       this.#decide(now);
     }
-    this.#askSpares(now);
+    this.#sendHedges(now);
     if (this.#finish === undefined) return;
     if (!isLong) this.#lookAfter(leftMs);
-    else if (this.#asks.length < replicas.length) this.#lookAfter(spares.delayMsMax);
+    else if (this.#asks.length < replicas.length) this.#lookAfter(hedging.delayMsMax);
   }
 
   /**
    * Asks one spare for each silent replica, first for the suspect ones. Those spares cost no budget, unless they are
    * suspect too: where all replicas are slow because they are busy, free requests would keep them busy for ever.
    */
-  #askSpares(now: Instant): void {
-    const { spares, replicas } = this.#modules;
+  #sendHedges(now: Instant): void {
+    const { hedging, replicas } = this.#modules;
     const suspects = this.#silent().filter((ask) => !this.#isPrompt(ask, now)).length;
     let covered = this.#asks.filter((ask) => this.#covers(ask, now)).length;
     for (; this.#finish !== undefined && covered < this.#silent().length; covered++) {
       const spare = this.#plan.replicas[this.#asks.length];
       if (spare === undefined) return;
-      if (!(covered < suspects && replicas.isPrompt(spare)) && !spares.take()) {
+      if (!(covered < suspects && replicas.isPrompt(spare)) && !hedging.take()) {
         this.#overBudget = true;
         return;
       }
-      this.#askNext({ askedAt: now, isBeside: true });
+      this.#queryNext({ askedAt: now, isBeside: true });
     }
   }
 
   /** Whether a spare stands in for a silent replica: not once it has been silent itself for the same delay. */
   #covers({ isBeside, askedAt, failure, tookMs }: Ask, now: Instant): boolean {
     if (!isBeside || failure !== undefined) return false;
-    return tookMs !== undefined || now - askedAt < this.#modules.spares.delayMs - TIMER_GRAIN_MS;
+    return tookMs !== undefined || now - askedAt < this.#modules.hedging.delayMs - TIMER_GRAIN_MS;
   }
 
   /** Replicas that have not answered yet, without the spares that were asked beside them. */
@@ -195,7 +195,7 @@ export class Round<T> {
   }
 
   /** Asks replicas until `first` of them have not failed, or there are no spares left. */
-  #askEnough(now: Instant): void {
+  #queryEnough(now: Instant): void {
     const { first, quorum, replicas } = this.#plan;
     while (
       this.#finish !== undefined &&
@@ -203,11 +203,11 @@ export class Round<T> {
       this.#asks.length < replicas.length &&
       quorum.wantsMore?.() !== false
     ) {
-      this.#askNext({ askedAt: now, isBeside: false });
+      this.#queryNext({ askedAt: now, isBeside: false });
     }
   }
 
-  #askNext({ askedAt, isBeside }: Pick<Ask, "askedAt" | "isBeside">): void {
+  #queryNext({ askedAt, isBeside }: Pick<Ask, "askedAt" | "isBeside">): void {
     const { first, name, quorum, replicas } = this.#plan;
     const node = replicas[this.#asks.length];
     if (node === undefined) return;
@@ -219,7 +219,7 @@ export class Round<T> {
   }
 
   /** The clock is read once per answer: reading it costs more than most of what its time is used for. */
-  #take(ask: Ask, answer: Answer<T>): void {
+  #take(ask: Ask, answer: ReplicaResponse<T>): void {
     const { name, quorum } = this.#plan;
     const { clock, telemetry } = this.#modules;
     const { node } = ask;
@@ -233,7 +233,7 @@ export class Round<T> {
     }
     quorum.add(node, answer);
     this.#decide(now);
-    this.#askEnough(now);
+    this.#queryEnough(now);
   }
 
   /**
@@ -243,13 +243,13 @@ export class Round<T> {
    */
   #time(ask: Ask, now: Instant): void {
     const { name } = this.#plan;
-    const { spares, replicas, telemetry } = this.#modules;
+    const { hedging, replicas, telemetry } = this.#modules;
     const { node } = ask;
     const tookMs = now - ask.askedAt;
     ask.tookMs = tookMs;
     telemetry.metrics.replicaDuration.with(node, name).observe(tookMs / 1_000);
     if (node === replicas.self || ask.isBeside) return;
-    if (name === "read" || name === "learn" || name === "list") spares.answered(tookMs);
+    if (name === "read" || name === "learn" || name === "list") hedging.answered(tookMs);
   }
 
   #count(end: RoundEnd, now: Instant): void {
@@ -300,7 +300,7 @@ export function proposingOrder(replicas: Replicas, list: readonly NodeId[]): rea
 }
 
 /** Orders the replicas by cost; the preference list decides ties. */
-export function askingOrder(
+export function queryOrder(
   replicas: Replicas,
   list: readonly NodeId[],
   purpose: Purpose = "read",

@@ -49,11 +49,11 @@ export async function writeBack(
       first: behind.length,
       quorum,
       deadline,
-      ask: (replica, onAnswer) =>
+      ask: (replica, onResponse) =>
         replica.write(
           { key, record, durability: "sync", purpose: "repair" },
           deadline.at,
-          onAnswer,
+          onResponse,
         ),
     },
     modules,

@@ -23,7 +23,7 @@ export async function readForClient(
   const plan = { key, preferenceList, extra, r, w, readRepair, deadline };
   const found = await (session === undefined ? read(plan, modules) : session.read(plan, modules));
   const { record, needed, acked } = found;
-  const clock = modules.stamps.latest(found.clock);
+  const clock = modules.timestamps.latest(found.clock);
   const view = viewOf(record, clock);
   const { version, expired, siblings } = view;
   return {

@@ -1,5 +1,5 @@
 import { majority } from "../../core/buckets/bucket.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { SessionTokens } from "../../core/session/session-tokens.ts";
 import { fingerprintOf } from "../../core/session/session.ts";
 import type { Fingerprint, Session } from "../../core/session/session.ts";
@@ -51,7 +51,7 @@ export class KeySession {
       const found = await read({ ...plan, r, readRepair: "blocking" }, modules);
       const { record } = found;
       const isEnough =
-        r >= quorum && !this.#session.hasSeenNewer(this.#key, record, modules.highestFloor());
+        r >= quorum && !this.#session.hasSeenNewer(this.#key, record, modules.highestWatermark());
       if (isEnough || r >= this.#n || this.#session.hasSeen(this.#key, record)) {
         const { clock } = this.#session.state;
         return clock > found.clock ? { ...found, clock } : found;
@@ -62,19 +62,19 @@ export class KeySession {
   }
 
   /** The newest stamp that the session has seen of the key. */
-  get newest(): Stamp {
-    return this.#session.stampOf(this.#key);
+  get newest(): HlcTimestamp {
+    return this.#session.timestampOf(this.#key);
   }
 
   /** For a client that cannot tell whether its write took place: its next write supersedes what has this stamp. */
-  tokenInDoubt(stamp: Stamp): string {
+  tokenInDoubt(stamp: HlcTimestamp): string {
     return this.#tokens.tokenOf(this.#session.at(stamp));
   }
 
   /** @param shown what the client sees of the record at this reading of the clock: what has expired stays expired */
   tokenAfterRead(
     { record, holders }: Read,
-    { shown, clock }: { readonly shown: RecordView; readonly clock: Stamp },
+    { shown, clock }: { readonly shown: RecordView; readonly clock: HlcTimestamp },
   ): string {
     const session = shown.hidesExpired ? this.#session.at(clock) : this.#session;
     return this.#tokens.tokenOf(session.afterRead(this.#key, record, this.#n - holders));

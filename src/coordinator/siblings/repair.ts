@@ -1,4 +1,4 @@
-import { hasExpired, withoutExpired } from "../../core/version/forgettable.ts";
+import { hasExpired, withoutExpired } from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
 import { read } from "../rounds/quorum-read.ts";
@@ -11,7 +11,7 @@ export async function repair(
   modules: ReadModules,
 ): Promise<KvRecord | undefined> {
   const { record } = await read({ ...plan, readRepair: "blocking" }, modules);
-  if (record?.mode === "siblings" && hasExpired(record, modules.horizon())) {
+  if (record?.mode === "siblings" && hasExpired(record, modules.clusterWatermark())) {
     await dropExpired(plan, record, modules);
   }
   return record;
@@ -24,9 +24,9 @@ export async function repair(
 export function dropExpired(
   { key, preferenceList, deadline }: Pick<WriteBackPlan, "key" | "preferenceList" | "deadline">,
   record: SiblingsRecord,
-  { horizon, replicas }: Pick<ReadModules, "horizon" | "replicas">,
+  { clusterWatermark, replicas }: Pick<ReadModules, "clusterWatermark" | "replicas">,
 ): Promise<unknown> {
-  const left = withoutExpired(key, record, horizon());
+  const left = withoutExpired(key, record, clusterWatermark());
   const write = { key, record: left, durability: "sync", purpose: "repair" } as const;
   const answers = preferenceList.map(
     (node) => new Promise((resolve) => replicas.of(node).write(write, deadline.at, resolve)),

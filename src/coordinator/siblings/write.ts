@@ -5,7 +5,7 @@ import type { WriteResult } from "../../ports/operations.ts";
 import { writePlanOf } from "../protocol.ts";
 import type { ProtocolModules, WriteOperation } from "../protocol.ts";
 import { forward } from "../rounds/forward.ts";
-import { askingOrder } from "../rounds/round.ts";
+import { queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
 /**
@@ -22,7 +22,7 @@ export async function write(
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
   const context = contextOf(operation, modules);
-  const order = askingOrder(modules.replicas, preferenceList, "mint");
+  const order = queryOrder(modules.replicas, preferenceList, "mint");
   const asked = { ...plan, intent: "write", context, condition: undefined } as const;
   const forwarded = await forward(asked, order, modules);
   assert(forwarded.kind === "written", "no condition was set");

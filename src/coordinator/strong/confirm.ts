@@ -1,13 +1,13 @@
 import { KvError } from "../../core/errors.ts";
 import type { WriteId } from "../../core/ids.ts";
-import type { Intent } from "../../core/messages/mint.ts";
+import type { Intent } from "../../core/messages/sequencer.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import { forward } from "../rounds/forward.ts";
 import type { ForwardModules } from "../rounds/forward.ts";
-import type { WriteModules } from "../rounds/mint-stamp.ts";
+import type { WriteModules } from "../rounds/assign-timestamp.ts";
 import { proposingOrder } from "../rounds/round.ts";
-import type { RegisterPlan } from "./look.ts";
+import type { RegisterPlan } from "./query-register.ts";
 
 export interface RegisterReadModules extends WriteModules, ForwardModules {
   readonly mintWriteId: () => WriteId;

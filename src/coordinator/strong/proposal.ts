@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
-import type { WritePurpose } from "../../core/bounds/free-space.ts";
-import { NO_STAMP, stampAfter } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { WritePurpose } from "../../core/limits/free-space.ts";
+import { NO_TIMESTAMP, timestampAfter } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Vote } from "../../core/messages/vote.ts";
 import { VoteQuorum } from "../../core/quorum/vote-quorum.ts";
@@ -10,7 +10,7 @@ import type { Ballot } from "../../core/version/strong/ballot.ts";
 import { isMet } from "../../core/version/strong/condition.ts";
 import { encodeRecord } from "../../core/version/lww/lww-record.ts";
 import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
-import { findRecent, hasForgotten, mergeRecent, recentOf } from "../../core/version/recent.ts";
+import { findRecent, hasEvicted, mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
 import { encodeStrong } from "../../core/version/strong/strong-record.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { isExpired } from "../../core/version/version.ts";
@@ -19,10 +19,10 @@ import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
-import { mintStamp, versionOf } from "../rounds/mint-stamp.ts";
-import type { Minted, WriteModules } from "../rounds/mint-stamp.ts";
+import { assignTimestamp, versionOf } from "../rounds/assign-timestamp.ts";
+import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
 import { writeFailure } from "../rounds/replicate.ts";
-import { askingOrder, Round } from "../rounds/round.ts";
+import { queryOrder, Round } from "../rounds/round.ts";
 
 /** What a proposal builds on: a majority has promised this ballot, and has accepted nothing newer than `held`. */
 export interface Ground {
@@ -51,7 +51,7 @@ interface Step {
 
 interface Phase {
   readonly name: "promise" | "accept";
-  readonly ask: (replica: PeerHandler, onAnswer: Parameters<PeerHandler["promise"]>[2]) => void;
+  readonly ask: (replica: PeerHandler, onResponse: Parameters<PeerHandler["promise"]>[2]) => void;
 }
 
 /** One operation on the register of a key, in as many rounds as it takes. */
@@ -67,15 +67,15 @@ export class Proposal {
    * Minted for the present ballot, and used for the version too: a proposer that already has promises and then
    * waits for its disk in order to mint would be outbid.
    */
-  #minted: Minted | undefined;
+  #minted: AssignedTimestamp | undefined;
   /** Stamp of the oldest version of this write that some replica may have accepted: others may still decide it. */
-  #inDoubt: Stamp | undefined;
+  #inDoubt: HlcTimestamp | undefined;
 
   constructor(plan: ForwardPlan, modules: WriteModules, outbid = NO_BALLOT) {
     this.#outbid = outbid;
     this.#plan = plan;
     this.#modules = modules;
-    this.#order = askingOrder(modules.replicas, plan.preferenceList);
+    this.#order = queryOrder(modules.replicas, plan.preferenceList);
     this.#purpose = plan.intent === "write" ? "client" : "repair";
   }
 
@@ -86,16 +86,16 @@ export class Proposal {
    * @throws KvError when no majority answers
    */
   async prepare(): Promise<Ground | undefined> {
-    const { stamps } = this.#modules;
-    this.#minted = await mintStamp(this.#plan, stamps);
+    const { timestamps } = this.#modules;
+    this.#minted = await assignTimestamp(this.#plan, timestamps);
     const { stamp: own } = this.#minted;
     const { stamp: newest } = dotOfBallot(this.#outbid);
-    const ballot = ballotOf({ stamp: stampAfter({ own, newest }), actor: stamps.actor });
+    const ballot = ballotOf({ stamp: timestampAfter({ own, newest }), actor: timestamps.actor });
     const { key, deadline } = this.#plan;
     const quorum = await this.#vote({
       name: "promise",
-      ask: (replica, onAnswer) =>
-        replica.promise({ key, ballot, purpose: this.#purpose }, deadline.at, onAnswer),
+      ask: (replica, onResponse) =>
+        replica.promise({ key, ballot, purpose: this.#purpose }, deadline.at, onResponse),
     });
     return quorum && { ballot, held: quorum.newest?.held };
   }
@@ -120,9 +120,9 @@ export class Proposal {
     const votes = await this.#vote(
       {
         name: "accept",
-        ask: (replica, onAnswer) => {
+        ask: (replica, onResponse) => {
           sendsLeft -= 1;
-          if (sendsLeft >= 0) replica.accept({ key, record, purpose }, deadline.at, onAnswer);
+          if (sendsLeft >= 0) replica.accept({ key, record, purpose }, deadline.at, onResponse);
         },
       },
       version?.stamp,
@@ -133,7 +133,7 @@ export class Proposal {
       : { kind: "written", version, record, votes };
   }
 
-  outbidAgain(rounds: number): KvError {
+  preemptedAgain(rounds: number): KvError {
     return this.#failure(0, `other writes of the key came first ${rounds} times`);
   }
 
@@ -152,7 +152,7 @@ export class Proposal {
   /** Decides what the register is to hold after `held`. */
   async #next(held: LwwRecord | undefined): Promise<Step> {
     const { key, identity } = this.#plan;
-    const { stamps, telemetry } = this.#modules;
+    const { timestamps, telemetry } = this.#modules;
     const known = held && findRecent(held.recent, identity.idHash);
     if (known !== undefined) {
       if (known.contentHash !== identity.contentHash) {
@@ -163,7 +163,7 @@ export class Proposal {
       this.#doubt(known.stamp);
       return { held, version: { stamp: known.stamp, writeId: identity.writeId } };
     }
-    if (this.#inDoubt !== undefined && held && hasForgotten(held.recent, this.#inDoubt)) {
+    if (this.#inDoubt !== undefined && held && hasEvicted(held.recent, this.#inDoubt)) {
       throw this.#failure(
         0,
         "so many writes followed that nobody knows any more whether this one was applied",
@@ -173,18 +173,22 @@ export class Proposal {
     if (this.#writesOver(present)) {
       // Minted anew where a value has expired, because that checks the clock, which may have jumped since.
       const early = hasExpired ? undefined : this.#minted;
-      const minted = early ?? (await mintStamp(this.#plan, stamps));
-      const stamp = stampAfter({ own: minted.stamp, newest: held?.stamp ?? NO_STAMP });
-      const written = versionOf(this.#plan, { stamp, latest: minted.latest, actor: stamps.actor });
+      const minted = early ?? (await assignTimestamp(this.#plan, timestamps));
+      const stamp = timestampAfter({ own: minted.stamp, newest: held?.stamp ?? NO_TIMESTAMP });
+      const written = versionOf(this.#plan, {
+        stamp,
+        latest: minted.latest,
+        actor: timestamps.actor,
+      });
       const remembered = recentOf(stamp, identity);
       const recent = held === undefined ? remembered : mergeRecent(remembered, held.recent);
       return { held: encodeRecord(key, written, recent), version: written };
     }
     if (!hasExpired || version === undefined) return { held, version: undefined };
     // This, too, checks the clock: the value would be gone for good.
-    await mintStamp(this.#plan, stamps);
+    await assignTimestamp(this.#plan, timestamps);
     // Once a client has been told that the version has expired, nobody may find it again, whatever their clock says.
-    const stamp = (version.stamp + 1) as Stamp;
+    const stamp = (version.stamp + 1) as HlcTimestamp;
     const ended = { ...version, stamp, content: undefined, expiresAt: undefined };
     return {
       held: encodeRecord(key, ended, held?.recent ?? recentOf(stamp, identity)),
@@ -199,7 +203,8 @@ export class Proposal {
 
   #presentIn(held: LwwRecord | undefined) {
     const version = held?.version;
-    const hasExpired = version !== undefined && isExpired(version, this.#modules.stamps.reading());
+    const hasExpired =
+      version !== undefined && isExpired(version, this.#modules.timestamps.reading());
     const present = hasExpired || version?.content === undefined ? undefined : version;
     return { version, hasExpired, present };
   }
@@ -208,7 +213,7 @@ export class Proposal {
    * @param stamp of the version that is proposed
    * @returns the quorum; undefined: outbid.
    */
-  async #vote({ name, ask }: Phase, stamp?: Stamp): Promise<VoteQuorum | undefined> {
+  async #vote({ name, ask }: Phase, stamp?: HlcTimestamp): Promise<VoteQuorum | undefined> {
     const { deadline, extra } = this.#plan;
     const w = this.#plan.w + extra;
     const replicas = this.#order;
@@ -220,7 +225,7 @@ export class Proposal {
         first: replicas.length,
         quorum,
         deadline,
-        ask: (replica, onAnswer) => ask(replica, (answer) => onAnswer(quorum.judge(answer))),
+        ask: (replica, onResponse) => ask(replica, (answer) => onResponse(quorum.judge(answer))),
       },
       this.#modules,
     );
@@ -237,7 +242,7 @@ export class Proposal {
   }
 
   /** From now on no failure proves that the write did nothing, as if there had been an earlier attempt. */
-  #doubt(stamp: Stamp): void {
+  #doubt(stamp: HlcTimestamp): void {
     this.#inDoubt ??= stamp;
     this.#plan = { ...this.#plan, attempt: 2 };
   }

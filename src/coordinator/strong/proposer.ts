@@ -1,17 +1,17 @@
 import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import type { MintAnswer } from "../../core/messages/mint.ts";
+import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
 import { digestOf } from "../../core/version/record.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
-import type { KeyMinter, MintPlan } from "../key-minter.ts";
+import type { KeySequencer, SequencerPlan } from "../key-sequencer.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
-import type { WriteModules } from "../rounds/mint-stamp.ts";
+import type { WriteModules } from "../rounds/assign-timestamp.ts";
 import { checkConnected } from "../rounds/replicate.ts";
-import { look } from "./look.ts";
+import { queryRegister } from "./query-register.ts";
 import { Proposal } from "./proposal.ts";
 import type { Decided, Ground } from "./proposal.ts";
 
@@ -38,7 +38,7 @@ export interface ProposerModules extends WriteModules {
   readonly rng: Rng;
 }
 
-type ProposerPlan = ForwardPlan & Pick<MintPlan, "documentVersion">;
+type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "documentVersion">;
 
 /**
  * Changes the registers of `strong` buckets by CASPaxos (Rystsov, "CASPaxos: Replicated State Machines without
@@ -47,7 +47,7 @@ type ProposerPlan = ForwardPlan & Pick<MintPlan, "documentVersion">;
  * also promises the proposer's next ballot (section 2.2.1 of the paper). So a write takes one round and one fsync
  * as long as a single node proposes for its key.
  */
-export class Proposer implements KeyMinter {
+export class Proposer implements KeySequencer {
   readonly #modules: ProposerModules;
   readonly #leads = new Map<string, Lead>();
   #leadsBytes = 0;
@@ -61,7 +61,7 @@ export class Proposer implements KeyMinter {
     this.#modules = modules;
   }
 
-  async mint(plan: MintPlan, endTurn: () => void): Promise<MintAnswer> {
+  async mint(plan: SequencerPlan, endTurn: () => void): Promise<SequencerResponse> {
     try {
       const decided = await this.propose(plan);
       const acked = decided.votes.acked - plan.extra;
@@ -107,7 +107,7 @@ export class Proposer implements KeyMinter {
       const pauseMs = Math.min(PAUSE_MS * 2 ** round, PAUSE_MS_MAX);
       await sleep(modules.clock, pauseMs * modules.rng.fraction());
     }
-    throw proposal.outbidAgain(ROUNDS_MAX);
+    throw proposal.preemptedAgain(ROUNDS_MAX);
   }
 
   /** Removes the lead, so that no second proposal uses its ballot, whatever comes of the first. */
@@ -152,7 +152,7 @@ async function isStillDecided(
   plan: ForwardPlan,
   modules: WriteModules,
 ): Promise<boolean> {
-  const { quorum, end } = await look(plan, modules);
+  const { quorum, end } = await queryRegister(plan, modules);
   return end === "met" && digestOf(quorum.decided.record) === digest;
 }
 

@@ -1,6 +1,6 @@
 import { KvError } from "../../core/errors.ts";
-import { NO_STAMP } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
 import { asRegister } from "../../core/version/strong/strong.ts";
 import { isExpired } from "../../core/version/version.ts";
@@ -11,8 +11,8 @@ import type { ProtocolModules, ReadOperation } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import { confirmRegister } from "./confirm.ts";
 import type { RegisterRead, RegisterReadModules } from "./confirm.ts";
-import { look } from "./look.ts";
-import type { RegisterPlan } from "./look.ts";
+import { queryRegister } from "./query-register.ts";
+import type { RegisterPlan } from "./query-register.ts";
 
 /**
  * A write that is on its way has usually arrived by the second look. A proposal would take longer: it queues behind
@@ -38,7 +38,7 @@ async function viewRegister(
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
   const { record, needed, acked } = await readRegister(plan, modules);
   // What has expired was deleted by a proposal before a read tells of it.
-  return { view: viewOf(record, NO_STAMP), quorum: { needed, acked, epoch } };
+  return { view: viewOf(record, NO_TIMESTAMP), quorum: { needed, acked, epoch } };
 }
 
 /**
@@ -53,7 +53,7 @@ async function readRegister(
   modules: RegisterReadModules,
 ): Promise<RegisterRead> {
   for (let looks = 1; looks <= LOOKS_MAX; looks++) {
-    const { quorum, end, failures } = await look(plan, modules);
+    const { quorum, end, failures } = await queryRegister(plan, modules);
     const { told } = quorum;
     const needed = plan.w + plan.extra;
     if (end === "deadline" || told < needed) {
@@ -64,7 +64,8 @@ async function readRegister(
       );
     }
     if (end !== "met") continue;
-    if (!isUncontested(quorum) || hasExpired(quorum, modules.stamps.latest(quorum.clock))) break;
+    if (!isUncontested(quorum) || hasExpired(quorum, modules.timestamps.latest(quorum.clock)))
+      break;
     const { record, acked } = quorum.decided;
     return { record, needed: plan.w, acked: acked - plan.extra };
   }
@@ -78,7 +79,7 @@ function isUncontested({ decided }: RegisterQuorum): boolean {
 }
 
 /** Whether the value has expired. A proposal then has to delete it, because other nodes' clocks may say otherwise. */
-function hasExpired({ decided }: RegisterQuorum, now: Stamp): boolean {
+function hasExpired({ decided }: RegisterQuorum, now: HlcTimestamp): boolean {
   const versions = decided.record?.versions ?? [];
   return versions.some((version) => isExpired(version, now));
 }

@@ -1,6 +1,6 @@
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { NO_STAMP } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import { isRepair, isRuledOut } from "../../core/version/strong/condition.ts";
 import type { Condition } from "../../core/version/strong/condition.ts";
 import { etagOf } from "../../core/version/etag.ts";
@@ -48,7 +48,7 @@ async function writeRegister(
   const decided = await forward(asked, order, modules);
   if (decided.kind === "written") return decided;
   const { record } = decided;
-  const { version } = viewOf(record, NO_STAMP);
+  const { version } = viewOf(record, NO_TIMESTAMP);
   const present = version?.content === undefined ? undefined : version;
   const detail =
     present === undefined ? "the key holds nothing" : `the key holds ${etagOf(present)}`;

@@ -4,7 +4,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Operations, ReadRequest, ReadResult } from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "../admission/admission.ts";
-import { Slots } from "../admission/slots.ts";
+import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import { SharedReads } from "./shared-reads.ts";
 import { watch } from "./watch.ts";
 import type { Watches } from "./watches.ts";
@@ -23,13 +23,13 @@ interface WatcherModules {
 /** Reads keys for clients that wait for them to change. */
 export class Watcher {
   readonly #modules: WatcherModules;
-  readonly #slots: Slots;
+  readonly #slots: ConcurrencyLimit;
   readonly #reads = new SharedReads<ReadResult>();
 
   constructor(modules: WatcherModules) {
     this.#modules = modules;
     const bounds = { bound: "watchesMax", max: WATCHES_MAX, what: "watches" };
-    this.#slots = new Slots(bounds, modules);
+    this.#slots = new ConcurrencyLimit(bounds, modules);
   }
 
   async watch(request: ReadRequest, isNews: (found: ReadResult) => boolean): Promise<ReadResult> {

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { ActorId } from "../ids.ts";
 
 /**
@@ -9,7 +9,7 @@ import type { ActorId } from "../ids.ts";
  *
  *     (actor, 12 | stamp, 8) for each actor, actors ascending
  */
-export type CausalContext = ReadonlyMap<ActorId, Stamp>;
+export type CausalContext = ReadonlyMap<ActorId, HlcTimestamp>;
 
 /** The context of somebody who has seen nothing: a write with it supersedes nothing. */
 export const NOTHING_SEEN: CausalContext = new Map();
@@ -41,13 +41,13 @@ export function encodeContext(context: CausalContext): Uint8Array {
 /** @throws DecodeError */
 export function decodeContext(bytes: Uint8Array): CausalContext {
   const reader = new ByteReader(bytes);
-  const context = new Map<ActorId, Stamp>();
+  const context = new Map<ActorId, HlcTimestamp>();
   let before = "";
   while (!reader.ended) {
     const actor = reader.hex(ACTOR_BYTES) as ActorId;
     if (actor <= before) throw new DecodeError("the actors of a context ascend");
     before = actor;
-    context.set(actor, reader.u64() as Stamp);
+    context.set(actor, reader.u64() as HlcTimestamp);
   }
   return context;
 }

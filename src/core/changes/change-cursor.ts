@@ -2,12 +2,12 @@ import { base64url, concatBytes, fromBase64url, utf8 } from "../encoding/bytes.t
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
 import { crc32, hash64 } from "../encoding/hash.ts";
 import { KvError } from "../errors.ts";
-import { isStamp } from "../hlc.ts";
-import type { Stamp } from "../hlc.ts";
+import { isTimestamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import { IDENTITY_BYTES, isNodeId } from "../ids.ts";
 import type { BucketName, Key, NodeId } from "../ids.ts";
-import type { ClusterDocument } from "../layout/cluster-document.ts";
-import { tokenIdentityOf } from "../layout/finality.ts";
+import type { ClusterConfig } from "../layout/cluster-config.ts";
+import { tokenIdentityOf } from "../layout/finalisation.ts";
 import type { LogPosition } from "../messages/changes.ts";
 
 /** What a follower has been told. */
@@ -15,16 +15,16 @@ export interface ChangeCursor {
   /** The version of the cluster document since which the bucket can be followed. */
   readonly since: number;
   /** Whatever has a stamp up to this was told. */
-  readonly fence: Stamp;
+  readonly fence: HlcTimestamp;
   /** What each of these members held when its log stood there was told, or something newer. */
   readonly members: ReadonlyMap<NodeId, LogPosition>;
   /** The follower is being told everything that is there. What changes meanwhile follows. */
-  readonly anew?: Anew | undefined;
+  readonly anew?: SnapshotProgress | undefined;
 }
 
-export interface Anew {
+export interface SnapshotProgress {
   /** The fence at its end. */
-  readonly fence: Stamp;
+  readonly fence: HlcTimestamp;
   /** All keys up to this one were told. */
   readonly after: Key | undefined;
   /** The follower already has something of the bucket, so it has to hear of deletes. */
@@ -32,15 +32,15 @@ export interface Anew {
 }
 
 /** What is followed. */
-export interface Followed {
+export interface FeedScope {
   readonly bucket: BucketName;
   readonly prefix: Uint8Array;
 }
 
 /** What a cursor is valid for. */
 export interface CursorScope {
-  readonly followed: Followed;
-  readonly document: Pick<ClusterDocument, "finality" | "gone" | "voters">;
+  readonly followed: FeedScope;
+  readonly document: Pick<ClusterConfig, "finality" | "gone" | "voters">;
   /** The members that store a part of the bucket. Positions of other nodes are dropped, so cursors do not grow. */
   readonly members: readonly NodeId[];
 }
@@ -120,12 +120,12 @@ function decode({ followed, document, members }: CursorScope, bytes: Uint8Array)
   const flags = reader.u8();
   if (isBound) checkIdentity(document, reader.hex(IDENTITY_BYTES));
   const since = reader.u64();
-  const fence = stampIn(reader);
+  const fence = timestampIn(reader);
   const anew =
     (flags & ANEW) === 0
       ? undefined
       : {
-          fence: stampIn(reader),
+          fence: timestampIn(reader),
           after: keyIn(reader, followed.prefix.subarray(0, isBound ? reader.u16() : 0)),
           hasCopy: (flags & HAS_COPY) !== 0,
         };
@@ -163,9 +163,9 @@ function checkDirectories(
   );
 }
 
-function stampIn(reader: ByteReader): Stamp {
+function timestampIn(reader: ByteReader): HlcTimestamp {
   const stamp = reader.u64();
-  if (!isStamp(stamp)) throw new DecodeError("no stamp");
+  if (!isTimestamp(stamp)) throw new DecodeError("no stamp");
   return stamp;
 }
 
@@ -183,7 +183,7 @@ function hashOf(id: NodeId): string {
   return hash64(id).slice(0, 2 * MEMBER_HASH_BYTES);
 }
 
-function seedOf({ bucket, prefix }: Followed): number {
+function seedOf({ bucket, prefix }: FeedScope): number {
   return crc32(prefix, crc32(utf8(`${bucket}\0`)));
 }
 

@@ -1,8 +1,8 @@
-import { NO_STAMP } from "../hlc.ts";
-import type { Stamp } from "../hlc.ts";
+import { NO_TIMESTAMP } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 
 /** Up to this entry of a log, nothing that was written had a greater stamp. */
-export type LogMark = readonly [number: number, stamp: Stamp];
+export type LogMark = readonly [number: number, stamp: HlcTimestamp];
 
 /** Marks lie at least so many entries apart. */
 const ENTRIES_APART = 256;
@@ -12,12 +12,12 @@ const MARKS_MAX = 256;
 /** Tells how far back in a log one has to begin to hear of all that is stamped above a fence. */
 export class LogMarks {
   #marks: LogMark[];
-  #highest: Stamp;
+  #highest: HlcTimestamp;
 
   /** @param atLeast no entry without a mark has a greater stamp */
-  constructor(marks: readonly LogMark[], atLeast: Stamp) {
+  constructor(marks: readonly LogMark[], atLeast: HlcTimestamp) {
     this.#marks = [...marks];
-    this.#highest = Math.max(atLeast, marks.at(-1)?.[1] ?? NO_STAMP) as Stamp;
+    this.#highest = Math.max(atLeast, marks.at(-1)?.[1] ?? NO_TIMESTAMP) as HlcTimestamp;
   }
 
   get all(): readonly LogMark[] {
@@ -25,7 +25,7 @@ export class LogMarks {
   }
 
   /** To be called for each entry, in order. */
-  add(number: number, stamp: Stamp): void {
+  add(number: number, stamp: HlcTimestamp): void {
     const last = this.#marks.at(-1);
     // The mark before the greater stamp is the one that counts.
     if (stamp > this.#highest && number - 1 >= (last?.[0] ?? 0) + ENTRIES_APART) {
@@ -36,12 +36,12 @@ export class LogMarks {
   }
 
   /** The last known entry up to which nothing has a stamp above the fence; undefined: none is known. */
-  before(fence: Stamp): number | undefined {
+  before(fence: HlcTimestamp): number | undefined {
     return this.#marks.findLast(([, stamp]) => stamp <= fence)?.[0];
   }
 
   /** No entry up to this one has a greater stamp. */
-  highestUpTo(number: number): Stamp {
+  highestUpTo(number: number): HlcTimestamp {
     return this.#marks.find(([at]) => at >= number)?.[1] ?? this.#highest;
   }
 

@@ -1,6 +1,6 @@
 import { latin1Text } from "../encoding/bytes.ts";
 import type { NodeId } from "../ids.ts";
-import type { LogAnswer, LogEntry } from "../messages/changes.ts";
+import type { LogResponse, LogEntry } from "../messages/changes.ts";
 
 /** What can be told of one member's log in an answer. */
 export interface LogShare {
@@ -12,7 +12,7 @@ export interface LogShare {
 
 /** As many entries of each log as name no more than `limit` keys together. */
 export function sharesOf(
-  answers: ReadonlyMap<NodeId, LogAnswer>,
+  answers: ReadonlyMap<NodeId, LogResponse>,
   limit: number,
 ): ReadonlyMap<NodeId, LogShare> {
   let each = limit;

@@ -4,7 +4,7 @@ import { KvError } from "../errors.ts";
 import { parseClusterId, parseNodeId, parseZone } from "../ids.ts";
 import type { ClusterId, NodeId, Zone } from "../ids.ts";
 import { flag, integer, nonEmpty, oneOf, orZero } from "./option-values.ts";
-import type { Bounds } from "./option-values.ts";
+import type { Limits } from "./option-values.ts";
 import { parseHostNames, parseOrigins } from "../access/origins.ts";
 
 /** One entry of the static peer list. */
@@ -191,15 +191,15 @@ function file(): OptionSpec<string | undefined> {
   return { default: undefined, parse: nonEmpty, placeholder: "FILE" };
 }
 
-function milliseconds(value: number, bounds: Bounds): OptionSpec<number> {
+function milliseconds(value: number, bounds: Limits): OptionSpec<number> {
   return { default: value, parse: integer(bounds), placeholder: "MS" };
 }
 
-function count(value: number, bounds: Bounds): OptionSpec<number> {
+function count(value: number, bounds: Limits): OptionSpec<number> {
   return { default: value, parse: integer(bounds), placeholder: "COUNT" };
 }
 
-function bytes(value: number, bounds: Bounds): OptionSpec<number> {
+function bytes(value: number, bounds: Limits): OptionSpec<number> {
   return { default: value, parse: integer(bounds), placeholder: "BYTES" };
 }
 

@@ -1,11 +1,11 @@
 import { KvError } from "../errors.ts";
 
-export interface Bounds {
+export interface Limits {
   readonly min: number;
   readonly max: number;
 }
 
-export function integer({ min, max }: Bounds): (text: string) => number {
+export function integer({ min, max }: Limits): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (!/^\d+$/.test(text) || !Number.isSafeInteger(value) || value < min || value > max) {

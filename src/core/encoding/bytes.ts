@@ -84,7 +84,7 @@ export function copyBytes(bytes: Uint8Array): Uint8Array {
  * Copies into memory of its own, for what may stay very long. Other short copies lie in a pool with their neighbours,
  * and keep all of it in memory as long as they live.
  */
-export function copyApart(bytes: Uint8Array): Uint8Array {
+export function copyUnpooled(bytes: Uint8Array): Uint8Array {
   const copy = Buffer.allocUnsafeSlow(bytes.length);
   copy.set(bytes);
   return copy;

@@ -1,9 +1,9 @@
-import type { Answer, Failure, Refusal } from "../answer.ts";
+import type { ReplicaResponse, Failure, Refusal } from "../response.ts";
 import type { BucketProperties } from "../buckets/bucket.ts";
 import { hasProperty } from "../buckets/bucket-properties.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
-import type { ReadAnswer } from "../messages/answer.ts";
+import type { ReadResponse } from "../messages/response.ts";
 import type { RecordKey } from "../record-key.ts";
 import type { Dot } from "../version/dot.ts";
 import { merge } from "../version/merge.ts";
@@ -31,26 +31,26 @@ export type ReplicaFacts =
       readonly node: NodeId;
       readonly failure: undefined;
       /** The replica's clock when it answered. */
-      readonly clock: Stamp;
+      readonly clock: HlcTimestamp;
       readonly relation: Relation;
       /** The replica holds everything that is known, including what is remembered of superseded writes. */
       readonly inSync: boolean;
       readonly record: RecordFacts | undefined;
     };
 
-export interface Answers {
+export interface Responses {
   readonly key: RecordKey;
   readonly properties: BucketProperties;
   /** The clock of the coordinator. */
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
   /** The answer of every replica, in the order of the preference list. */
-  readonly answers: ReadonlyMap<NodeId, Answer<ReadAnswer>>;
+  readonly answers: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>;
 }
 
 /** Replicas that refuse reads for these reasons take repairs all the same. */
 const TAKES_REPAIRS: ReadonlySet<Refusal> = new Set<Refusal>(["damaged-record", "resynchronising"]);
 
-export function explain({ key, properties, clock, answers }: Answers): Explanation {
+export function explain({ key, properties, clock, answers }: Responses): Explanation {
   const { mode, n, r, w, readRepair } = properties;
   const sizes = hasProperty(mode, "r") ? Array.from({ length: n }, (_, i) => i + 1) : [r];
   const known = new Map(
@@ -63,7 +63,7 @@ export function explain({ key, properties, clock, answers }: Answers): Explanati
     (all, record) => (record === undefined ? all : merge(key, all, record)),
     undefined,
   );
-  const factsOf = (node: NodeId, answer: Answer<ReadAnswer>): ReplicaFacts => {
+  const factsOf = (node: NodeId, answer: ReplicaResponse<ReadResponse>): ReplicaFacts => {
     if (answer.kind !== "ok") return { node, failure: answer };
     const { record, clock: replica } = answer.value;
     const others = [...records].filter(([other]) => other !== node).map(([, held]) => held);
@@ -93,6 +93,6 @@ export function explain({ key, properties, clock, answers }: Answers): Explanati
   };
 }
 
-function takesRepairs(answer: Answer<unknown>): boolean {
+function takesRepairs(answer: ReplicaResponse<unknown>): boolean {
   return answer.kind === "ok" || (answer.kind === "refused" && TAKES_REPAIRS.has(answer.reason));
 }

@@ -1,8 +1,8 @@
 import { assert } from "../assert.ts";
 import type { ReadRepair } from "../buckets/bucket.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
-import type { ReadAnswer } from "../messages/answer.ts";
+import type { ReadResponse } from "../messages/response.ts";
 import { ReadQuorum, writeBackQuorumSize } from "../quorum/read-quorum.ts";
 import type { RecordKey } from "../record-key.ts";
 import { dotOf, dotText } from "../version/dot.ts";
@@ -47,9 +47,9 @@ export interface ForecastInput {
   readonly w: number;
   readonly readRepair: ReadRepair;
   /** The clock of the coordinator. */
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
   /** In the order of the preference list. */
-  readonly answers: ReadonlyMap<NodeId, ReadAnswer>;
+  readonly answers: ReadonlyMap<NodeId, ReadResponse>;
   /** How many replicas would take a repair: perhaps more than answer reads. */
   readonly repairable: number;
 }
@@ -108,7 +108,7 @@ function canConfirm({ n, w, readRepair, repairable }: ForecastInput, r: number):
 /** What the reader would be shown; two attempts of one write are one. */
 function shown(
   record: KvRecord | undefined,
-  clock: Stamp,
+  clock: HlcTimestamp,
 ): Pick<ReadResult, "outcome" | "versions"> {
   const { version, expired, siblings } = viewOf(record, clock);
   if (version === undefined) {

@@ -1,9 +1,9 @@
 import { hash64 } from "../encoding/hash.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { WriteId } from "../ids.ts";
 import { dotOf } from "../version/dot.ts";
 import type { Dot } from "../version/dot.ts";
-import { RECENT_ENTRY_BYTES } from "../version/recent.ts";
+import { RECENT_ENTRY_BYTES } from "../version/recent-writes.ts";
 import { digestOf } from "../version/record.ts";
 import type { KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
@@ -37,7 +37,7 @@ interface ContentFacts {
   readonly contentEncoding: string | undefined;
 }
 
-export type JudgeClocks = Readonly<Record<Judge, Stamp>>;
+export type JudgeClocks = Readonly<Record<Judge, HlcTimestamp>>;
 
 export function recordFacts(record: KvRecord, clocks: JudgeClocks): RecordFacts {
   return {

@@ -5,8 +5,8 @@ import { KvError } from "../errors.ts";
 import { parseBucketName } from "../ids.ts";
 import { FEATURES } from "../releases/features.ts";
 import type { BucketName } from "../ids.ts";
-import type { ClusterDocument } from "./cluster-document.ts";
-import { isFinal, notFinal } from "./finality.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
+import { isFinal, notFinal } from "./finalisation.ts";
 import type { Bucket } from "./replica-set.ts";
 
 /** The most buckets: every node holds them all, sends them in one message, and compares them one after another. */
@@ -39,16 +39,16 @@ export interface NamesChange {
  * @throws KvError `bucket-not-found`, `bucket-exists`, `bucket-removed`, `bucket-property-invalid`,
  * `too-many-buckets`
  */
-export function changedBuckets(document: ClusterDocument, change: BucketChange): ClusterDocument {
+export function changedBuckets(document: ClusterConfig, change: BucketChange): ClusterConfig {
   return change.kind === "put"
     ? withBucket(document, change)
     : withoutBucket(document, change.name);
 }
 
 function withBucket(
-  document: ClusterDocument,
+  document: ClusterConfig,
   { name, given, expect }: Extract<BucketChange, { kind: "put" }>,
-): ClusterDocument {
+): ClusterConfig {
   const members = document.layout.replicasMax;
   const before = document.buckets.get(name);
   if (document.removed.has(name)) throw removedError(name);
@@ -86,7 +86,7 @@ function checkSizesKept(name: BucketName, before: Bucket, after: BucketPropertie
  *
  * @throws KvError `upgrade-incomplete`
  */
-function followable(document: ClusterDocument, before: Bucket | undefined, bucket: Bucket): Bucket {
+function followable(document: ClusterConfig, before: Bucket | undefined, bucket: Bucket): Bucket {
   if (bucket.changes === "off") {
     return bucket.changesSince === undefined ? bucket : { ...bucket, changesSince: undefined };
   }
@@ -100,7 +100,7 @@ function followable(document: ClusterDocument, before: Bucket | undefined, bucke
   return { ...bucket, changesSince: since ?? document.version + 1 };
 }
 
-function withoutBucket(document: ClusterDocument, name: BucketName): ClusterDocument {
+function withoutBucket(document: ClusterConfig, name: BucketName): ClusterConfig {
   if (name === DEFAULT_BUCKET) {
     throw new KvError("bucket-property-invalid", `the bucket '${name}' always exists`);
   }
@@ -117,7 +117,7 @@ function withoutBucket(document: ClusterDocument, name: BucketName): ClusterDocu
 }
 
 /** The document without these names among those of removed buckets. They can be used again. */
-export function withoutNames(document: ClusterDocument, { names }: NamesChange): ClusterDocument {
+export function withoutNames(document: ClusterConfig, { names }: NamesChange): ClusterConfig {
   const removed = new Set(document.removed);
   const forgotten = names.filter((name) => removed.delete(name));
   return forgotten.length === 0

@@ -2,8 +2,8 @@ import { parseAddress, addressText } from "../address.ts";
 import { KvError } from "../errors.ts";
 import { parseNodeId, parseZone } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
-import type { ClusterDocument } from "./cluster-document.ts";
-import { notFinal } from "./finality.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
+import { notFinal } from "./finalisation.ts";
 import { Layout } from "./layout.ts";
 import type { Member, Transfer } from "./layout.ts";
 
@@ -33,7 +33,7 @@ export interface AdvanceChange {
  *
  * @throws KvError `members-refused`, `member-not-found`, `upgrade-incomplete`
  */
-export function changedMembers(document: ClusterDocument, change: MemberChange): ClusterDocument {
+export function changedMembers(document: ClusterConfig, change: MemberChange): ClusterConfig {
   switch (change.kind) {
     case "add-member":
       return withMember(document, change.member);
@@ -44,7 +44,7 @@ export function changedMembers(document: ClusterDocument, change: MemberChange):
   }
 }
 
-function withMember(document: ClusterDocument, member: Member): ClusterDocument {
+function withMember(document: ClusterConfig, member: Member): ClusterConfig {
   if ((member.weight ?? 1) !== 1) {
     // A member of release 0.2.0 knows no weights, and would place keys on other members.
     throw notFinal("weights work", "majority-decides");
@@ -70,7 +70,7 @@ function withMember(document: ClusterDocument, member: Member): ClusterDocument 
   return withLayout(document, fullMembers, { stage: "planned", to });
 }
 
-function withoutMember(document: ClusterDocument, id: NodeId): ClusterDocument {
+function withoutMember(document: ClusterConfig, id: NodeId): ClusterConfig {
   const { members, fullMembers, transfer } = document.layout;
   if (!members.some((member) => member.id === id)) {
     throw memberNotFound(document, id);
@@ -88,7 +88,7 @@ function withoutMember(document: ClusterDocument, id: NodeId): ClusterDocument {
   return withLayout(document, fullMembers, { stage: "planned", to });
 }
 
-function advanced(document: ClusterDocument, epoch: number): ClusterDocument {
+function advanced(document: ClusterConfig, epoch: number): ClusterConfig {
   const { fullMembers, transfer } = document.layout;
   if (transfer === undefined || document.layout.epoch.number !== epoch) return document;
   return transfer.stage === "planned"
@@ -98,11 +98,11 @@ function advanced(document: ClusterDocument, epoch: number): ClusterDocument {
 
 /** The document with the next epoch. */
 export function withLayout(
-  document: ClusterDocument,
+  document: ClusterConfig,
   members: readonly Member[],
   transfer?: Transfer,
   kept = document.layout.kept,
-): ClusterDocument {
+): ClusterConfig {
   const number = document.layout.epoch.number + 1;
   const layout = new Layout({ number, members, kept, transfer });
   return { ...document, version: document.version + 1, layout };
@@ -128,7 +128,7 @@ export function isSameMember(a: Member, b: Member): boolean {
   );
 }
 
-export function memberNotFound({ layout }: ClusterDocument, id: NodeId): KvError {
+export function memberNotFound({ layout }: ClusterConfig, id: NodeId): KvError {
   const members = layout.members.map((member) => member.id).join(", ");
   return new KvError("member-not-found", `'${id}' is not one of ${members}`);
 }
@@ -137,7 +137,7 @@ export function refusedMembers(why: string): KvError {
   return new KvError("members-refused", why);
 }
 
-function underWay({ layout }: ClusterDocument): KvError {
+function underWay({ layout }: ClusterConfig): KvError {
   const to = layout.transfer?.to.map(({ id }) => id) ?? [];
   return refusedMembers(`a change to the members ${to.join(", ")} is under way`);
 }

@@ -1,6 +1,6 @@
 import { majority } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
-import type { ClusterDocument } from "./cluster-document.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
 
 /** `degraded`: only a majority of the replicas is there; `no-quorum`: fewer are. */
 export type PartitionHealth = "ok" | "degraded" | "no-quorum";
@@ -11,7 +11,7 @@ export type PartitionHealth = "ok" | "degraded" | "no-quorum";
  * @param isThere whether the replica can be asked for what it holds of the partition.
  */
 export function partitionHealth(
-  { layout, buckets }: ClusterDocument,
+  { layout, buckets }: ClusterConfig,
   isThere: (node: NodeId, partition: number) => boolean,
 ): ReadonlyMap<PartitionHealth, number> {
   const alike = [...new Set(buckets.values())];

@@ -6,8 +6,8 @@ import { PARTITION_COUNT } from "../partition.ts";
 import { Deadlines } from "./deadlines.ts";
 import { fairShares, hasWeights, leastOf, mostOf } from "./fair-shares.ts";
 import type { Weighted } from "./fair-shares.ts";
-import { settle } from "./settling.ts";
-import type { Place } from "./settling.ts";
+import { balanceLoad } from "./load-balancing.ts";
+import type { Place } from "./load-balancing.ts";
 
 interface Placeable extends Weighted {
   readonly id: NodeId;
@@ -57,7 +57,7 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
       loads[chosen] = (loads[chosen] ?? 0) + 1;
       return { ...of, chosen };
     });
-    if (isWeighted) settle(places, loads, { least: share.map(leastOf), most });
+    if (isWeighted) balanceLoad(places, loads, { least: share.map(leastOf), most });
     for (const [partition, { chosen }] of places.entries()) orders[partition]?.push(chosen);
   }
   return orders;

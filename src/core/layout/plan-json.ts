@@ -4,7 +4,7 @@ import type { NodeId } from "../ids.ts";
 import { memberJson, parseMember, parseWeight } from "./member-change.ts";
 import { NO_PLAN } from "./plan.ts";
 import type { Adjustment, PlanChange } from "./plan.ts";
-import type { WantedSizes } from "./sizes-after.ts";
+import type { WantedSizes } from "./quorum-resize.ts";
 
 const REPLICAS_MAX = 999;
 

@@ -2,8 +2,8 @@ import { addressText } from "../address.ts";
 import { DEFAULT_BUCKET, majority } from "../buckets/bucket.ts";
 import { KvError } from "../errors.ts";
 import type { BucketName, NodeId, Zone } from "../ids.ts";
-import { dataAtStake, goesOnWithoutQuorum, movesWithoutSource, stakeText } from "./at-stake.ts";
-import type { ClusterDocument } from "./cluster-document.ts";
+import { dataAtRisk, goesOnWithoutQuorum, movesWithoutSource, riskText } from "./data-at-risk.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
 import type { Member, Transfer } from "./layout.ts";
 import {
   checkAddressFree,
@@ -17,8 +17,8 @@ import type { AdvanceChange } from "./member-change.ts";
 import { NOTHING_KEPT } from "./preference-lists.ts";
 import type { SizeChange } from "./preference-lists.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
-import { sizesAfter } from "./sizes-after.ts";
-import type { WantedSizes } from "./sizes-after.ts";
+import { sizesAfter } from "./quorum-resize.ts";
+import type { WantedSizes } from "./quorum-resize.ts";
 import { withGone } from "./voters.ts";
 
 /** From this many members on the bucket `default` has three replicas, unless an operator chose otherwise. */
@@ -46,7 +46,7 @@ export interface PlanChange {
 }
 
 /** Ends the transfer that is under way: until its end, all keys are still where they were. */
-export interface TakeBackChange {
+export interface CancelPlanChange {
   readonly kind: "take-back";
 }
 
@@ -68,10 +68,10 @@ export const NO_PLAN: PlanChange = {
  * @throws KvError `members-refused`, `member-not-found`, `bucket-not-found`, `bucket-property-invalid`, `data-at-stake`
  */
 export function planned(
-  document: ClusterDocument,
+  document: ClusterConfig,
   change: PlanChange,
   away: readonly NodeId[] = [],
-): ClusterDocument {
+): ClusterConfig {
   const { fullMembers, members, transfer } = document.layout;
   const leaving = new Set([...change.leave, ...change.dead]);
   for (const id of leaving) {
@@ -91,7 +91,7 @@ export function planned(
   checkDead(document, dead);
   const buckets = resized(document, change.sizes, to.length);
   const isMoving = !isSameList(to, fullMembers) || [...buckets.values()].some(({ next }) => next);
-  if (!isMoving) return takenBack(document);
+  if (!isMoving) return planCancelled(document);
   const isKnown =
     transfer !== undefined &&
     isSameList(to, transfer.to) &&
@@ -116,7 +116,7 @@ export function planned(
  *
  * @throws KvError `members-refused` if members that were taken for dead cannot count again
  */
-export function takenBack(document: ClusterDocument): ClusterDocument {
+export function planCancelled(document: ClusterConfig): ClusterConfig {
   const { fullMembers, transfer } = document.layout;
   if (transfer === undefined) return document;
   checkDead(document, []);
@@ -126,9 +126,9 @@ export function takenBack(document: ClusterDocument): ClusterDocument {
 
 /** The document with the next stage of its transfer. After the last one, what was wanted is so. */
 export function advanced(
-  document: ClusterDocument,
+  document: ClusterConfig,
   { epoch, gone = [] }: AdvanceChange,
-): ClusterDocument {
+): ClusterConfig {
   const { fullMembers, transfer, epoch: present } = document.layout;
   if (transfer === undefined || present.number !== epoch) return document;
   if (transfer.stage === "planned") {
@@ -171,7 +171,7 @@ function joined(members: readonly Member[], joining: readonly Member[]): readonl
 function adjusted(
   members: readonly Member[],
   adjustments: readonly Adjustment[],
-  document: ClusterDocument,
+  document: ClusterConfig,
 ): readonly Member[] {
   const unknown = adjustments.find(({ id }) => !members.some((member) => member.id === id));
   if (unknown !== undefined) throw memberNotFound(document, unknown.id);
@@ -202,16 +202,16 @@ function checkMembers(present: readonly Member[], to: readonly Member[]): void {
 }
 
 /** @throws KvError `data-at-stake` */
-function checkStake(document: ClusterDocument, dead: readonly NodeId[]): void {
-  const stake = dataAtStake(document, dead);
-  if (stake.length > 0) throw new KvError("data-at-stake", stakeText(stake, dead));
+function checkStake(document: ClusterConfig, dead: readonly NodeId[]): void {
+  const stake = dataAtRisk(document, dead);
+  if (stake.length > 0) throw new KvError("data-at-stake", riskText(stake, dead));
   if (!movesWithoutSource(document)) return;
   const detail =
     "some partitions have no former replica left, and what was written since they began to move would be lost: wait until the present plan has ended";
   throw new KvError("data-at-stake", detail);
 }
 
-function checkDead(document: ClusterDocument, dead: readonly NodeId[]): void {
+function checkDead(document: ClusterConfig, dead: readonly NodeId[]): void {
   const back = document.layout.transfer?.dead?.filter((id) => !dead.includes(id)) ?? [];
   if (back.length === 0 || !goesOnWithoutQuorum(document)) return;
   const why = "partitions have gone on without a quorum of their former replicas";
@@ -220,7 +220,7 @@ function checkDead(document: ClusterDocument, dead: readonly NodeId[]): void {
 
 /** @throws KvError `members-refused` if a bucket has more replicas than there will be members */
 function resized(
-  document: ClusterDocument,
+  document: ClusterConfig,
   wanted: PlanChange["sizes"],
   members: number,
 ): ReadonlyMap<BucketName, Bucket> {
@@ -248,7 +248,7 @@ function resized(
 
 /** A cluster that grows to three members keeps three replicas of what is in `default`, where it kept fewer. */
 function followed(
-  { buckets, layout }: ClusterDocument,
+  { buckets, layout }: ClusterConfig,
   name: BucketName,
   members: number,
 ): WantedSizes | undefined {
@@ -267,7 +267,7 @@ function settled(bucket: Bucket, sizes: ReplicaSizes | undefined): Bucket {
 
 /** Buckets that were alike stay one object. */
 function mapped(
-  buckets: ClusterDocument["buckets"],
+  buckets: ClusterConfig["buckets"],
   change: (bucket: Bucket, name: BucketName) => Bucket,
 ): ReadonlyMap<BucketName, Bucket> {
   const changed = new Map<string, Bucket>();

@@ -1,6 +1,6 @@
 import type { BucketProperties } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
-import { learnQuorumLeast } from "../buckets/learn-size.ts";
+import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
 
 /** N, R and W. */
 export type ReplicaSizes = Pick<BucketProperties, "n" | "r" | "w">;
@@ -61,11 +61,11 @@ export function movingReplicaSet(
  * Whether the promise of a request that asks so many replicas depends on the cluster document: its quorum is one that
  * others have to meet. Any other request promises an answer wherever one replica is.
  */
-export function dependsOnDocument(size: number, { n, r, w }: ReplicaSizes): boolean {
+export function dependsOnConfig(size: number, { n, r, w }: ReplicaSizes): boolean {
   return size + Math.max(r, w) > n;
 }
 
 /** The fewest replicas with which reads and writes of the usual R and W go on. */
 export function quorumLeast(sizes: ReplicaSizes): number {
-  return Math.max(sizes.r, sizes.w, learnQuorumLeast(sizes));
+  return Math.max(sizes.r, sizes.w, queryQuorumMin(sizes));
 }

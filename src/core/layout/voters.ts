@@ -5,7 +5,7 @@ import { fieldsOf, textIn } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
 import { parseNodeId } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
-import type { ClusterDocument } from "./cluster-document.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
 import type { Member } from "./layout.ts";
 
@@ -50,7 +50,7 @@ export interface Voter {
 
 /** Whether the member votes as this. Who is alone decides alone, whatever became of its directory. */
 export function isVoter(
-  { layout, voters }: Pick<ClusterDocument, "layout" | "voters">,
+  { layout, voters }: Pick<ClusterConfig, "layout" | "voters">,
   id: NodeId,
   { directory, claims }: Voter,
 ): boolean {
@@ -77,7 +77,7 @@ export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number)
  *
  * @throws KvError as {@link checkVotesWithout}
  */
-export function changedVoters(document: ClusterDocument, change: VoterChange): ClusterDocument {
+export function changedVoters(document: ClusterConfig, change: VoterChange): ClusterConfig {
   const { layout, version, voters } = document;
   if (voters === undefined) return document;
   const next = new Map(voters);
@@ -113,7 +113,7 @@ export function changedVoters(document: ClusterDocument, change: VoterChange): C
  */
 export function checkVotesWithout(
   dead: readonly NodeId[],
-  { layout, voters = new Map() }: Pick<ClusterDocument, "layout" | "voters">,
+  { layout, voters = new Map() }: Pick<ClusterConfig, "layout" | "voters">,
 ): void {
   const left = [...voters.keys()].filter((id) => !dead.includes(id));
   if (dead.length === 0 || left.length >= majority(voters.size)) return;
@@ -138,7 +138,7 @@ export function stays({ fullMembers, transfer }: Layout, id: NodeId): boolean {
  * decide until those that stay are enough without them.
  */
 export function nextToRetire(
-  { layout, voters = new Map() }: Pick<ClusterDocument, "layout" | "voters">,
+  { layout, voters = new Map() }: Pick<ClusterConfig, "layout" | "voters">,
   isThere: (id: NodeId) => boolean,
 ): NodeId | undefined {
   const leaving = [...voters.keys()].filter((id) => !stays(layout, id));
@@ -167,7 +167,7 @@ function movedTo(layout: Layout, { id, address }: IntroduceChange): Layout {
 
 /** The directories that never count again, with those of members that have just left. */
 export function withGone(
-  { gone = new Set() }: ClusterDocument,
+  { gone = new Set() }: ClusterConfig,
   directories: Iterable<string>,
 ): ReadonlySet<string> {
   return new Set([...new Set([...gone, ...directories])].slice(-GONE_MAX));

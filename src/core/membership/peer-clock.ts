@@ -7,7 +7,7 @@ export interface ClockOffset {
 /** One question and its answer, on the asking node's monotonic clock. */
 export interface ClockSample {
   readonly sentAt: number;
-  readonly answeredAt: number;
+  readonly respondedAt: number;
   /** The peer's wall clock somewhere in between. */
   readonly wallMs: number;
 }
@@ -32,8 +32,8 @@ export class PeerClock {
   /** The last one with the shortest round trip, as in NTP's clock filter (RFC 5905, section 10). */
   #best: Reading | undefined;
 
-  add({ sentAt, answeredAt, wallMs }: ClockSample): void {
-    const halfMs = (answeredAt - sentAt) / 2;
+  add({ sentAt, respondedAt, wallMs }: ClockSample): void {
+    const halfMs = (respondedAt - sentAt) / 2;
     this.#readings.push({ aheadMs: wallMs - (sentAt + halfMs), errorMs: halfMs + GRANULARITY_MS });
     if (this.#readings.length > WINDOW) this.#readings.shift();
     this.#best = this.#readings.reduce((best, next) =>

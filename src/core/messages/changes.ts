@@ -1,7 +1,7 @@
 import { copyBytes } from "../encoding/bytes.ts";
 import { DecodeError } from "../encoding/codec.ts";
 import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import { isBucketName, KEY_BYTES_MAX } from "../ids.ts";
 import type { BucketName, Key } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
@@ -23,13 +23,13 @@ export interface LogRequest {
   /** The version of the cluster document since which the bucket can be followed. */
   readonly since: number;
   /** Everything with a stamp up to it is known to the asker. */
-  readonly fence: Stamp;
+  readonly fence: HlcTimestamp;
   /** `end`: only tells where the log ends. undefined: the member chooses it by the fence. */
   readonly position: LogPosition | "end" | undefined;
   /** At most {@link LOG_ENTRIES_MAX}. */
   readonly entriesMax: number;
   /** Whether to tell what the keys hold. */
-  readonly withOutlines: boolean;
+  readonly withMetadata: boolean;
 }
 
 export const LOG_ENTRIES_MAX = 1_000;
@@ -41,11 +41,11 @@ export interface LogEntry {
   readonly outline: KvRecord | "unknown" | undefined;
 }
 
-export interface LogAnswer {
+export interface LogResponse {
   /** The member's clock, by which expiry is judged. */
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
   /** Up to this stamp all replicas hold the same, for all that this member knows. */
-  readonly horizon: Stamp;
+  readonly clusterWatermark: HlcTimestamp;
   readonly directory: string;
   /** Behind the entries of this answer; undefined: the log does not go back as far as the asker would need it. */
   readonly through: number | undefined;
@@ -67,14 +67,14 @@ const GOES_ON = 0x33;
 const ENDED = 0x55;
 
 export function encodeLogRequest(writer: ByteWriter, request: LogRequest): void {
-  const { bucket, prefix, since, fence, position, entriesMax, withOutlines } = request;
+  const { bucket, prefix, since, fence, position, entriesMax, withMetadata } = request;
   writer.shortText(bucket);
   writer.u16(prefix.length);
   writer.bytes(prefix);
   writer.u64(since);
   writer.u64(fence);
   writer.u16(entriesMax);
-  writer.u8(withOutlines ? 1 : 0);
+  writer.u8(withMetadata ? 1 : 0);
   if (typeof position !== "object") return writer.u8(position === "end" ? 1 : 2);
   writer.u8(0);
   writer.shortText(position.directory);
@@ -86,9 +86,9 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
   const bucket = reader.shortText();
   const prefix = copyBytes(reader.bytes(reader.u16()));
   const since = reader.u64();
-  const fence = reader.u64() as Stamp;
+  const fence = reader.u64() as HlcTimestamp;
   const entriesMax = reader.u16();
-  const withOutlines = reader.u8() === 1;
+  const withMetadata = reader.u8() === 1;
   const kind = POSITION_KINDS[reader.u8()];
   const position =
     kind === "known"
@@ -101,13 +101,13 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
   if (prefix.length > KEY_BYTES_MAX || entriesMax > LOG_ENTRIES_MAX) {
     throw new DecodeError("no page of changes");
   }
-  return { bucket, prefix, since, fence, position, entriesMax, withOutlines };
+  return { bucket, prefix, since, fence, position, entriesMax, withMetadata };
 }
 
-export function encodeLogPage(writer: ByteWriter, answer: LogAnswer): void {
-  const { clock, horizon, directory, through, ended, counts, entries } = answer;
+export function encodeLogPage(writer: ByteWriter, answer: LogResponse): void {
+  const { clock, clusterWatermark, directory, through, ended, counts, entries } = answer;
   writer.u64(clock);
-  writer.u64(horizon);
+  writer.u64(clusterWatermark);
   writer.shortText(directory);
   if (through === undefined) writer.u8(LOST);
   else {
@@ -134,9 +134,9 @@ export function encodeLogPage(writer: ByteWriter, answer: LogAnswer): void {
 }
 
 /** @throws DecodeError; the answer then counts as unknown. */
-export function decodeLogPage(reader: ByteReader, { bucket }: LogRequest): LogAnswer {
-  const clock = reader.u64() as Stamp;
-  const horizon = reader.u64() as Stamp;
+export function decodeLogPage(reader: ByteReader, { bucket }: LogRequest): LogResponse {
+  const clock = reader.u64() as HlcTimestamp;
+  const clusterWatermark = reader.u64() as HlcTimestamp;
   const directory = reader.shortText();
   const kind = reader.u8();
   if (kind !== LOST && kind !== ENDED && kind !== GOES_ON) throw new DecodeError("no page");
@@ -151,13 +151,13 @@ export function decodeLogPage(reader: ByteReader, { bucket }: LogRequest): LogAn
     const number = reader.u64();
     const key = copyBytes(reader.bytes(reader.u16())) as Key;
     if (key.length === 0 || key.length > KEY_BYTES_MAX) throw new DecodeError("no key");
-    entries.push({ number, key, outline: decodeOutline(reader, bucket, key) });
+    entries.push({ number, key, outline: decodeMetadata(reader, bucket, key) });
   }
-  return { clock, horizon, directory, through, ended: kind === ENDED, counts, entries };
+  return { clock, clusterWatermark, directory, through, ended: kind === ENDED, counts, entries };
 }
 
 /** @throws DecodeError */
-function decodeOutline(reader: ByteReader, bucket: BucketName, key: Key): LogEntry["outline"] {
+function decodeMetadata(reader: ByteReader, bucket: BucketName, key: Key): LogEntry["outline"] {
   const kind = reader.u8();
   if (kind === ABSENT) return undefined;
   if (kind === UNKNOWN) return "unknown";

@@ -1,6 +1,6 @@
 import { ByteReader, DecodeError } from "../encoding/codec.ts";
 import type { ByteWriter } from "../encoding/codec.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import { isNodeId } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
 
@@ -34,19 +34,19 @@ export interface Heartbeat {
 }
 
 /** How far a node has come with forgetting deletes: docs/design/005-forgetting.md. */
-export interface FloorState {
+export interface WatermarkState {
   /** The node takes no client writes stamped up to here, and has said so since it last started. */
-  readonly fence: Stamp;
+  readonly fence: HlcTimestamp;
   /** Up to here, all replicas were found alike in the partitions of which this node is the first replica. */
-  readonly compared: Stamp;
+  readonly compared: HlcTimestamp;
   /** Up to here, the node has on its disk whatever any replica holds, or what supersedes it. */
-  readonly floor: Stamp;
+  readonly floor: HlcTimestamp;
   /** The highest fence of any node, in any run, that the node has heard of. */
-  readonly highestFence: Stamp;
+  readonly highestFence: HlcTimestamp;
 }
 
 /** What a node says of itself when it is asked. */
-export interface HeartbeatAnswer {
+export interface HeartbeatResponse {
   readonly directory: DirectoryState;
   /** Version of its cluster document; 0: the node does not know yet whether it has the newest. */
   readonly documentVersion: number;
@@ -68,7 +68,7 @@ export interface HeartbeatAnswer {
   readonly listening?: boolean | undefined;
   /** Somebody wants to know how the node is that asked: it may tell its report. */
   readonly wantsReport?: boolean | undefined;
-  readonly floor: FloorState;
+  readonly floor: WatermarkState;
 }
 
 const DIRECTORY_ID_BYTES = 8;
@@ -128,7 +128,7 @@ function decodeRemembered(reader: ByteReader): RememberedDirectory {
   return { ...directory, succeeded };
 }
 
-export function encodeHeartbeatAnswer(writer: ByteWriter, answer: HeartbeatAnswer): void {
+export function encodeHeartbeatResponse(writer: ByteWriter, answer: HeartbeatResponse): void {
   encodeDirectory(writer, answer.directory);
   writer.u32(answer.documentVersion);
   writer.u64(answer.wallMs);
@@ -137,7 +137,7 @@ export function encodeHeartbeatAnswer(writer: ByteWriter, answer: HeartbeatAnswe
   for (const stamp of [fence, compared, floor, highestFence]) writer.u64(stamp);
 }
 
-function flagsOf(answer: HeartbeatAnswer): number {
+function flagsOf(answer: HeartbeatResponse): number {
   return (
     (answer.resynchronising ? FLAG_RESYNCHRONISING : 0) |
     (answer.readOnly ? FLAG_READ_ONLY : 0) |
@@ -151,7 +151,7 @@ function flagsOf(answer: HeartbeatAnswer): number {
 }
 
 /** Whether the answers differ in nothing but the time. */
-export function saysTheSame(a: HeartbeatAnswer, b: HeartbeatAnswer): boolean {
+export function isSameState(a: HeartbeatResponse, b: HeartbeatResponse): boolean {
   return (
     a.directory.position === b.directory.position &&
     a.directory.startEpoch === b.directory.startEpoch &&
@@ -166,14 +166,14 @@ export function saysTheSame(a: HeartbeatAnswer, b: HeartbeatAnswer): boolean {
 }
 
 /** @throws DecodeError; the answer then counts as none. */
-export function decodeHeartbeatAnswer(payload: Uint8Array): HeartbeatAnswer {
+export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse {
   const reader = new ByteReader(payload);
   const directory = decodeDirectory(reader);
   const documentVersion = reader.u32();
   const wallMs = reader.u64();
   const flags = reader.u8();
   if ((flags & ~FLAGS_KNOWN) !== 0) throw new DecodeError("unknown flags");
-  const stamp = (): Stamp => reader.u64() as Stamp;
+  const stamp = (): HlcTimestamp => reader.u64() as HlcTimestamp;
   const floor = { fence: stamp(), compared: stamp(), floor: stamp(), highestFence: stamp() };
   reader.finish();
   return {

@@ -1,7 +1,7 @@
 import { copyBytes, compareBytes, EMPTY_BYTES } from "../encoding/bytes.ts";
 import { DecodeError } from "../encoding/codec.ts";
 import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import { isBucketName, KEY_BYTES_MAX } from "../ids.ts";
 import type { Key } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
@@ -27,15 +27,15 @@ export interface ListRequest {
    * Leaves out what is dead at this reading of a clock. The page may then reach far beyond its last entry. Only for
    * replicas that know the feature `live-lists`, like `keys`.
    */
-  readonly aliveAt?: Stamp | undefined;
+  readonly aliveAt?: HlcTimestamp | undefined;
   /** Asks for these keys of the range alone, dead or alive; ascending, `entriesMax` of them. */
   readonly keys?: readonly Key[] | undefined;
 }
 
 /** Outlines of the records, including dead ones unless only those alive were asked for. */
-export interface ListAnswer extends OrderedPage<KvRecord> {
+export interface ListResponse extends OrderedPage<KvRecord> {
   /** The replica's clock, by which expiry is judged. */
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
 }
 
 const PAGE_GOES_ON = 0x33;
@@ -83,7 +83,7 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
   const entriesMax = reader.u16();
   const withRecent = reader.u8();
   const bitmap = reader.bytes(BITMAP_BYTES);
-  const aliveAt = selection === "alive" ? (reader.u64() as Stamp) : undefined;
+  const aliveAt = selection === "alive" ? (reader.u64() as HlcTimestamp) : undefined;
   const keys = selection === "keys" ? restOfKeys(reader) : undefined;
   reader.finish();
   if (!isBucketName(bucket)) throw new DecodeError("no bucket name");
@@ -117,7 +117,7 @@ export function listEntryBytes({ key, value }: PageEntry<KvRecord>): number {
 
 export function encodeListPage(
   writer: ByteWriter,
-  { clock, entries, ended, through }: ListAnswer,
+  { clock, entries, ended, through }: ListResponse,
 ): void {
   writer.u64(clock);
   if (ended) writer.u8(PAGE_ENDS);
@@ -135,8 +135,8 @@ export function encodeListPage(
  * make the listing leave out others.
  * @throws DecodeError; the answer then counts as unknown.
  */
-export function decodeListPage(reader: ByteReader, request: ListRequest): ListAnswer {
-  const clock = reader.u64() as Stamp;
+export function decodeListPage(reader: ByteReader, request: ListRequest): ListResponse {
+  const clock = reader.u64() as HlcTimestamp;
   const kind = reader.u8();
   const reaches = kind === PAGE_REACHES && request.aliveAt !== undefined;
   if (kind !== PAGE_ENDS && kind !== PAGE_GOES_ON && !reaches) throw new DecodeError("no page");

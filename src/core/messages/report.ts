@@ -11,19 +11,19 @@ import type { NodeId } from "../ids.ts";
 export type Report = Uint8Array;
 
 /** The report of a node that coordinates only. Nobody can ask it, so it tells whoever wants to know. */
-export interface ToldReport {
+export interface PeerReportMessage {
   readonly from: NodeId;
   readonly report: Report;
 }
 
-export function encodeToldReport(writer: ByteWriter, { from, report }: ToldReport): void {
+export function encodePeerReport(writer: ByteWriter, { from, report }: PeerReportMessage): void {
   writer.shortText(from);
   writer.u32(report.length);
   writer.bytes(report);
 }
 
 /** @throws DecodeError */
-export function decodeToldReport(reader: ByteReader): ToldReport {
+export function decodePeerReport(reader: ByteReader): PeerReportMessage {
   const from = reader.shortText();
   if (!isNodeId(from)) throw new DecodeError("no node id");
   const report = copyBytes(reader.bytes(reader.u32()));

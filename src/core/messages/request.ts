@@ -3,8 +3,8 @@ import { copyBytes } from "../encoding/bytes.ts";
 import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
 import type { ByteWriter } from "../encoding/codec.ts";
 import { KEY_BYTES_MAX } from "../ids.ts";
-import type { WritePurpose } from "../bounds/free-space.ts";
-import type { ClusterDocument } from "../layout/cluster-document.ts";
+import type { WritePurpose } from "../limits/free-space.ts";
+import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Epoch } from "../layout/layout.ts";
 import { parseRecordKey } from "../record-key.ts";
 import type { RecordKey } from "../record-key.ts";
@@ -16,20 +16,20 @@ import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { WriteIdHash } from "../version/write-identity.ts";
 import { decodeLogRequest, encodeLogRequest } from "./changes.ts";
 import type { LogRequest } from "./changes.ts";
-import { decodeDocumentRequest, encodeDocumentRequest } from "./document.ts";
-import type { DocumentRequest } from "./document.ts";
-import { decodeAttendance, encodeAttendance } from "./attend.ts";
-import type { Attendance } from "./attend.ts";
+import { decodeConfigRequest, encodeConfigRequest } from "./cluster-config.ts";
+import type { ConfigRequest } from "./cluster-config.ts";
+import { decodeCoordinatorHeartbeat, encodeCoordinatorHeartbeat } from "./coordinator-heartbeat.ts";
+import type { CoordinatorHeartbeatMessage } from "./coordinator-heartbeat.ts";
 import { decodeHeartbeat, encodeHeartbeat } from "./heartbeat.ts";
 import type { Heartbeat } from "./heartbeat.ts";
 import { decodeList, encodeList, selectionOf } from "./list.ts";
 import type { ListRequest, ListSelection } from "./list.ts";
-import { decodeMint, encodeMint } from "./mint.ts";
-import type { MintRequest } from "./mint.ts";
-import { decodeMissed, encodeMissed } from "./missed.ts";
-import type { MissedWrites } from "./missed.ts";
-import { decodeToldReport, encodeToldReport } from "./report.ts";
-import type { ToldReport } from "./report.ts";
+import { decodeSequencerRequest, encodeSequencerRequest } from "./sequencer.ts";
+import type { SequencerRequest } from "./sequencer.ts";
+import { decodeMissed, encodeMissed } from "./missed-writes.ts";
+import type { MissedWrites } from "./missed-writes.ts";
+import { decodePeerReport, encodePeerReport } from "./report.ts";
+import type { PeerReportMessage } from "./report.ts";
 import { decodeScan, encodeScan } from "./scan.ts";
 import type { ScanRequest } from "./scan.ts";
 
@@ -44,7 +44,7 @@ export type ReplicaRequest =
       readonly record: KvRecord;
       readonly durability: Durability;
     }
-  | { readonly kind: "mint"; readonly mint: MintRequest }
+  | { readonly kind: "mint"; readonly mint: SequencerRequest }
   | { readonly kind: "list"; readonly list: ListRequest }
   | { readonly kind: "log"; readonly log: LogRequest }
   /** The two phases of a proposal for a key of a `strong` bucket. */
@@ -72,11 +72,11 @@ export type PeerRequest =
   /** How the node is, for people who ask this one. */
   | { readonly kind: "report" }
   /** These three come from nodes that coordinate only. */
-  | { readonly kind: "attend"; readonly attendance: Attendance }
+  | { readonly kind: "attend"; readonly attendance: CoordinatorHeartbeatMessage }
   | { readonly kind: "missed"; readonly missed: MissedWrites }
-  | { readonly kind: "tell"; readonly told: ToldReport }
+  | { readonly kind: "tell"; readonly told: PeerReportMessage }
   | { readonly kind: "scan"; readonly scan: ScanRequest }
-  | { readonly kind: "document"; readonly question: DocumentRequest };
+  | { readonly kind: "document"; readonly question: ConfigRequest };
 
 /** Travels with every request. */
 export interface Envelope {
@@ -85,7 +85,7 @@ export interface Envelope {
   readonly remainingMs: number;
 }
 
-export function envelopeOf({ layout }: ClusterDocument, remainingMs: number): Envelope {
+export function envelopeOf({ layout }: ClusterConfig, remainingMs: number): Envelope {
   return { epoch: layout.epoch, remainingMs };
 }
 
@@ -104,7 +104,7 @@ export function payloadBytesMax(valueBytesMax: number): number {
 
 // Each has an even number of bits set, so one flipped bit never turns a kind into another.
 const REQUEST_READ = 0x03;
-const REQUEST_LEARN = 0x05;
+const REQUEST_TIMESTAMP_QUERY = 0x05;
 const REQUEST_WRITE_SYNC = 0x06;
 const REQUEST_WRITE_ASYNC = 0x09;
 const REQUEST_HEARTBEAT = 0x0a;
@@ -115,8 +115,8 @@ const REQUEST_PROMISE = 0x14;
 const REQUEST_ACCEPT = 0x17;
 const REQUEST_PROMISE_REPAIR = 0x1d;
 const REQUEST_ACCEPT_REPAIR = 0x1e;
-const REQUEST_MINT = 0x18;
-const REQUEST_DOCUMENT = 0x1b;
+const REQUEST_SEQUENCE = 0x18;
+const REQUEST_CONFIG = 0x1b;
 const REQUEST_LOG = 0x24;
 const REQUEST_ATTEND = 0x27;
 const REQUEST_MISSED = 0x28;
@@ -139,13 +139,13 @@ export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: P
     case "heartbeat":
       return encodeHeartbeat(writer, request.heartbeat);
     case "attend":
-      return encodeAttendance(writer, request.attendance);
+      return encodeCoordinatorHeartbeat(writer, request.attendance);
     case "missed":
       return encodeMissed(writer, request.missed);
     case "report":
       return;
     case "tell":
-      return encodeToldReport(writer, request.told);
+      return encodePeerReport(writer, request.told);
     case "scan":
       return encodeScan(writer, request.scan);
     case "list":
@@ -153,7 +153,7 @@ export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: P
     case "log":
       return encodeLogRequest(writer, request.log);
     case "document":
-      return encodeDocumentRequest(writer, request.question);
+      return encodeConfigRequest(writer, request.question);
     case "read":
     case "digest":
       return encodeKey(writer, request.key);
@@ -162,7 +162,7 @@ export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: P
       return writer.hex(request.idHash);
     case "mint":
       encodeKey(writer, request.mint.key);
-      return encodeMint(writer, request.mint);
+      return encodeSequencerRequest(writer, request.mint);
     case "promise":
       encodeKey(writer, request.key);
       return writeBallot(writer, request.ballot);
@@ -186,9 +186,9 @@ function kindByte(request: PeerRequest): number {
     case "digest":
       return REQUEST_DIGEST;
     case "learn":
-      return REQUEST_LEARN;
+      return REQUEST_TIMESTAMP_QUERY;
     case "mint":
-      return REQUEST_MINT;
+      return REQUEST_SEQUENCE;
     case "promise":
       return request.purpose === "client" ? REQUEST_PROMISE : REQUEST_PROMISE_REPAIR;
     case "accept":
@@ -212,7 +212,7 @@ function kindByte(request: PeerRequest): number {
     case "list":
       return REQUEST_LISTS[selectionOf(request.list)];
     case "document":
-      return REQUEST_DOCUMENT;
+      return REQUEST_CONFIG;
     case "log":
       return REQUEST_LOG;
   }
@@ -233,7 +233,7 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       return { kind: "read", key: lastKey(reader) };
     case REQUEST_DIGEST:
       return { kind: "digest", key: lastKey(reader) };
-    case REQUEST_LEARN: {
+    case REQUEST_TIMESTAMP_QUERY: {
       const key = decodeKey(reader);
       const idHash = reader.hex(ID_HASH_BYTES) as WriteIdHash;
       reader.finish();
@@ -243,9 +243,9 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       return decodeWrite(reader, "sync");
     case REQUEST_WRITE_ASYNC:
       return decodeWrite(reader, "async");
-    case REQUEST_MINT: {
+    case REQUEST_SEQUENCE: {
       const key = decodeKey(reader);
-      return { kind: "mint", mint: decodeMint(reader.rest(), key) };
+      return { kind: "mint", mint: decodeSequencerRequest(reader.rest(), key) };
     }
     case REQUEST_PROMISE:
       return decodePromise(reader, "client");
@@ -262,14 +262,14 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
     case REQUEST_HEARTBEAT:
       return { kind: "heartbeat", heartbeat: decodeHeartbeat(reader) };
     case REQUEST_ATTEND:
-      return { kind: "attend", attendance: decodeAttendance(reader) };
+      return { kind: "attend", attendance: decodeCoordinatorHeartbeat(reader) };
     case REQUEST_MISSED:
       return { kind: "missed", missed: decodeMissed(reader) };
     case REQUEST_REPORT:
       reader.finish();
       return { kind: "report" };
     case REQUEST_TELL:
-      return { kind: "tell", told: decodeToldReport(reader) };
+      return { kind: "tell", told: decodePeerReport(reader) };
     case REQUEST_SCAN:
       return { kind: "scan", scan: decodeScan(reader) };
     case REQUEST_LISTS.all:
@@ -280,8 +280,8 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       return { kind: "list", list: decodeList(reader, "keys") };
     case REQUEST_LOG:
       return { kind: "log", log: decodeLogRequest(reader) };
-    case REQUEST_DOCUMENT:
-      return { kind: "document", question: decodeDocumentRequest(reader) };
+    case REQUEST_CONFIG:
+      return { kind: "document", question: decodeConfigRequest(reader) };
     default:
       throw new NewerFormatError(`unknown request kind ${kind}`);
   }

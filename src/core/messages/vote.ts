@@ -1,4 +1,4 @@
-import type { Answer, Failure } from "../answer.ts";
+import type { ReplicaResponse, Failure } from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
 import { ByteReader } from "../encoding/codec.ts";
 import type { ByteWriter } from "../encoding/codec.ts";
@@ -33,7 +33,7 @@ export function decodeVote(
   payload: Uint8Array,
   key: RecordKey,
   decodeFailure: (reader: ByteReader, kind: number) => Failure,
-): Answer<Vote> {
+): ReplicaResponse<Vote> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
   if (kind === VOTE_GRANTED) {

@@ -1,21 +1,21 @@
-import type { Answer } from "../answer.ts";
-import { NO_STAMP } from "../hlc.ts";
-import type { Stamp } from "../hlc.ts";
+import type { ReplicaResponse } from "../response.ts";
+import { NO_TIMESTAMP } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
-import type { ListAnswer } from "../messages/list.ts";
+import type { ListResponse } from "../messages/list.ts";
 import { Tally } from "./tally.ts";
 import type { QuorumSize, Verdict } from "./tally.ts";
 
 /** Collects the pages that R replicas of the same partitions hold. */
 export class ListQuorum {
   readonly #tally: Tally;
-  readonly #pages: ListAnswer[] = [];
+  readonly #pages: ListResponse[] = [];
 
   constructor(size: QuorumSize) {
     this.#tally = new Tally(size);
   }
 
-  add(node: NodeId, answer: Answer<ListAnswer>): void {
+  add(node: NodeId, answer: ReplicaResponse<ListResponse>): void {
     this.#tally.add(node, answer.kind);
     if (answer.kind === "ok") this.#pages.push(answer.value);
   }
@@ -28,12 +28,15 @@ export class ListQuorum {
     return this.#tally.yes;
   }
 
-  get pages(): readonly ListAnswer[] {
+  get pages(): readonly ListResponse[] {
     return this.#pages;
   }
 
   /** The greatest reading of the answering replicas' clocks. */
-  get clock(): Stamp {
-    return this.#pages.reduce<Stamp>((max, { clock }) => (clock > max ? clock : max), NO_STAMP);
+  get clock(): HlcTimestamp {
+    return this.#pages.reduce<HlcTimestamp>(
+      (max, { clock }) => (clock > max ? clock : max),
+      NO_TIMESTAMP,
+    );
   }
 }

@@ -1,12 +1,12 @@
-import type { Answer } from "../answer.ts";
+import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
-import { NO_STAMP } from "../hlc.ts";
-import type { Stamp } from "../hlc.ts";
+import { NO_TIMESTAMP } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
-import type { DigestAnswer, ReadAnswer } from "../messages/answer.ts";
+import type { DigestResponse, ReadResponse } from "../messages/response.ts";
 import type { RecordKey } from "../record-key.ts";
 import { merge } from "../version/merge.ts";
-import { isForgettable } from "../version/forgettable.ts";
+import { isCollectable } from "../version/gc-eligibility.ts";
 import { digestOf } from "../version/record.ts";
 import type { Digest, KvRecord } from "../version/record.ts";
 import { Tally } from "./tally.ts";
@@ -50,19 +50,19 @@ interface Known {
 export class ReadQuorum {
   readonly #key: RecordKey;
   readonly #tally: Tally;
-  readonly #horizon: Stamp;
+  readonly #clusterWatermark: HlcTimestamp;
   readonly #held: Held[] = [];
   readonly #known: Known[] = [];
-  #clock: Stamp = NO_STAMP;
+  #clock: HlcTimestamp = NO_TIMESTAMP;
 
   /** @param horizon replicas drop deletes up to this stamp, each in its own time */
-  constructor(key: RecordKey, size: QuorumSize, horizon = NO_STAMP) {
-    this.#horizon = horizon;
+  constructor(key: RecordKey, size: QuorumSize, clusterWatermark = NO_TIMESTAMP) {
+    this.#clusterWatermark = clusterWatermark;
     this.#key = key;
     this.#tally = new Tally(size);
   }
 
-  add(node: NodeId, answer: Answer<ReadAnswer | DigestAnswer>): void {
+  add(node: NodeId, answer: ReplicaResponse<ReadResponse | DigestResponse>): void {
     this.#tally.add(node, answer.kind);
     if (answer.kind !== "ok") return;
     const { value } = answer;
@@ -106,7 +106,7 @@ export class ReadQuorum {
   }
 
   /** The greatest reading of any answering replica's clock: expiry is judged by it. */
-  get clock(): Stamp {
+  get clock(): HlcTimestamp {
     return this.#clock;
   }
 
@@ -125,7 +125,7 @@ export class ReadQuorum {
     }
     assert(merged !== undefined, "replicas that disagree do not all hold nothing");
     const isGone = ({ record }: Known): boolean =>
-      record === undefined || isForgettable(record, this.#horizon);
+      record === undefined || isCollectable(record, this.#clusterWatermark);
     if (this.#known.every(isGone)) return { kind: "answer", record: merged };
     const digest = digestOf(merged);
     const holders = this.#held.filter((held) => held.digest === digest);

@@ -1,9 +1,9 @@
-import type { Answer } from "../answer.ts";
+import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
-import { NO_STAMP } from "../hlc.ts";
-import type { Stamp } from "../hlc.ts";
+import { NO_TIMESTAMP } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
-import type { DigestAnswer, ReadAnswer } from "../messages/answer.ts";
+import type { DigestResponse, ReadResponse } from "../messages/response.ts";
 import { digestOf } from "../version/record.ts";
 import type { Digest, KvRecord } from "../version/record.ts";
 import { Tally } from "./tally.ts";
@@ -24,7 +24,7 @@ interface Group {
 export class RegisterQuorum {
   readonly #tally: Tally;
   readonly #groups: Group[] = [];
-  #clock: Stamp = NO_STAMP;
+  #clock: HlcTimestamp = NO_TIMESTAMP;
   #hurried = false;
 
   constructor(size: QuorumSize) {
@@ -32,7 +32,9 @@ export class RegisterQuorum {
   }
 
   /** A replica that holds something else than most counts as failed, so that another one is asked in its place. */
-  judge(answer: Answer<ReadAnswer | DigestAnswer>): Answer<ReadAnswer | DigestAnswer> {
+  judge(
+    answer: ReplicaResponse<ReadResponse | DigestResponse>,
+  ): ReplicaResponse<ReadResponse | DigestResponse> {
     if (answer.kind !== "ok") return answer;
     const { value } = answer;
     if (value.clock > this.#clock) this.#clock = value.clock;
@@ -44,7 +46,7 @@ export class RegisterQuorum {
     return group === this.#largest ? answer : { kind: "refused", reason: "outbid" };
   }
 
-  add(node: NodeId, answer: Answer<unknown>): void {
+  add(node: NodeId, answer: ReplicaResponse<unknown>): void {
     this.#tally.add(node, answer.kind);
   }
 
@@ -73,7 +75,7 @@ export class RegisterQuorum {
   }
 
   /** The greatest reading of any answering replica's clock. */
-  get clock(): Stamp {
+  get clock(): HlcTimestamp {
     return this.#clock;
   }
 

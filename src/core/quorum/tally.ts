@@ -1,4 +1,4 @@
-import type { Answer } from "../answer.ts";
+import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
 import type { NodeId } from "../ids.ts";
 
@@ -43,7 +43,7 @@ export class Tally {
     return this.#replicas.length - this.#answered.length;
   }
 
-  add(node: NodeId, kind: Answer<unknown>["kind"]): void {
+  add(node: NodeId, kind: ReplicaResponse<unknown>["kind"]): void {
     assert(this.#replicas.includes(node), "who answers is in the preference list");
     assert(!this.#answered.includes(node), "each replica answers once");
     this.#answered.push(node);

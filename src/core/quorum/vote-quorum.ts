@@ -1,4 +1,4 @@
-import type { Answer } from "../answer.ts";
+import type { ReplicaResponse } from "../response.ts";
 import type { NodeId } from "../ids.ts";
 import type { Vote } from "../messages/vote.ts";
 import { NO_BALLOT } from "../version/strong/ballot.ts";
@@ -13,14 +13,14 @@ export class VoteQuorum extends WriteQuorum {
   #hurried = false;
   #newest: StrongRecord | undefined;
 
-  judge(answer: Answer<Vote>): Answer<Vote> {
+  judge(answer: ReplicaResponse<Vote>): ReplicaResponse<Vote> {
     if (answer.kind !== "ok" || answer.value.kind === "granted") return answer;
     const { promised } = answer.value;
     if (promised > this.#outbid) this.#outbid = promised;
     return { kind: "refused", reason: "outbid" };
   }
 
-  override add(node: NodeId, answer: Answer<Vote>): void {
+  override add(node: NodeId, answer: ReplicaResponse<Vote>): void {
     super.add(node, answer);
     const record = answer.kind === "ok" && answer.value.kind === "granted" && answer.value.record;
     if (!record) return;

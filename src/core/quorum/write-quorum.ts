@@ -1,4 +1,4 @@
-import type { Answer } from "../answer.ts";
+import type { ReplicaResponse } from "../response.ts";
 import type { Outcome } from "../errors.ts";
 import type { NodeId } from "../ids.ts";
 import { Tally } from "./tally.ts";
@@ -19,7 +19,7 @@ export class WriteQuorum {
     this.#sent += 1;
   }
 
-  add(node: NodeId, answer: Answer<unknown>): void {
+  add(node: NodeId, answer: ReplicaResponse<unknown>): void {
     this.#tally.add(node, answer.kind);
     if (answer.kind === "refused" && answer.reason === "no-space") this.#lacksSpace = true;
   }

@@ -21,7 +21,7 @@ interface FeatureFacts {
 export const FEATURES = {
   /** Lists of what is alive in a range, and of what is stored for some keys: `messages/list.ts`. */
   "live-lists": { since: "0.2.0", sent: "known" },
-  /** Failures that tell what a newer version wrote from what is damaged: `inFirstWords` in `answer.ts`. */
+  /** Failures that tell what a newer version wrote from what is damaged: `inLegacyFormat` in `response.ts`. */
   "newer-formats": { since: "0.2.0", sent: "known" },
   /** A write that a replica mints may ask for the W of its bucket, which differs between two stages of a change of N. */
   "usual-w": { since: "0.3.0", sent: "known" },
@@ -29,7 +29,7 @@ export const FEATURES = {
   reports: { since: "0.5.0", sent: "known" },
   /** What has changed in a bucket: `messages/changes.ts`. Buckets whose changes can be followed are stored, too. */
   changes: { since: "0.4.0", sent: "final" },
-  /** Nodes that coordinate but hold no keys, and are no members: `messages/attend.ts`. */
+  /** Nodes that coordinate but hold no keys, and are no members: `messages/coordinator-heartbeat.ts`. */
   coordinators: { since: "0.5.0", sent: "final" },
   /** Cursors, sessions and causal contexts carry the cluster's identity. Clients store them, and send them to any node. */
   "bound-tokens": { since: "0.6.0", sent: "final" },

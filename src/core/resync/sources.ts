@@ -1,15 +1,12 @@
 import { othersThatHoldAll } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
-import type { ClusterDocument } from "../layout/cluster-document.ts";
+import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Bucket } from "../layout/replica-set.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../record-key.ts";
 import type { RecordKey } from "../record-key.ts";
 
 /** The partitions that a node must hold for some bucket. */
-export function partitionsOf(
-  { layout, buckets }: ClusterDocument,
-  node: NodeId,
-): readonly number[] {
+export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
   const alike = [...new Set(buckets.values())];
   const partitions = Array.from({ length: layout.partitionCount }, (_, i) => i);
   return partitions.filter((partition) =>
@@ -19,11 +16,11 @@ export function partitionsOf(
 
 /** A partition that a node copies. */
 export interface Copy {
-  readonly document: ClusterDocument;
+  readonly document: ClusterConfig;
   readonly partition: number;
   readonly node: NodeId;
   /** Keys are moving, and the node gains the partition. Otherwise its directory has lost it. */
-  readonly isArriving: boolean;
+  readonly isInbound: boolean;
 }
 
 /** The other replicas that have what the node is to copy, for all buckets together, in the layout's order. */
@@ -46,7 +43,7 @@ export function areEnough(
   return sharers(copy).every(
     ({ others, needed }) =>
       others.filter((other) => copied.has(other)).length >= needed &&
-      (!copy.isArriving || others.every((other) => copied.has(other) || away.has(other))),
+      (!copy.isInbound || others.every((other) => copied.has(other) || away.has(other))),
   );
 }
 
@@ -56,11 +53,11 @@ export function areEnough(
  */
 export function coversCopy(
   { partition, node }: Pick<Copy, "node" | "partition">,
-  before: ClusterDocument,
-  after: ClusterDocument,
+  before: ClusterConfig,
+  after: ClusterConfig,
 ): boolean {
-  const sourcesBy = (document: ClusterDocument): readonly string[] =>
-    sharers({ document, partition, node, isArriving: false }).map(
+  const sourcesBy = (document: ClusterConfig): readonly string[] =>
+    sharers({ document, partition, node, isInbound: false }).map(
       ({ others, needed }) => `${needed} of ${others.join(" ")}`,
     );
   const known = new Set(sourcesBy(before));
@@ -77,10 +74,10 @@ function sharers({
   document: { layout, buckets },
   partition,
   node,
-  isArriving,
+  isInbound,
 }: Copy): readonly { readonly needed: number; readonly others: readonly NodeId[] }[] {
   return [...new Set(buckets.values())].flatMap((bucket) => {
-    const replicas = isArriving
+    const replicas = isInbound
       ? layout.gaining(partition, bucket)
       : layout.replicaSet(partition, bucket).list;
     if (!replicas.includes(node)) return [];
@@ -91,13 +88,13 @@ function sharers({
     if (sources.length < holdAll) return [{ others, needed: others.length }];
     // Where N falls, the node is a former replica itself, and one of those that hold all.
     const own = sources.includes(node) ? 1 : 0;
-    return [{ others, needed: isArriving ? holdAll - own : Math.min(bucket.n - own, holdAll) }];
+    return [{ others, needed: isInbound ? holdAll - own : Math.min(bucket.n - own, holdAll) }];
   });
 }
 
 /** A node that is only becoming a replica of the key may lack it, even if it holds the partition's other buckets. */
 export function isSourceOf(
-  { buckets, layout }: ClusterDocument,
+  { buckets, layout }: ClusterConfig,
   key: RecordKey,
   node: NodeId,
 ): boolean {
@@ -107,7 +104,7 @@ export function isSourceOf(
 
 /** @returns undefined unless both are replicas of the key: otherwise it says nothing that only one of them holds it. */
 export function bucketOfBoth(
-  { buckets, layout }: ClusterDocument,
+  { buckets, layout }: ClusterConfig,
   key: RecordKey,
   [one, other]: readonly [NodeId, NodeId],
 ): Bucket | undefined {

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import { Seal } from "../access/seal.ts";
 import type { SealOptions } from "../access/seal.ts";
 import { FRESH_SESSION, SEEN_MAX, Session } from "./session.ts";
@@ -66,12 +66,12 @@ export class SessionTokens {
 /** @throws DecodeError */
 function decode(body: Uint8Array): Session {
   const reader = new ByteReader(body);
-  const clock = reader.u64() as Stamp;
+  const clock = reader.u64() as HlcTimestamp;
   const lacking = reader.u16();
   const seen: Seen[] = [];
   while (!reader.ended) {
     const key = reader.hex(FINGERPRINT_BYTES) as Fingerprint;
-    const stamp = reader.u64() as Stamp;
+    const stamp = reader.u64() as HlcTimestamp;
     const writer = reader.u32();
     seen.push({ key, stamp, writer, lacking: reader.u16() });
   }

@@ -1,7 +1,7 @@
 import { latin1Text, utf8 } from "../encoding/bytes.ts";
 import { hash32, hash64 } from "../encoding/hash.ts";
-import { NO_STAMP } from "../hlc.ts";
-import type { Stamp } from "../hlc.ts";
+import { NO_TIMESTAMP } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { WriteId } from "../ids.ts";
 import type { RecordKey } from "../record-key.ts";
 import type { KvRecord } from "../version/record.ts";
@@ -22,8 +22,8 @@ export interface Seen {
   readonly key: Fingerprint;
   /** The most replicas of the key that may lack what was seen: any `lacking` + 1 of them show it. */
   readonly lacking: number;
-  /** Stamp of the newest version; NO_STAMP if no single version stands for all that was seen. */
-  readonly stamp: Stamp;
+  /** Stamp of the newest version; NO_TIMESTAMP if no single version stands for all that was seen. */
+  readonly stamp: HlcTimestamp;
   /** 32-bit hash of that version's write id, because two versions may have the same stamp. */
   readonly writer: number;
 }
@@ -33,7 +33,7 @@ export interface SessionState {
    * The session's clock. It is at least as late as all versions seen of keys that are no longer remembered, all
    * attempts in doubt, and all clock readings by which something was shown as expired.
    */
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
   /** The greatest `lacking` of all keys that are no longer remembered. */
   readonly lacking: number;
   /** The key that was seen last comes last. */
@@ -63,14 +63,14 @@ export class Session {
   }
 
   /** The session's next write of the key must have a greater stamp than this. */
-  stampOf(key: Fingerprint): Stamp {
-    const stamp = this.#find(key)?.stamp ?? NO_STAMP;
+  timestampOf(key: Fingerprint): HlcTimestamp {
+    const stamp = this.#find(key)?.stamp ?? NO_TIMESTAMP;
     return stamp > this.state.clock ? stamp : this.state.clock;
   }
 
   /** Whether one replica may be enough, because its record can be the very version that was seen. */
   knowsVersionOf(key: Fingerprint): boolean {
-    return (this.#find(key)?.stamp ?? NO_STAMP) !== NO_STAMP;
+    return (this.#find(key)?.stamp ?? NO_TIMESTAMP) !== NO_TIMESTAMP;
   }
 
   hasSeen(key: Fingerprint, record: KvRecord | undefined): boolean {
@@ -85,8 +85,12 @@ export class Session {
    *
    * @param horizon an absent record may have been a delete up to this stamp, which replicas have dropped since
    */
-  hasSeenNewer(key: Fingerprint, record: KvRecord | undefined, horizon = NO_STAMP): boolean {
-    return (record?.stamp ?? horizon) < (this.#find(key)?.stamp ?? NO_STAMP);
+  hasSeenNewer(
+    key: Fingerprint,
+    record: KvRecord | undefined,
+    clusterWatermark = NO_TIMESTAMP,
+  ): boolean {
+    return (record?.stamp ?? clusterWatermark) < (this.#find(key)?.stamp ?? NO_TIMESTAMP);
   }
 
   /** @param lacking the most replicas that may lack what the record tells */
@@ -109,7 +113,7 @@ export class Session {
 
   afterWrite(key: Fingerprint, { stamp, writeId }: VersionIdentity, lacking: number): Session {
     // An earlier attempt wrote this version: what the session has seen since may be newer.
-    if (stamp <= this.stampOf(key)) return this.afterWriteBeside(key, lacking);
+    if (stamp <= this.timestampOf(key)) return this.afterWriteBeside(key, lacking);
     return this.#saw({ key, lacking, stamp, writer: writerOf(writeId) });
   }
 
@@ -119,11 +123,11 @@ export class Session {
    */
   afterWriteBeside(key: Fingerprint, lacking: number): Session {
     const both = Math.max(lacking, this.reachOf(key) - 1);
-    return this.at(this.stampOf(key)).#saw({ ...SEVERAL, key, lacking: both });
+    return this.at(this.timestampOf(key)).#saw({ ...SEVERAL, key, lacking: both });
   }
 
   /** The same session with its clock at this reading, unless it is later already. */
-  at(clock: Stamp): Session {
+  at(clock: HlcTimestamp): Session {
     return clock > this.state.clock ? new Session({ ...this.state, clock }) : this;
   }
 
@@ -147,9 +151,9 @@ export class Session {
 }
 
 /** The session of a client that has seen nothing yet. */
-export const FRESH_SESSION = new Session({ clock: NO_STAMP, lacking: 0, seen: [] });
+export const FRESH_SESSION = new Session({ clock: NO_TIMESTAMP, lacking: 0, seen: [] });
 
-const SEVERAL = { stamp: NO_STAMP, writer: 0 } as const;
+const SEVERAL = { stamp: NO_TIMESTAMP, writer: 0 } as const;
 
 function writerOf(writeId: WriteId): number {
   return hash32(utf8(writeId));

@@ -1,10 +1,10 @@
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { ActorId } from "../ids.ts";
 
 /** Identifies one version of a key: the actor that minted it, and the stamp by that actor's clock. */
 export interface Dot {
   readonly actor: ActorId;
-  readonly stamp: Stamp;
+  readonly stamp: HlcTimestamp;
 }
 
 export function dotOf({ actor, stamp }: Dot): Dot {

@@ -1,6 +1,6 @@
 import { EMPTY_BYTES } from "../encoding/bytes.ts";
 import { crc32OfText, hash32 } from "../encoding/hash.ts";
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { VersionIdentity } from "./version.ts";
 
 /** What is left of a safe integer above so many digits fits into 31 bits, and so do they. */
@@ -13,10 +13,10 @@ export function etagOf({ stamp, writeId }: VersionIdentity): string {
 }
 
 /** @returns undefined for text that cannot be a version's ETag. */
-export function stampOfEtag(etag: string): Stamp | undefined {
+export function timestampOfEtag(etag: string): HlcTimestamp | undefined {
   const [, digits = ""] = /^"([0-9a-z]{1,11})-[0-9a-z]{1,7}"$/.exec(etag) ?? [];
   const stamp = Number.parseInt(digits, 36);
-  return Number.isSafeInteger(stamp) ? (stamp as Stamp) : undefined;
+  return Number.isSafeInteger(stamp) ? (stamp as HlcTimestamp) : undefined;
 }
 
 /** `toString(36)` is slow for a number beyond 31 bits, so it gets two halves. */

@@ -1,5 +1,5 @@
-import { stampOfMs } from "../hlc.ts";
-import type { Stamp } from "../hlc.ts";
+import { timestampOfMs } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { ActorId, WriteId } from "../ids.ts";
 
 /** Bound on a stored Content-Type or Content-Encoding, in characters. */
@@ -16,7 +16,7 @@ export interface Content {
 
 /** Tells any two versions of a key apart for clients: attempts of one write differ by their stamps. */
 export interface VersionIdentity {
-  readonly stamp: Stamp;
+  readonly stamp: HlcTimestamp;
   readonly writeId: WriteId;
 }
 
@@ -32,6 +32,6 @@ export interface Version extends VersionIdentity {
  * Whether the version has expired at this reading of a hybrid logical clock. Replicas store, compare and merge
  * an expired version like any other; only what a reader sees changes.
  */
-export function isExpired({ expiresAt }: Pick<Version, "expiresAt">, clock: Stamp): boolean {
-  return expiresAt !== undefined && stampOfMs(expiresAt) <= clock;
+export function isExpired({ expiresAt }: Pick<Version, "expiresAt">, clock: HlcTimestamp): boolean {
+  return expiresAt !== undefined && timestampOfMs(expiresAt) <= clock;
 }

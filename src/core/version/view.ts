@@ -1,4 +1,4 @@
-import type { Stamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 import type { KvRecord } from "./record.ts";
 import { isExpired } from "./version.ts";
 import type { Version } from "./version.ts";
@@ -29,7 +29,7 @@ const NOTHING: RecordView = {
  * content are two attempts of one write, and are shown as one. The record and its context keep both until a
  * write that has seen them supersedes them.
  */
-export function viewOf(record: KvRecord | undefined, clock: Stamp): RecordView {
+export function viewOf(record: KvRecord | undefined, clock: HlcTimestamp): RecordView {
   if (record === undefined) return NOTHING;
   if (record.mode !== "siblings") {
     const { version } = record;
@@ -51,18 +51,18 @@ export function viewOf(record: KvRecord | undefined, clock: Stamp): RecordView {
 }
 
 /** Whether a reader finds a value, or several, at this reading of the clock. */
-export function isLive({ versions }: KvRecord, clock: Stamp): boolean {
+export function isLive({ versions }: KvRecord, clock: HlcTimestamp): boolean {
   return versions.some((version) => isAlive(version, clock));
 }
 
 /** Whether the outline is not enough to say what a reader is shown: only values tell two versions of one write id apart. */
-export function needsValues(outline: KvRecord | undefined, clock: Stamp): boolean {
+export function needsValues(outline: KvRecord | undefined, clock: HlcTimestamp): boolean {
   if (outline?.mode !== "siblings") return false;
   const alive = outline.versions.filter((version) => isAlive(version, clock));
   return new Set(alive.map(({ writeId }) => writeId)).size < alive.length;
 }
 
-function isAlive(version: Version, clock: Stamp): boolean {
+function isAlive(version: Version, clock: HlcTimestamp): boolean {
   return version.content !== undefined && !isExpired(version, clock);
 }
 

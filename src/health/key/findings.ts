@@ -1,5 +1,5 @@
-import type { ExplainedReplica, KeyExplanation } from "../../client/answers/key-explanation.ts";
-import { reasonText } from "../../core/answer.ts";
+import type { ExplainedReplica, KeyExplanation } from "../../client/responses/key-explanation.ts";
+import { reasonText } from "../../core/response.ts";
 import type { Problem } from "../report.ts";
 
 /**

@@ -1,4 +1,4 @@
-import type { ExplainedReplica, KeyExplanation } from "../../client/answers/key-explanation.ts";
+import type { ExplainedReplica, KeyExplanation } from "../../client/responses/key-explanation.ts";
 
 /**
  * What makes the replicas of a key hold the same.

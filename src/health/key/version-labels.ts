@@ -1,4 +1,4 @@
-import type { ExplainedVersion, KeyExplanation } from "../../client/answers/key-explanation.ts";
+import type { ExplainedVersion, KeyExplanation } from "../../client/responses/key-explanation.ts";
 
 /** Letters for the versions of a key, so that tables can speak of them: A is the newest. */
 export class VersionLabels {

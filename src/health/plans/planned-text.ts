@@ -1,9 +1,9 @@
 import type { Plan } from "../../client/calls/plan-calls.ts";
-import { adjustedOf, wantedText } from "../wanted.ts";
+import { adjustedOf, requestedText } from "../requested-changes.ts";
 
 /** What a plan is to achieve, for people. */
 export function plannedText({ sizes, ...plan }: Plan): string {
-  return wantedText({
+  return requestedText({
     ...plan,
     adjust: adjustedOf(plan.adjust, plan.from),
     join: plan.join.map(({ id }) => id),

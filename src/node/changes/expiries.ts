@@ -1,15 +1,15 @@
 import { expiriesUntil, expiryKey, recordOfExpiry } from "../../core/changes/log-key.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { BucketName } from "../../core/ids.ts";
-import { stampOfMs } from "../../core/hlc.ts";
+import { timestampOfMs } from "../../core/hlc.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { parseRecordKey, recordKeysOf } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { decodeOutlined } from "../../core/version/outlined.ts";
+import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import { isExpired } from "../../core/version/version.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { OutlineStorage, StorageWrite } from "../../ports/storage.ts";
-import { outlinePages } from "../replica/outline-pages.ts";
+import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
+import { metadataPages } from "../replica/metadata-pages.ts";
 import type { ChangeLog } from "../store/change-log.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
@@ -26,8 +26,8 @@ export interface ExpiriesModules {
   readonly commits: Pick<CommitQueue, "put">;
   /** The node is stopping. */
   readonly isEnding: () => boolean;
-  readonly storage: OutlineStorage;
-  readonly stored: Pick<StoredRecords, "getOutlines">;
+  readonly storage: MetadataStorage;
+  readonly stored: Pick<StoredRecords, "getMetadata">;
 }
 
 /** Sees to it that values which expire in buckets that can be followed are in the log of changes. */
@@ -85,12 +85,14 @@ export class Expiries {
           }),
         ).values(),
       ];
-      const found = await stored.getOutlines(keys);
+      const found = await stored.getMetadata(keys);
       const expired = keys.filter((_, at) => {
         const each = found[at];
         if (each === undefined || each.kind === "failed" || each.kind === "newer") return true;
         const record = each.kind === "outlined" ? each.outline.record : each.record;
-        return record?.versions.some((version) => isExpired(version, stampOfMs(nowMs))) ?? false;
+        return (
+          record?.versions.some((version) => isExpired(version, timestampOfMs(nowMs))) ?? false
+        );
       });
       const removals = entries.map(({ key }) => ({ key, value: undefined }));
       await commits.put({ kind: "expiry", expired, writes: [...removals, toldWrite(nowMs)] });
@@ -108,7 +110,7 @@ export class Expiries {
   async #index(bucket: BucketName, toldMs: number): Promise<boolean> {
     const { commits, isEnding, storage } = this.#modules;
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
-      for await (const page of outlinePages(storage, recordKeysOf(partition, bucket), PAGE)) {
+      for await (const page of metadataPages(storage, recordKeysOf(partition, bucket), PAGE)) {
         const found = page.flatMap(({ key, value }) => expiriesOf(key, value));
         const told = found.filter(({ expiresAt }) => expiresAt <= toldMs);
         const writes = found.map(({ key, expiresAt }) => ({
@@ -137,7 +139,7 @@ interface Expiry {
 
 function expiriesOf(key: Uint8Array, value: Uint8Array): readonly Expiry[] {
   const address = parseRecordKey(key);
-  const outlined = address && decodeOutlined(address, value);
+  const outlined = address && decodeMetadataRecord(address, value);
   if (address === undefined || outlined?.kind !== "outlined") return [];
   return outlined.record.versions.flatMap(({ content, expiresAt }) =>
     content === undefined || expiresAt === undefined ? [] : [{ key: address, expiresAt }],

@@ -6,9 +6,9 @@ import {
   parseChangeValue,
 } from "../../core/changes/log-key.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_STAMP } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ScanRange } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
@@ -29,7 +29,7 @@ const TRIM_EVERY = 100_000;
 const NAMES_MAX = 1_000;
 
 interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly telemetry: Telemetry;
 }
 
@@ -47,7 +47,7 @@ export class LogKeeper {
     this.#modules = modules;
     this.#pauses = new Pauses(modules.clock);
     this.#expiries = new Expiries({ ...modules, isEnding: () => this.#pauses.ended });
-    this.onDocument();
+    this.onConfig();
   }
 
   start(): void {
@@ -55,10 +55,10 @@ export class LogKeeper {
   }
 
   /** From now on changes are logged in the buckets that the document says can be followed. */
-  onDocument(): void {
+  onConfig(): void {
     const { changeLog, commits, document } = this.#modules;
     const before = new Set(changeLog.buckets.values());
-    const write = changeLog.onDocument(document());
+    const write = changeLog.onConfig(document());
     if (write === undefined) return;
     this.#trimAt = 0;
     const begun = [...changeLog.buckets].filter(([, logged]) => !before.has(logged));
@@ -121,9 +121,10 @@ export class LogKeeper {
       };
       const { entries, ended } = await storage.scan(range, { ...PAGE, entriesMax: NAMES_MAX });
       const named = entries.flatMap(({ key, value }) => parseChangeValue(key, value) ?? []);
-      const isWhole = ended && (await holdsOnly(storage, bucket, new Set(named.map(latin1Text))));
-      if (!isWhole) continue;
-      const write = changeLog.learn(bucket, { stamp: NO_STAMP, knowsExpiries: true });
+      const isFullyLogged =
+        ended && (await holdsOnly(storage, bucket, new Set(named.map(latin1Text))));
+      if (!isFullyLogged) continue;
+      const write = changeLog.learn(bucket, { stamp: NO_TIMESTAMP, knowsExpiries: true });
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
   }

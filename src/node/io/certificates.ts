@@ -8,8 +8,8 @@ import { flagOf } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { FollowedFiles } from "./files/followed-files.ts";
-import { takePlainToo } from "./plain-too.ts";
+import { WatchedFiles } from "./files/watched-files.ts";
+import { acceptPlaintext } from "./optional-tls.ts";
 
 /** This node's certificate and key, and the authorities that it trusts: PEM text, as node:tls takes it. */
 interface Credentials {
@@ -41,7 +41,7 @@ interface CertificatesModules {
 /** The certificates of one node, which follow their files. */
 export class Certificates {
   readonly #telemetry: Telemetry;
-  readonly #followed: FollowedFiles<Credentials>;
+  readonly #followed: WatchedFiles<Credentials>;
   readonly #servers: Server[] = [];
   #credentials: Credentials;
 
@@ -61,7 +61,7 @@ export class Certificates {
         return { validTo: this.#noteExpiry() };
       },
     };
-    this.#followed = new FollowedFiles(source, credentials, modules);
+    this.#followed = new WatchedFiles(source, credentials, modules);
   }
 
   /** @throws KvError `option-invalid`: it names the file that cannot be used. */
@@ -78,7 +78,7 @@ export class Certificates {
 
   /**
    * An HTTPS server that takes up renewed certificates. With `requestCert` it also accepts clients that show
-   * no certificate or a wrong one, so that they can be told why they are refused: ask {@link objectionTo}.
+   * no certificate or a wrong one, so that they can be told why they are refused: ask {@link certificateRejection}.
    */
   createServer({ plainToo, ...options }: CertifiedServerOptions): Server {
     const server = createServer({
@@ -87,7 +87,7 @@ export class Certificates {
       handshakeTimeout: options.headersTimeout,
       rejectUnauthorized: false,
     });
-    if (plainToo) takePlainToo(server, { waitMs: options.headersTimeout });
+    if (plainToo) acceptPlaintext(server, { waitMs: options.headersTimeout });
     this.#servers.push(server);
     return server;
   }
@@ -112,7 +112,7 @@ export class Certificates {
  * Why the client's certificate is not accepted; undefined when it is. The certificate of a member must name the
  * `host` at which the other members reach it, so that no other certificate of the same authority can stand in for it.
  */
-export function objectionTo(
+export function certificateRejection(
   socket: Socket,
   member?: { readonly host: string },
 ): string | undefined {
@@ -127,7 +127,8 @@ export function objectionTo(
 
 /** The common name in the client's certificate; undefined when the certificate is not accepted or has no such name. */
 export function certificateNameOf(socket: Socket): string | undefined {
-  if (!(socket instanceof TLSSocket) || objectionTo(socket) !== undefined) return undefined;
+  if (!(socket instanceof TLSSocket) || certificateRejection(socket) !== undefined)
+    return undefined;
   const name: unknown = socket.getPeerCertificate().subject.CN;
   return typeof name === "string" ? name : undefined;
 }

@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import type { Config } from "../../core/config/config.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { clocksAgainst } from "../../core/membership/clock-verdict.ts";
+import { clocksAgainst } from "../../core/membership/clock-skew.ts";
 import type { ClockOffset } from "../../core/membership/peer-clock.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -22,7 +22,7 @@ interface ClockGuardModules {
   readonly telemetry: Telemetry;
   /** All members but this node. */
   readonly members: ReadonlyMap<NodeId, KnownMember>;
-  readonly isAnswering: (peer: NodeId) => boolean;
+  readonly isResponding: (peer: NodeId) => boolean;
 }
 
 /**
@@ -61,7 +61,7 @@ export class ClockGuard {
   }
 
   judge(): void {
-    const { isAnswering, members, telemetry } = this.#modules;
+    const { isResponding, members, telemetry } = this.#modules;
     const hasMoved = this.#hasMoved();
     this.#judgedAtMs = this.#aheadMs();
     const offsets = this.#offsets();
@@ -73,7 +73,7 @@ export class ClockGuard {
     });
     const before = this.#problem;
     // Once no other clock can be read, nobody knows which was right. The verdict then stands until this clock is set.
-    const isKnown = against.some(isAnswering) || (before !== undefined && !hasMoved);
+    const isKnown = against.some(isResponding) || (before !== undefined && !hasMoved);
     this.#problem = isKnown && against.length > 0 ? this.#sentence(against, offsets) : undefined;
     const isWrong = this.#problem !== undefined;
     if (isWrong === (before !== undefined)) return;

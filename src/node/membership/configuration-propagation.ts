@@ -1,7 +1,7 @@
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { ActingRight } from "./acting-right.ts";
+import type { ConfigLease } from "./config-lease.ts";
 import type { Coordinators } from "./coordinators.ts";
 import type { LivenessMonitor } from "./liveness-monitor.ts";
 import type { KnownMember } from "./known-member.ts";
@@ -12,8 +12,8 @@ interface ConfigurationPropagationModules {
   /** undefined on a coordinator-only node. */
   readonly coordinators: Pick<Coordinators, "areLagging"> | undefined;
   readonly monitor: Pick<LivenessMonitor, "lastResponse">;
-  readonly document: () => ClusterDocument;
-  readonly lease: Pick<ActingRight, "hasLapsedElsewhere">;
+  readonly document: () => ClusterConfig;
+  readonly lease: Pick<ConfigLease, "hasLapsedElsewhere">;
   readonly members: ReadonlyMap<NodeId, KnownMember>;
 }
 

@@ -1,11 +1,11 @@
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
-import type { Attendance } from "../../core/messages/attend.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { encodeMeta, metaKey } from "../store/meta.ts";
-import { LAPSE_MS } from "./acting-right.ts";
+import { LEASE_EXPIRY_MS } from "./config-lease.ts";
 
 /** This directory's node has told some coordinator which document it has. */
 const ATTENDED_KEY = metaKey("attended");
@@ -23,7 +23,7 @@ interface Attendant {
 
 interface CoordinatorsModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   /** Stores entries, synced. */
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly telemetry: Telemetry;
@@ -32,11 +32,11 @@ interface CoordinatorsModules {
 /**
  * The nodes that coordinate only and ask this one. They are no members, and the cluster document does not name them. So
  * each member remembers which of them may still act by an earlier document because this member has confirmed it: a
- * coordinator needs the word of a majority, no more than `ActingRight` gives any node.
+ * coordinator needs the word of a majority, no more than `ConfigLease` gives any node.
  */
 export class Coordinators {
   readonly #modules: CoordinatorsModules;
-  readonly #attending = new Map<NodeId, Attendant>();
+  readonly #coordinatorHeartbeat = new Map<NodeId, Attendant>();
   /** Before this run the node may have told some of an earlier document. */
   readonly #unknownUntil: Instant;
   #isNoted: boolean;
@@ -46,7 +46,7 @@ export class Coordinators {
   private constructor(modules: CoordinatorsModules, isNoted: boolean) {
     this.#modules = modules;
     this.#isNoted = isNoted;
-    this.#unknownUntil = isNoted ? modules.clock.now() + LAPSE_MS : 0;
+    this.#unknownUntil = isNoted ? modules.clock.now() + LEASE_EXPIRY_MS : 0;
   }
 
   static async open(storage: Storage, modules: CoordinatorsModules): Promise<Coordinators> {
@@ -57,13 +57,15 @@ export class Coordinators {
   /** Those that are there, as far as this node knows. */
   get present(): readonly NodeId[] {
     const since = this.#modules.clock.now() - GONE_MS;
-    return [...this.#attending].filter(([, { askedAt }]) => askedAt >= since).map(([id]) => id);
+    return [...this.#coordinatorHeartbeat]
+      .filter(([, { askedAt }]) => askedAt >= since)
+      .map(([id]) => id);
   }
 
   /** @returns whether it may be told which document this node has: only once the disk remembers that some was */
-  asked({ documentVersion, from, isLeaving }: Attendance): boolean {
+  asked({ documentVersion, from, isLeaving }: CoordinatorHeartbeatMessage): boolean {
     if (isLeaving) {
-      this.#attending.delete(from);
+      this.#coordinatorHeartbeat.delete(from);
       return false;
     }
     if (!this.#isNoted) {
@@ -71,20 +73,20 @@ export class Coordinators {
       return false;
     }
     const now = this.#modules.clock.now();
-    const known = this.#attending.get(from);
+    const known = this.#coordinatorHeartbeat.get(from);
     const version = Math.max(documentVersion, known?.version ?? 0);
     // What it is told from now on is of the present document, and confirms no earlier one.
     const toldFormerAt =
       version >= this.#modules.document().version ? undefined : known?.toldFormerAt;
-    this.#attending.set(from, { version, askedAt: now, toldFormerAt });
-    this.#sweepTimer ??= this.#modules.clock.after(LAPSE_MS, () => this.#sweep());
+    this.#coordinatorHeartbeat.set(from, { version, askedAt: now, toldFormerAt });
+    this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
     return true;
   }
 
   /** This node goes by another document. */
-  onDocument(): void {
+  onConfig(): void {
     const { version } = this.#modules.document();
-    for (const one of this.#attending.values()) {
+    for (const one of this.#coordinatorHeartbeat.values()) {
       if (one.version < version) one.toldFormerAt = one.askedAt;
     }
   }
@@ -92,8 +94,9 @@ export class Coordinators {
   /** How long ago this node last confirmed an earlier document to one that may still act by it. */
   get quietMs(): number {
     const now = this.#modules.clock.now();
-    const unknownMs = now < this.#unknownUntil ? now - (this.#unknownUntil - LAPSE_MS) : Infinity;
-    const quiet = [...this.#attending.values()].map(
+    const unknownMs =
+      now < this.#unknownUntil ? now - (this.#unknownUntil - LEASE_EXPIRY_MS) : Infinity;
+    const quiet = [...this.#coordinatorHeartbeat.values()].map(
       ({ toldFormerAt }) => now - (toldFormerAt ?? -Infinity),
     );
     return Math.min(unknownMs, ...quiet);
@@ -101,7 +104,7 @@ export class Coordinators {
 
   /** Some may still act by an earlier document, because this node has confirmed it. */
   get areLagging(): boolean {
-    return this.quietMs < LAPSE_MS;
+    return this.quietMs < LEASE_EXPIRY_MS;
   }
 
   close(): void {
@@ -111,12 +114,14 @@ export class Coordinators {
   /** Forgets those that have been silent for so long that they have no right to act any more. */
   #sweep(): void {
     const { clock } = this.#modules;
-    const before = clock.now() - LAPSE_MS;
-    for (const [id, { askedAt }] of this.#attending) {
-      if (askedAt < before) this.#attending.delete(id);
+    const before = clock.now() - LEASE_EXPIRY_MS;
+    for (const [id, { askedAt }] of this.#coordinatorHeartbeat) {
+      if (askedAt < before) this.#coordinatorHeartbeat.delete(id);
     }
     this.#sweepTimer =
-      this.#attending.size === 0 ? undefined : clock.after(LAPSE_MS, () => this.#sweep());
+      this.#coordinatorHeartbeat.size === 0
+        ? undefined
+        : clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
   }
 
   async #note(): Promise<void> {

@@ -1,17 +1,17 @@
 import type { NodeId } from "../../core/ids.ts";
 import type {
   DirectoryState,
-  FloorState,
+  WatermarkState,
   Heartbeat,
-  HeartbeatAnswer,
+  HeartbeatResponse,
   RememberedDirectory,
 } from "../../core/messages/heartbeat.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Beats } from "./beats.ts";
-import type { BeatsModules } from "./beats.ts";
-import { Rest } from "./rest.ts";
-import type { RestOptions } from "./rest.ts";
+import { HeartbeatSender } from "./heartbeat-sender.ts";
+import type { HeartbeatSenderModules } from "./heartbeat-sender.ts";
+import { IdleMode } from "./idle-mode.ts";
+import type { IdleModeOptions } from "./idle-mode.ts";
 
 /** Longest wait of a node that stops until its peers know. */
 const STOP_MS_MAX = 1_000;
@@ -30,10 +30,10 @@ interface SelfReport {
   readonly counts?: boolean;
   readonly lagging?: boolean;
   readonly listening?: boolean;
-  readonly floor: FloorState;
+  readonly floor: WatermarkState;
 }
 
-interface HeartbeatsModules extends BeatsModules {
+interface HeartbeatsModules extends HeartbeatSenderModules {
   readonly report: () => SelfReport;
   readonly telemetry: Telemetry;
   /** The greatest directory state that the peer ever announced to this node. */
@@ -52,21 +52,21 @@ interface Stopping {
 export class Heartbeats {
   readonly #self: NodeId;
   readonly #modules: HeartbeatsModules;
-  readonly #beats: Beats;
-  readonly #rest: Rest;
+  readonly #beats: HeartbeatSender;
+  readonly #rest: IdleMode;
   /** Undefined unless this node is about to stop. */
   #stopping: Stopping | undefined;
 
-  constructor(options: RestOptions, modules: HeartbeatsModules) {
+  constructor(options: IdleModeOptions, modules: HeartbeatsModules) {
     const { onHeard, remembered, report } = modules;
     this.#self = options.id;
     this.#modules = modules;
-    this.#rest = new Rest(options, {
+    this.#rest = new IdleMode(options, {
       ...modules,
       told: () => this.told(),
       onEnd: () => this.#beats.wake(),
     });
-    this.#beats = new Beats(options, {
+    this.#beats = new HeartbeatSender(options, {
       ...modules,
       onHeard: (peer, answer) => {
         onHeard(peer, answer);
@@ -85,7 +85,7 @@ export class Heartbeats {
     this.#beats.start();
   }
 
-  /** As {@link Beats.beat} */
+  /** As {@link HeartbeatSender.beat} */
   beat(peer: NodeId): void {
     this.#beats.beat(peer);
   }
@@ -114,7 +114,7 @@ export class Heartbeats {
     this.#rest.close();
   }
 
-  answer(heartbeat: Heartbeat): HeartbeatAnswer {
+  answer(heartbeat: Heartbeat): HeartbeatResponse {
     const { membership, onAsked } = this.#modules;
     onAsked(heartbeat);
     membership.asked(heartbeat.from);
@@ -127,7 +127,7 @@ export class Heartbeats {
   }
 
   /** What this node says of itself to whoever asks. */
-  told(): HeartbeatAnswer {
+  told(): HeartbeatResponse {
     const { clock, report } = this.#modules;
     const said = report();
     const readOnly = said.readOnly || this.#stopping !== undefined;

@@ -1,8 +1,8 @@
 import { PeerClock } from "../../core/membership/peer-clock.ts";
-import type { Signs } from "../../core/membership/presence.ts";
-import { Suspicion } from "../../core/membership/suspicion.ts";
-import type { Standing, SuspicionOptions } from "../../core/membership/suspicion.ts";
-import type { DirectoryState, HeartbeatAnswer } from "../../core/messages/heartbeat.ts";
+import type { LivenessSignals } from "../../core/membership/liveness.ts";
+import { FailureDetector } from "../../core/membership/failure-detector.ts";
+import type { PeerStatus, FailureDetectorOptions } from "../../core/membership/failure-detector.ts";
+import type { DirectoryState, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 
 /** The weight of the newest round trip in the smoothed one. */
@@ -12,9 +12,9 @@ const QUICK_BATCH_MS = 50;
 
 /** One answered heartbeat, on this node's monotonic clock. */
 export interface Heard {
-  readonly answer: HeartbeatAnswer;
+  readonly answer: HeartbeatResponse;
   readonly sentAt: number;
-  readonly answeredAt: number;
+  readonly respondedAt: number;
   /** This node's wall clock when it was sent. */
   readonly sentWallMs: number;
 }
@@ -27,14 +27,14 @@ export interface Moment {
 
 /** What this node knows of one other member from its connection to it. */
 export class KnownMember {
-  suspicion: Suspicion;
-  #hasAnswered = false;
+  suspicion: FailureDetector;
+  #hasResponded = false;
   /** The peer has said on the present connection that it is about to end. */
   isStopping = false;
   #hasAsked = false;
   /** The peer's last answer, on whatever connection. */
-  answer: HeartbeatAnswer | undefined;
-  #answeredAt = 0;
+  answer: HeartbeatResponse | undefined;
+  #respondedAt = 0;
   clock = new PeerClock();
   /** Since when the peer has been under suspicion; undefined: it is prompt. */
   suspectSince: number | undefined;
@@ -48,19 +48,19 @@ export class KnownMember {
   toldFormerAt: Instant | undefined;
   /** Smoothed round trip of the heartbeats on the present connection. */
   roundTripMs: number | undefined;
-  readonly #options: SuspicionOptions;
+  readonly #options: FailureDetectorOptions;
 
-  constructor(options: SuspicionOptions) {
+  constructor(options: FailureDetectorOptions) {
     this.#options = options;
-    this.suspicion = new Suspicion(options);
+    this.suspicion = new FailureDetector(options);
   }
 
   /** Starts anew: how the peer behaved on another connection says nothing about this one. */
   connected(): void {
-    this.#hasAnswered = false;
+    this.#hasResponded = false;
     this.isStopping = false;
     this.roundTripMs = undefined;
-    this.suspicion = new Suspicion(this.#options);
+    this.suspicion = new FailureDetector(this.#options);
   }
 
   /** The peer has sent a heartbeat. */
@@ -68,19 +68,19 @@ export class KnownMember {
     this.#hasAsked = true;
   }
 
-  signs(isConnected: boolean, clock: Pick<Clock, "now">): Signs {
+  signs(isConnected: boolean, clock: Pick<Clock, "now">): LivenessSignals {
     const { suspicion } = this;
     return {
       isConnected,
-      hasAnswered: this.#hasAnswered,
+      hasResponded: this.#hasResponded,
       hasAsked: this.#hasAsked,
       // Every round asks this of each replica, and reading the clock would be most of it.
       standing: suspicion.isSpotless ? "prompt" : suspicion.standing(clock.now()),
     };
   }
 
-  /** Must be called often, like {@link Suspicion.judge}. */
-  judge(now: number): Standing {
+  /** Must be called often, like {@link FailureDetector.judge}. */
+  judge(now: number): PeerStatus {
     this.suspicion.judge(now);
     const standing = this.suspicion.standing(now);
     if (standing === "prompt") this.suspectSince = undefined;
@@ -89,25 +89,25 @@ export class KnownMember {
   }
 
   /** @param version of this node's cluster document */
-  heard({ answer, sentAt, answeredAt, sentWallMs }: Heard, version: number): void {
+  heard({ answer, sentAt, respondedAt, sentWallMs }: Heard, version: number): void {
     const { documentVersion } = answer;
     if (documentVersion > 0 && documentVersion <= version) {
       this.confirmed = { at: sentAt, wallMs: sentWallMs };
     }
-    if (documentVersion !== this.answer?.documentVersion) this.hasSince = answeredAt;
+    if (documentVersion !== this.answer?.documentVersion) this.hasSince = respondedAt;
     const before = this.answer?.directory;
     const { directory } = answer;
     if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();
     else {
       const quickMs = (directory.position - before.position) * QUICK_BATCH_MS;
       if (quickMs > 0) this.suspicion.stored(sentAt);
-      if (quickMs >= answeredAt - this.#answeredAt) this.suspicion.storedQuickly(sentAt);
+      if (quickMs >= respondedAt - this.#respondedAt) this.suspicion.storedQuickly(sentAt);
     }
-    this.#hasAnswered = true;
+    this.#hasResponded = true;
     this.answer = answer;
-    this.#answeredAt = answeredAt;
-    this.clock.add({ sentAt, answeredAt, wallMs: answer.wallMs });
-    const tookMs = answeredAt - sentAt;
+    this.#respondedAt = respondedAt;
+    this.clock.add({ sentAt, respondedAt, wallMs: answer.wallMs });
+    const tookMs = respondedAt - sentAt;
     this.roundTripMs ??= tookMs;
     this.roundTripMs += ROUND_TRIP_WEIGHT * (tookMs - this.roundTripMs);
   }

@@ -1,10 +1,10 @@
 import { addressText } from "../../core/address.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
-import { isAtLeast, presenceOf } from "../../core/membership/presence.ts";
-import type { Presence, Signs } from "../../core/membership/presence.ts";
-import { LATE_PEER, SILENT_PEER } from "../../core/membership/suspicion.ts";
-import type { HeartbeatAnswer } from "../../core/messages/heartbeat.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isAtLeast, livenessOf } from "../../core/membership/liveness.ts";
+import type { Liveness, LivenessSignals } from "../../core/membership/liveness.ts";
+import { LATE_PEER, SILENT_PEER } from "../../core/membership/failure-detector.ts";
+import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { MemberState } from "../../ports/node-view.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -18,7 +18,7 @@ export interface LivenessMonitorOptions {
 
 interface LivenessMonitorModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   /** While the cluster is idle, peers are checked less often. */
   readonly isIdle: () => boolean;
   readonly members: ReadonlyMap<NodeId, KnownMember>;
@@ -30,9 +30,9 @@ interface LivenessMonitorModules {
 
 const CHECKS_PER_HEARTBEAT = 4;
 
-const NON_MEMBER: Signs = {
+const NON_MEMBER: LivenessSignals = {
   isConnected: false,
-  hasAnswered: false,
+  hasResponded: false,
   hasAsked: false,
   standing: "silent",
 };
@@ -60,21 +60,21 @@ export class LivenessMonitor {
     this.#timer?.cancel();
   }
 
-  liveness(peer: NodeId): Presence {
-    return presenceOf(this.#signs(peer));
+  liveness(peer: NodeId): Liveness {
+    return livenessOf(this.#signs(peer));
   }
 
-  isAtLeast(peer: NodeId, level: Presence): boolean {
+  isAtLeast(peer: NodeId, level: Liveness): boolean {
     return isAtLeast(this.liveness(peer), level);
   }
 
   /** Whether the peer responds to this node's heartbeats, even if it has not sent one of its own yet. */
   isResponding(peer: NodeId): boolean {
-    return isAtLeast(presenceOf({ ...this.#signs(peer), hasAsked: true }), "late");
+    return isAtLeast(livenessOf({ ...this.#signs(peer), hasAsked: true }), "late");
   }
 
   /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
-  lastResponse(peer: NodeId): HeartbeatAnswer | undefined {
+  lastResponse(peer: NodeId): HeartbeatResponse | undefined {
     return this.isAtLeast(peer, "late") ? this.#modules.members.get(peer)?.answer : undefined;
   }
 
@@ -98,7 +98,7 @@ export class LivenessMonitor {
     }
   }
 
-  #signs(peer: NodeId): Signs {
+  #signs(peer: NodeId): LivenessSignals {
     const { clock, members, transport } = this.#modules;
     const isConnected = transport.peerState(peer).kind === "connected";
     return members.get(peer)?.signs(isConnected, clock) ?? NON_MEMBER;

@@ -1,9 +1,9 @@
 import type { Address } from "../../core/address.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Voter } from "../../core/layout/voters.ts";
-import type { Presence } from "../../core/membership/presence.ts";
-import type { HeartbeatAnswer } from "../../core/messages/heartbeat.ts";
+import type { Liveness } from "../../core/membership/liveness.ts";
+import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import type { Introduction } from "../../core/releases/features.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
@@ -12,7 +12,7 @@ import type { MemberView } from "../../ports/node-view.ts";
 import type { Purpose } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Transport } from "../../ports/transport.ts";
-import { ActingRight } from "./acting-right.ts";
+import { ConfigLease } from "./config-lease.ts";
 import { ClockGuard } from "./clock-guard.ts";
 import { ConfigurationPropagation } from "./configuration-propagation.ts";
 import type { Coordinators } from "./coordinators.ts";
@@ -23,7 +23,7 @@ import type { Heard } from "./known-member.ts";
 import { PeerConnections } from "./peer-connections.ts";
 import type { PeerConnectionsOptions } from "./peer-connections.ts";
 import { PeerRanking } from "./peer-ranking.ts";
-import { ReachGuard } from "./reach-guard.ts";
+import { IsolationGuard } from "./isolation-guard.ts";
 import { WatchedTransport } from "./watched-transport.ts";
 
 export interface MembershipOptions extends LivenessMonitorOptions, PeerConnectionsOptions {
@@ -34,12 +34,12 @@ export interface MembershipOptions extends LivenessMonitorOptions, PeerConnectio
 export interface MembershipModules {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   /** The identity with which this node votes on the cluster configuration. */
   readonly voter: () => Voter;
   readonly transport: Transport;
   /** The coordinator-only nodes that are connected to this member; undefined on a coordinator-only node. */
-  readonly coordinators?: Pick<Coordinators, "areLagging" | "onDocument"> | undefined;
+  readonly coordinators?: Pick<Coordinators, "areLagging" | "onConfig"> | undefined;
 }
 
 /**
@@ -50,12 +50,12 @@ export interface MembershipModules {
  * - {@link LivenessMonitor}: which peers are alive
  * - {@link PeerRanking}: which replica to query first
  * - {@link ConfigurationPropagation}: whether the current cluster configuration is in effect everywhere
- * - {@link ActingRight}, {@link ClockGuard} and {@link ReachGuard}: whether this node itself is fit to coordinate
+ * - {@link ConfigLease}, {@link ClockGuard} and {@link IsolationGuard}: whether this node itself is fit to coordinate
  */
 export class Membership {
-  readonly actingRight: ActingRight;
+  readonly configLease: ConfigLease;
   readonly clockGuard: ClockGuard;
-  readonly reachGuard: ReachGuard;
+  readonly isolationGuard: IsolationGuard;
   readonly propagation: ConfigurationPropagation;
   /** All requests to peers must use this transport, because the failure detector depends on seeing them. */
   readonly transport: WatchedTransport;
@@ -102,19 +102,19 @@ export class Membership {
     });
     this.#ranking = new PeerRanking({ monitor, members });
     const isConnected = (peer: NodeId): boolean => monitor.isAtLeast(peer, "connected");
-    this.actingRight = new ActingRight({ self, clock, document, isConnected, members, voter });
+    this.configLease = new ConfigLease({ self, clock, document, isConnected, members, voter });
     this.propagation = new ConfigurationPropagation({
       self,
       clock,
       coordinators,
       monitor,
       document,
-      lease: this.actingRight,
+      lease: this.configLease,
       members,
     });
-    const isAnswering = (peer: NodeId): boolean => monitor.isResponding(peer);
-    this.clockGuard = new ClockGuard(options, { clock, isAnswering, members, telemetry });
-    this.reachGuard = new ReachGuard({
+    const isResponding = (peer: NodeId): boolean => monitor.isResponding(peer);
+    this.clockGuard = new ClockGuard(options, { clock, isResponding, members, telemetry });
+    this.isolationGuard = new IsolationGuard({
       self,
       clock,
       document,
@@ -138,8 +138,8 @@ export class Membership {
    * @returns the peers that have joined
    */
   follow(): readonly NodeId[] {
-    this.actingRight.onDocument();
-    this.#modules.coordinators?.onDocument();
+    this.configLease.onConfig();
+    this.#modules.coordinators?.onConfig();
     return this.#connections.update();
   }
 
@@ -157,7 +157,7 @@ export class Membership {
   heard(peer: NodeId, heard: Heard): void {
     this.#members.get(peer)?.heard(heard, this.#modules.document().version);
     if (heard.answer.counts === true) this.propagation.recordInEffect(heard.answer.documentVersion);
-    this.actingRight.renew();
+    this.configLease.renew();
     // Requests use the cached result of this check, unless the clock has jumped.
     this.clockGuard.judge();
   }
@@ -179,20 +179,20 @@ export class Membership {
 
   /** Most other members report that this node has been removed. */
   get isRemoved(): boolean {
-    return this.reachGuard.isRemoved;
+    return this.isolationGuard.isRemoved;
   }
 
-  isAtLeast(peer: NodeId, level: Presence): boolean {
+  isAtLeast(peer: NodeId, level: Liveness): boolean {
     return this.#monitor.isAtLeast(peer, level);
   }
 
   /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
-  answerOf(peer: NodeId): HeartbeatAnswer | undefined {
+  responseOf(peer: NodeId): HeartbeatResponse | undefined {
     return this.#monitor.lastResponse(peer);
   }
 
   /** The peer responds promptly and reports that it is in sync. */
-  isWhole(peer: NodeId): boolean {
+  isInSync(peer: NodeId): boolean {
     return (
       this.isAtLeast(peer, "prompt") && this.#members.get(peer)?.answer?.resynchronising === false
     );
@@ -247,6 +247,6 @@ export class Membership {
       if (offsetMs !== undefined) clockOffset.with(peer).set(offsetMs / 1_000);
     }
     this.clockGuard.judge();
-    this.reachGuard.judge({ heldUp: wasPaused });
+    this.isolationGuard.judge({ heldUp: wasPaused });
   }
 }

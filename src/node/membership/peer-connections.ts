@@ -1,14 +1,14 @@
 import type { Config } from "../../core/config/config.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Member } from "../../core/layout/layout.ts";
-import type { SuspicionOptions } from "../../core/membership/suspicion.ts";
+import type { FailureDetectorOptions } from "../../core/membership/failure-detector.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { KnownMember } from "./known-member.ts";
 import type { WatchedTransport } from "./watched-transport.ts";
 
-export interface PeerConnectionsOptions extends SuspicionOptions {
+export interface PeerConnectionsOptions extends FailureDetectorOptions {
   readonly id: NodeId;
   readonly role: Config["role"];
   readonly requestTimeoutMaxMs: number;
@@ -16,7 +16,7 @@ export interface PeerConnectionsOptions extends SuspicionOptions {
 
 interface PeerConnectionsModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   /** One entry for each peer. Only this class adds and deletes entries. */
   readonly members: Map<NodeId, KnownMember>;
   readonly telemetry: Telemetry;

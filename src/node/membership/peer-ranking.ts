@@ -1,5 +1,5 @@
 import type { NodeId } from "../../core/ids.ts";
-import { isAtLeast } from "../../core/membership/presence.ts";
+import { isAtLeast } from "../../core/membership/liveness.ts";
 import type { Purpose } from "../../ports/replicas.ts";
 import type { LivenessMonitor } from "./liveness-monitor.ts";
 import type { KnownMember } from "./known-member.ts";

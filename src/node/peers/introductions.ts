@@ -1,22 +1,22 @@
 import { VERSION } from "../../core/releases/build.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import type { Introduction } from "../../core/releases/features.ts";
-import { isFinal } from "../../core/layout/finality.ts";
-import type { MemberProgram } from "../../core/layout/programs.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
+import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { refusalOfPeer, removalOf } from "../../core/membership/refused-peer.ts";
-import { idsOf } from "../../core/resync/memory.ts";
-import type { Documents } from "../document/documents.ts";
+import { refusalOfPeer, removalOf } from "../../core/membership/peer-rejection.ts";
+import { idsOf } from "../../core/resync/directory-history.ts";
+import type { ConfigManager } from "../cluster-config/config-manager.ts";
 import type { Resync } from "../resync/resync.ts";
 import type { Store } from "../store/store.ts";
 import type { Membership } from "../membership/membership.ts";
 
 interface IntroductionsModules {
   readonly self: NodeId;
-  readonly document: () => ClusterDocument;
-  readonly documents: Pick<Documents, "current" | "isInformed" | "strangeIdOf">;
+  readonly document: () => ClusterConfig;
+  readonly documents: Pick<ConfigManager, "current" | "isInformed" | "strangeIdOf">;
   readonly membership: Pick<Membership, "has" | "introductionOf" | "isAtLeast">;
   readonly resync: Pick<Resync, "remembered">;
   readonly store: Pick<Store, "directory">;
@@ -72,7 +72,7 @@ export class Introductions {
   }
 
   /** What every member runs, as far as this node is connected to it. */
-  programs(): readonly MemberProgram[] {
+  programs(): readonly MemberReleaseInfo[] {
     const { document, membership, self } = this.#modules;
     return document().layout.members.map(({ id }) => {
       const said = id === self ? this.to(id) : membership.introductionOf(id);

@@ -1,10 +1,10 @@
 import { isKnownTo } from "../../core/releases/features.ts";
 import type { KnownFeature } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Minter, Minters } from "../../ports/minter.ts";
+import type { Sequencer, Sequencers } from "../../ports/sequencer.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Purpose, Replicas } from "../../ports/replicas.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -12,9 +12,9 @@ import { RemoteReplica } from "./remote-replica.ts";
 
 interface MemberReplicasModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   /** This node has yet to copy partitions that are moving to it, so others are asked before it. */
-  readonly isArriving: () => boolean;
+  readonly isInbound: () => boolean;
   readonly membership: Membership;
   /** This node's own; undefined: it coordinates only. */
   readonly replica: PeerHandler | undefined;
@@ -44,7 +44,7 @@ export class MemberReplicas implements Replicas {
   }
 
   /** @param own of this node; undefined: it coordinates only */
-  minters(own: Minter | undefined): Minters {
+  sequencers(own: Sequencer | undefined): Sequencers {
     return { of: (node) => (node === this.self ? own : undefined) ?? this.#remote(node) };
   }
 
@@ -75,8 +75,8 @@ export class MemberReplicas implements Replicas {
   }
 
   cost(node: NodeId, purpose: Purpose): number {
-    const { isArriving, membership } = this.#modules;
+    const { isInbound, membership } = this.#modules;
     if (node !== this.self) return membership.cost(node, purpose);
-    return isArriving() ? 1 : -1;
+    return isInbound() ? 1 : -1;
   }
 }

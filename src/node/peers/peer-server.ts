@@ -1,70 +1,70 @@
-import { inFirstWords } from "../../core/answer.ts";
-import type { Answer, Refusal } from "../../core/answer.ts";
+import { inLegacyFormat } from "../../core/response.ts";
+import type { ReplicaResponse, Refusal } from "../../core/response.ts";
 import { DecodeError, NewerFormatError } from "../../core/encoding/codec.ts";
 import type { ByteWriter } from "../../core/encoding/codec.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Feature, Introduction } from "../../core/releases/features.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { areCompatible, isFarFrom } from "../../core/layout/layout.ts";
-import { LineBudget } from "../../core/bounds/line-budget.ts";
+import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import {
-  encodeDigestAnswer,
-  encodeLearnAnswer,
-  encodeListAnswer,
-  encodeLogAnswer,
-  encodeMintAnswer,
-  encodeReadAnswer,
-  encodeReportAnswer,
-  encodeScanAnswer,
-  encodeVoteAnswer,
-  encodeWriteAnswer,
-} from "../../core/messages/answer.ts";
-import type { Attendance } from "../../core/messages/attend.ts";
-import { encodeDocumentAnswer } from "../../core/messages/document.ts";
-import type { DocumentAnswer, DocumentRequest } from "../../core/messages/document.ts";
-import { encodeHeartbeatAnswer } from "../../core/messages/heartbeat.ts";
-import type { Heartbeat, HeartbeatAnswer } from "../../core/messages/heartbeat.ts";
-import type { MissedWrites } from "../../core/messages/missed.ts";
-import type { Report, ToldReport } from "../../core/messages/report.ts";
+  encodeDigestResponse,
+  encodeTimestampQueryResponse,
+  encodeListResponse,
+  encodeLogResponse,
+  encodeSequencerResponse,
+  encodeReadResponse,
+  encodeReportResponse,
+  encodeScanResponse,
+  encodeVoteResponse,
+  encodeWriteResponse,
+} from "../../core/messages/response.ts";
+import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
+import { encodeConfigResponse } from "../../core/messages/cluster-config.ts";
+import type { ConfigResponse, ConfigRequest } from "../../core/messages/cluster-config.ts";
+import { encodeHeartbeatResponse } from "../../core/messages/heartbeat.ts";
+import type { Heartbeat, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
+import type { MissedWrites } from "../../core/messages/missed-writes.ts";
+import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
 import { decodeRequest } from "../../core/messages/request.ts";
 import type { Envelope, PeerRequest } from "../../core/messages/request.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Minter } from "../../ports/minter.ts";
+import type { Sequencer } from "../../ports/sequencer.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { FreshStamps } from "../membership/fresh-stamps.ts";
+import type { FutureTimestamps } from "../membership/future-timestamps.ts";
 
 interface PeerServerModules {
   readonly clock: Clock;
-  readonly minter: Minter;
+  readonly sequencer: Sequencer;
   readonly replica: PeerHandler;
-  readonly document: () => ClusterDocument;
-  readonly onHeartbeat: (heartbeat: Heartbeat) => HeartbeatAnswer;
-  readonly onAttendance: (attendance: Attendance) => HeartbeatAnswer;
+  readonly document: () => ClusterConfig;
+  readonly onHeartbeat: (heartbeat: Heartbeat) => HeartbeatResponse;
+  readonly onCoordinatorHeartbeat: (attendance: CoordinatorHeartbeatMessage) => HeartbeatResponse;
   readonly onMissed: (missed: MissedWrites) => void;
-  readonly onReport: () => Answer<Report>;
-  readonly onTold: (told: ToldReport) => void;
+  readonly onReport: () => ReplicaResponse<Report>;
+  readonly onTold: (told: PeerReportMessage) => void;
   /**
    * Enough members have said what they remember of this node's directory. A member that asks says so itself, and a node
    * that coordinates only remembers nothing.
    */
   readonly isVouchedFor: () => boolean;
   /** No replica has forgotten anything that is stamped above this. */
-  readonly highestFloor: () => Stamp;
+  readonly highestWatermark: () => HlcTimestamp;
   /** Never rejects. */
-  readonly onScan: (scan: ScanRequest, deadline: Instant) => Promise<Answer<ScanPage>>;
+  readonly onScan: (scan: ScanRequest, deadline: Instant) => Promise<ReplicaResponse<ScanPage>>;
   /** Never rejects. */
-  readonly onDocument: (question: DocumentRequest, deadline: Instant) => Promise<DocumentAnswer>;
-  readonly freshStamps: FreshStamps;
+  readonly onConfig: (question: ConfigRequest, deadline: Instant) => Promise<ConfigResponse>;
+  readonly futureTimestamps: FutureTimestamps;
   readonly telemetry: Telemetry;
 }
 
-type SendAnswer = (encode: (writer: ByteWriter) => void) => void;
+type SendResponse = (encode: (writer: ByteWriter) => void) => void;
 
 interface Asker {
-  readonly send: SendAnswer;
+  readonly send: SendResponse;
   /** It knows all failures that this release knows. */
   readonly knowsNewer: boolean;
   /** It coordinates only. */
@@ -91,13 +91,13 @@ const QUESTIONS: ReadonlySet<PeerRequest["kind"]> = new Set([
 /** Answers the requests that peers send to this node's replica. */
 export class PeerServer {
   readonly #modules: PeerServerModules;
-  readonly #newerLines = new LineBudget({ perSecond: 0.1, burst: 1 });
+  readonly #newerLines = new LogRateLimiter({ perSecond: 0.1, burst: 1 });
 
   constructor(modules: PeerServerModules) {
     this.#modules = modules;
   }
 
-  handle(payload: Uint8Array, send: SendAnswer, asker?: Introduction): void {
+  handle(payload: Uint8Array, send: SendResponse, asker?: Introduction): void {
     const to = {
       send,
       knowsNewer: asker?.features.includes(NEWER_FORMATS) === true,
@@ -109,7 +109,7 @@ export class PeerServer {
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       if (!(error instanceof NewerFormatError)) return refuse(to, "damaged-message");
-      this.#tellNewer(asker);
+      this.#reportNewer(asker);
       return refuse(to, "newer-message");
     }
     // The nodes were given different peer lists, so neither may count the other's answers.
@@ -122,7 +122,7 @@ export class PeerServer {
     this.#dispatch(message.request, message.envelope.remainingMs, to);
   }
 
-  #tellNewer(asker: Introduction | undefined): void {
+  #reportNewer(asker: Introduction | undefined): void {
     const { clock, telemetry } = this.#modules;
     const suppressed = this.#newerLines.take(clock.now());
     if (suppressed === undefined) return;
@@ -131,65 +131,65 @@ export class PeerServer {
   }
 
   #dispatch(request: PeerRequest, remainingMs: number, to: Asker): void {
-    const { clock, highestFloor, isVouchedFor, minter, replica } = this.#modules;
+    const { clock, highestWatermark, isVouchedFor, sequencer, replica } = this.#modules;
     const deadline = clock.now() + remainingMs;
     if (to.isCoordinator && QUESTIONS.has(request.kind) && !isVouchedFor()) {
       return refuse(to, "resynchronising");
     }
     switch (request.kind) {
       case "read":
-        return replica.read(request.key, deadline, encodedBy(encodeReadAnswer, to));
+        return replica.read(request.key, deadline, encodedBy(encodeReadResponse, to));
       case "digest":
-        return replica.digest(request.key, deadline, encodedBy(encodeDigestAnswer, to));
+        return replica.digest(request.key, deadline, encodedBy(encodeDigestResponse, to));
       case "learn":
-        return replica.learn(request, deadline, encodedBy(encodeLearnAnswer, to));
+        return replica.learn(request, deadline, encodedBy(encodeTimestampQueryResponse, to));
       case "write": {
         // Written out, because on Node 20 a spread with a property behind it takes 1.5 µs.
         const { key, record, durability } = request;
-        this.#modules.freshStamps.note(record);
+        this.#modules.futureTimestamps.note(record);
         const write = { key, record, durability, purpose: "client" } as const;
-        return replica.write(write, deadline, encodedBy(encodeWriteAnswer, to));
+        return replica.write(write, deadline, encodedBy(encodeWriteResponse, to));
       }
       case "mint":
-        return minter.mint(request.mint, deadline, encodedBy(encodeMintAnswer, to));
+        return sequencer.mint(request.mint, deadline, encodedBy(encodeSequencerResponse, to));
       case "promise":
-        return replica.promise(request, deadline, encodedBy(encodeVoteAnswer, to));
+        return replica.promise(request, deadline, encodedBy(encodeVoteResponse, to));
       case "accept":
-        this.#modules.freshStamps.note(request.record);
-        return replica.accept(request, deadline, encodedBy(encodeVoteAnswer, to));
+        this.#modules.futureTimestamps.note(request.record);
+        return replica.accept(request, deadline, encodedBy(encodeVoteResponse, to));
       case "list":
-        return replica.list(request.list, deadline, encodedBy(encodeListAnswer, to));
+        return replica.list(request.list, deadline, encodedBy(encodeListResponse, to));
       case "log":
-        return replica.log(request.log, deadline, encodedBy(encodeLogAnswer, to));
+        return replica.log(request.log, deadline, encodedBy(encodeLogResponse, to));
       case "repair": {
         // What it has read may have been deleted since, and the delete forgotten without waiting for it.
-        const above = to.isCoordinator ? highestFloor() : undefined;
+        const above = to.isCoordinator ? highestWatermark() : undefined;
         const write = { ...request, durability: "sync", purpose: "repair", above } as const;
-        return replica.write(write, deadline, encodedBy(encodeWriteAnswer, to));
+        return replica.write(write, deadline, encodedBy(encodeWriteResponse, to));
       }
       case "heartbeat": {
         const said = this.#modules.onHeartbeat(request.heartbeat);
-        return to.send((writer) => encodeHeartbeatAnswer(writer, said));
+        return to.send((writer) => encodeHeartbeatResponse(writer, said));
       }
       case "attend": {
-        const said = this.#modules.onAttendance(request.attendance);
-        return to.send((writer) => encodeHeartbeatAnswer(writer, said));
+        const said = this.#modules.onCoordinatorHeartbeat(request.attendance);
+        return to.send((writer) => encodeHeartbeatResponse(writer, said));
       }
       case "missed":
         this.#modules.onMissed(request.missed);
-        return encodedBy(encodeWriteAnswer, to)({ kind: "ok", value: "applied" });
+        return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
       case "report":
-        return encodedBy(encodeReportAnswer, to)(this.#modules.onReport());
+        return encodedBy(encodeReportResponse, to)(this.#modules.onReport());
       case "tell":
         this.#modules.onTold(request.told);
-        return encodedBy(encodeWriteAnswer, to)({ kind: "ok", value: "applied" });
+        return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
       case "scan":
-        void this.#modules.onScan(request.scan, deadline).then(encodedBy(encodeScanAnswer, to));
+        void this.#modules.onScan(request.scan, deadline).then(encodedBy(encodeScanResponse, to));
         return;
       case "document":
         void this.#modules
-          .onDocument(request.question, deadline)
-          .then((said) => to.send((writer) => encodeDocumentAnswer(writer, said)));
+          .onConfig(request.question, deadline)
+          .then((said) => to.send((writer) => encodeConfigResponse(writer, said)));
         return;
     }
   }
@@ -197,12 +197,12 @@ export class PeerServer {
 
 /** Makes the callback that encodes and sends the result of a request. */
 function encodedBy<T>(
-  encode: (writer: ByteWriter, result: Answer<T>) => void,
+  encode: (writer: ByteWriter, result: ReplicaResponse<T>) => void,
   { send, knowsNewer }: Asker,
-): (result: Answer<T>) => void {
-  return (result) => send((writer) => encode(writer, knowsNewer ? result : inFirstWords(result)));
+): (result: ReplicaResponse<T>) => void {
+  return (result) => send((writer) => encode(writer, knowsNewer ? result : inLegacyFormat(result)));
 }
 
 function refuse(to: Asker, reason: Refusal): void {
-  encodedBy(encodeWriteAnswer, to)({ kind: "refused", reason });
+  encodedBy(encodeWriteResponse, to)({ kind: "refused", reason });
 }

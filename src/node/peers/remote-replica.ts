@@ -1,35 +1,39 @@
-import type { Answer, OnAnswer, Refusal } from "../../core/answer.ts";
+import type { ReplicaResponse, OnResponse, Refusal } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import {
-  decodeDigestAnswer,
-  decodeLearnAnswer,
-  decodeListAnswer,
-  decodeLogAnswer,
-  decodeMintAnswer,
-  decodeReadAnswer,
-  decodeVoteAnswer,
-  decodeWriteAnswer,
-} from "../../core/messages/answer.ts";
-import type { DigestAnswer, LearnAnswer, ReadAnswer } from "../../core/messages/answer.ts";
-import type { LogAnswer, LogRequest } from "../../core/messages/changes.ts";
-import type { ListAnswer, ListRequest } from "../../core/messages/list.ts";
-import type { MintAnswer, MintRequest } from "../../core/messages/mint.ts";
-import type { Patience } from "../../core/membership/suspicion.ts";
+  decodeDigestResponse,
+  decodeTimestampQueryResponse,
+  decodeListResponse,
+  decodeLogResponse,
+  decodeSequencerResponse,
+  decodeReadResponse,
+  decodeVoteResponse,
+  decodeWriteResponse,
+} from "../../core/messages/response.ts";
+import type {
+  DigestResponse,
+  TimestampQueryResponse,
+  ReadResponse,
+} from "../../core/messages/response.ts";
+import type { LogResponse, LogRequest } from "../../core/messages/changes.ts";
+import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
+import type { SequencerResponse, SequencerRequest } from "../../core/messages/sequencer.ts";
+import type { DetectorThresholds } from "../../core/membership/failure-detector.ts";
 import { encodeRequest, envelopeOf } from "../../core/messages/request.ts";
 import type { AcceptRequest, PromiseRequest, ReplicaRequest } from "../../core/messages/request.ts";
 import type { Vote } from "../../core/messages/vote.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Minter } from "../../ports/minter.ts";
+import type { Sequencer } from "../../ports/sequencer.ts";
 import type { PeerHandler, ReplicaWrite } from "../../ports/peer-handler.ts";
-import { answerOf } from "../ask-peer.ts";
+import { responseOf } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 
 interface RemoteReplicaModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly membership: Membership;
   /** Called with the key of a client's write that did not reach the peer, or that the peer did not answer. */
   readonly onMissed: (key: RecordKey) => void;
@@ -42,7 +46,7 @@ const SMALL_RECORD_BYTES_MAX = 64 * 1024;
 const MISSED: ReadonlySet<Refusal> = new Set<Refusal>(["not-sent", "overloaded"]);
 
 /** A replica on another node, behind the same interface as the local one. */
-export class RemoteReplica implements PeerHandler, Minter {
+export class RemoteReplica implements PeerHandler, Sequencer {
   readonly #node: NodeId;
   readonly #modules: RemoteReplicaModules;
 
@@ -51,77 +55,77 @@ export class RemoteReplica implements PeerHandler, Minter {
     this.#modules = modules;
   }
 
-  read(key: RecordKey, deadline: Instant, onAnswer: OnAnswer<ReadAnswer>): void {
-    const decode = (payload: Uint8Array) => decodeReadAnswer(payload, key);
-    this.#ask({ kind: "read", key }, deadline, decode, onAnswer);
+  read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>): void {
+    const decode = (payload: Uint8Array) => decodeReadResponse(payload, key);
+    this.#ask({ kind: "read", key }, deadline, decode, onResponse);
   }
 
-  digest(key: RecordKey, deadline: Instant, onAnswer: OnAnswer<DigestAnswer>): void {
-    this.#ask({ kind: "digest", key }, deadline, decodeDigestAnswer, onAnswer);
+  digest(key: RecordKey, deadline: Instant, onResponse: OnResponse<DigestResponse>): void {
+    this.#ask({ kind: "digest", key }, deadline, decodeDigestResponse, onResponse);
   }
 
   learn(
     { key, idHash }: { readonly key: RecordKey; readonly idHash: WriteIdHash },
     deadline: Instant,
-    onAnswer: OnAnswer<LearnAnswer>,
+    onResponse: OnResponse<TimestampQueryResponse>,
   ): void {
-    this.#ask({ kind: "learn", key, idHash }, deadline, decodeLearnAnswer, onAnswer);
+    this.#ask({ kind: "learn", key, idHash }, deadline, decodeTimestampQueryResponse, onResponse);
   }
 
   /** Repairs are always synced: what they bring was acknowledged before, or read. */
   write(
     { key, record, durability, purpose }: ReplicaWrite,
     deadline: Instant,
-    onAnswer: OnAnswer<"applied">,
+    onResponse: OnResponse<"applied">,
   ): void {
     if (purpose === "repair") {
-      return this.#send({ kind: "repair", key, record }, deadline, decodeWriteAnswer, onAnswer);
+      return this.#send({ kind: "repair", key, record }, deadline, decodeWriteResponse, onResponse);
     }
     const request = { kind: "write", key, record, durability } as const;
-    this.#send(request, deadline, decodeWriteAnswer, this.#noting(key, onAnswer));
+    this.#send(request, deadline, decodeWriteResponse, this.#noting(key, onResponse));
   }
 
-  mint(mint: MintRequest, deadline: Instant, onAnswer: OnAnswer<MintAnswer>): void {
-    const decode = (payload: Uint8Array) => decodeMintAnswer(payload, mint.key);
+  mint(mint: SequencerRequest, deadline: Instant, onResponse: OnResponse<SequencerResponse>): void {
+    const decode = (payload: Uint8Array) => decodeSequencerResponse(payload, mint.key);
     this.#ask({ kind: "mint", mint }, deadline, decode, (answer) => {
       if (answer.kind === "refused" && answer.reason === "stopping") {
         this.#modules.membership.stopping(this.#node);
       }
-      onAnswer(answer);
+      onResponse(answer);
     });
   }
 
-  promise(request: PromiseRequest, deadline: Instant, onAnswer: OnAnswer<Vote>): void {
-    const decode = (payload: Uint8Array) => decodeVoteAnswer(payload, request.key);
-    this.#ask({ kind: "promise", ...request }, deadline, decode, onAnswer);
+  promise(request: PromiseRequest, deadline: Instant, onResponse: OnResponse<Vote>): void {
+    const decode = (payload: Uint8Array) => decodeVoteResponse(payload, request.key);
+    this.#ask({ kind: "promise", ...request }, deadline, decode, onResponse);
   }
 
-  accept(request: AcceptRequest, deadline: Instant, onAnswer: OnAnswer<Vote>): void {
-    const decode = (payload: Uint8Array) => decodeVoteAnswer(payload, request.key);
-    const noting = this.#noting(request.key, onAnswer);
+  accept(request: AcceptRequest, deadline: Instant, onResponse: OnResponse<Vote>): void {
+    const decode = (payload: Uint8Array) => decodeVoteResponse(payload, request.key);
+    const noting = this.#noting(request.key, onResponse);
     this.#ask({ kind: "accept", ...request }, deadline, decode, noting);
   }
 
-  list(list: ListRequest, deadline: Instant, onAnswer: OnAnswer<ListAnswer>): void {
-    const decode = (payload: Uint8Array) => decodeListAnswer(payload, list);
-    this.#ask({ kind: "list", list }, deadline, decode, onAnswer);
+  list(list: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
+    const decode = (payload: Uint8Array) => decodeListResponse(payload, list);
+    this.#ask({ kind: "list", list }, deadline, decode, onResponse);
   }
 
-  log(log: LogRequest, deadline: Instant, onAnswer: OnAnswer<LogAnswer>): void {
-    const decode = (payload: Uint8Array) => decodeLogAnswer(payload, log);
-    this.#ask({ kind: "log", log }, deadline, decode, onAnswer);
+  log(log: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void {
+    const decode = (payload: Uint8Array) => decodeLogResponse(payload, log);
+    this.#ask({ kind: "log", log }, deadline, decode, onResponse);
   }
 
   /**
    * Reports what the peer missed, but not what it refused for lack of space, say: a repair would take that very
    * space.
    */
-  #noting<T>(key: RecordKey, onAnswer: OnAnswer<T>): OnAnswer<T> {
+  #noting<T>(key: RecordKey, onResponse: OnResponse<T>): OnResponse<T> {
     return (answer) => {
       if (answer.kind === "unknown" || (answer.kind === "refused" && MISSED.has(answer.reason))) {
         this.#modules.onMissed(key);
       }
-      onAnswer(answer);
+      onResponse(answer);
     };
   }
 
@@ -132,34 +136,34 @@ export class RemoteReplica implements PeerHandler, Minter {
   #ask<T>(
     request: ReplicaRequest,
     deadline: Instant,
-    decode: (payload: Uint8Array) => Answer<T>,
-    onAnswer: OnAnswer<T>,
+    decode: (payload: Uint8Array) => ReplicaResponse<T>,
+    onResponse: OnResponse<T>,
   ): void {
     const hasMet = this.#modules.membership.isAtLeast(this.#node, "met");
-    if (hasMet) this.#send(request, deadline, decode, onAnswer);
-    else onAnswer({ kind: "refused", reason: "not-sent" });
+    if (hasMet) this.#send(request, deadline, decode, onResponse);
+    else onResponse({ kind: "refused", reason: "not-sent" });
   }
 
   #send<T>(
     request: ReplicaRequest,
     deadline: Instant,
-    decode: (payload: Uint8Array) => Answer<T>,
-    onAnswer: OnAnswer<T>,
+    decode: (payload: Uint8Array) => ReplicaResponse<T>,
+    onResponse: OnResponse<T>,
   ): void {
     const { clock, document, membership } = this.#modules;
     const remainingMs = deadline - clock.now();
-    if (remainingMs <= 0) return onAnswer({ kind: "refused", reason: "expired" });
+    if (remainingMs <= 0) return onResponse({ kind: "refused", reason: "expired" });
     const envelope = envelopeOf(document(), remainingMs);
     membership.transport.send(this.#node, {
       deadline,
       waitsFor: patienceFor(request),
       encode: (writer) => encodeRequest(writer, envelope, request),
-      onReply: (reply) => onAnswer(answerOf(reply, decode)),
+      onReply: (reply) => onResponse(responseOf(reply, decode)),
     });
   }
 }
 
-function patienceFor(request: ReplicaRequest): Patience | undefined {
+function patienceFor(request: ReplicaRequest): DetectorThresholds | undefined {
   if (request.kind === "mint") return "key";
   if (!("record" in request) || request.record.bytes.length <= SMALL_RECORD_BYTES_MAX) {
     return undefined;

@@ -1,14 +1,14 @@
-import { reasonText } from "../../core/answer.ts";
-import type { Answer, Failure } from "../../core/answer.ts";
+import { reasonText } from "../../core/response.ts";
+import type { ReplicaResponse, Failure } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
-import { decodeReportAnswer, decodeWriteAnswer } from "../../core/messages/answer.ts";
-import type { Report, ToldReport } from "../../core/messages/report.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { decodeReportResponse, decodeWriteResponse } from "../../core/messages/response.ts";
+import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
 import { isKnownTo } from "../../core/releases/features.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { PeerReport } from "../../ports/node-view.ts";
-import { askPeer } from "../ask-peer.ts";
+import { requestPeer } from "../request-peer.ts";
 import type { Coordinators } from "../membership/coordinators.ts";
 import type { Membership } from "../membership/membership.ts";
 
@@ -18,7 +18,7 @@ const ANSWER_MS_MAX = 1_000;
 interface ReportsModules {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly membership: Pick<Membership, "introductionOf" | "transport" | "view">;
   /** undefined: this node coordinates only, and knows no others of its kind. */
   readonly coordinators?: Pick<Coordinators, "present"> | undefined;
@@ -42,7 +42,7 @@ export class Reports {
   }
 
   /** What this node says of itself. It has to have heard from the others first. */
-  own(): Answer<Report> {
+  own(): ReplicaResponse<Report> {
     if (this.#own === undefined) return { kind: "refused", reason: "resynchronising" };
     return { kind: "ok", value: this.#own() };
   }
@@ -69,7 +69,7 @@ export class Reports {
     return this.#awaited.has(coordinator);
   }
 
-  told({ from, report }: ToldReport): void {
+  told({ from, report }: PeerReportMessage): void {
     this.#awaited.get(from)?.(report);
   }
 
@@ -82,7 +82,7 @@ export class Reports {
     const deadline = clock.now() + ANSWER_MS_MAX;
     const { transport } = membership;
     // If it does not arrive, the member will say again that it wants it.
-    await askPeer({ peer: member, request, deadline }, decodeWriteAnswer, {
+    await requestPeer({ peer: member, request, deadline }, decodeWriteResponse, {
       clock,
       document,
       transport,
@@ -98,9 +98,9 @@ export class Reports {
       return { node, state: "ready", reason: `it runs release ${release}, which tells no more` };
     }
     const deadline = clock.now() + ANSWER_MS_MAX;
-    const answer = await askPeer(
+    const answer = await requestPeer(
       { peer: node, request: { kind: "report" }, deadline },
-      decodeReportAnswer,
+      decodeReportResponse,
       { clock, document, transport },
     );
     if (answer.kind === "ok") return { node, report: answer.value };

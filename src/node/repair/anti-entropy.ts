@@ -1,20 +1,20 @@
-import type { Answer } from "../../core/answer.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
 import type { BucketProperties } from "../../core/buckets/bucket.ts";
 import { equalBytes } from "../../core/encoding/bytes.ts";
 import type { BucketName, Key, NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
 import { replicaGroups } from "../../core/listing/replica-groups.ts";
-import type { ListAnswer } from "../../core/messages/list.ts";
+import type { ListResponse } from "../../core/messages/list.ts";
 import { bucketOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { hasExpired, isForgettable } from "../../core/version/forgettable.ts";
+import { hasExpired, isCollectable } from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
-import type { Forgetting } from "../forgetting/forgetting.ts";
+import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
 import { Repairs } from "./repairs.ts";
 
 /** Keys compared at a time. The number is small because a node does nothing else while it compares them. */
@@ -36,8 +36,8 @@ export interface AntiEntropyOptions {
 
 interface AntiEntropyModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
-  readonly forgetting: Forgetting;
+  readonly document: () => ClusterConfig;
+  readonly tombstoneGc: TombstoneGc;
   readonly replicas: Replicas;
   /**
    * Reads the key from this many replicas, which repairs those that differ.
@@ -58,7 +58,7 @@ interface Told {
 interface Stretch {
   readonly bucket: BucketName;
   /** With fewer answers there is nothing to do. */
-  readonly answersMin: number;
+  readonly responsesMin: number;
   readonly replicas: readonly NodeId[];
   readonly partitions: readonly number[];
 }
@@ -108,14 +108,14 @@ export class AntiEntropy {
   }
 
   async #run(): Promise<void> {
-    const { clock, forgetting, telemetry } = this.#modules;
+    const { clock, tombstoneGc, telemetry } = this.#modules;
     while (!this.#pauses.ended) {
       await this.#untilBack();
       this.#isDue = false;
       this.#isComplete = true;
-      const fence = await forgetting.begin();
+      const fence = await tombstoneGc.begin();
       await this.#compareAll();
-      if (this.#isComplete && !this.#pauses.ended) forgetting.compared(fence);
+      if (this.#isComplete && !this.#pauses.ended) tombstoneGc.compared(fence);
       telemetry.metrics.antiEntropyWalks.with().add();
       if (this.#isDue || this.#pauses.ended) continue;
       this.#rest = new Pauses(clock);
@@ -168,7 +168,7 @@ export class AntiEntropy {
         replicas: nodes,
         partitions: partitions.filter(isFirst),
         // A lone replica differs from nobody, but its records of these modes may have to give up what has expired.
-        answersMin: nodes.length === 1 && mode !== "lww" ? 1 : 2,
+        responsesMin: nodes.length === 1 && mode !== "lww" ? 1 : 2,
       }))
       .filter(({ partitions }) => partitions.length > 0);
   }
@@ -211,16 +211,16 @@ export class AntiEntropy {
     const begun = clock.now();
     const answers = await this.#ask(stretch, after);
     const restMs = Math.min(REST_PER_PAGE * (clock.now() - begun), REST_MS_MAX);
-    const { keys, through } = await this.#compareAnswers(stretch, answers);
+    const { keys, through } = await this.#compareResponses(stretch, answers);
     await this.#pauses.pause(
       Math.max(restMs, (1_000 * keys) / this.#options.antiEntropyKeysPerSecond),
     );
     return through;
   }
 
-  async #compareAnswers(
+  async #compareResponses(
     stretch: Stretch,
-    answers: readonly Answer<ListAnswer>[],
+    answers: readonly ReplicaResponse<ListResponse>[],
   ): Promise<{ readonly keys: number; readonly through: Key | undefined }> {
     const { metrics } = this.#modules.telemetry;
     const pages = answers.flatMap((it) => (it.kind === "ok" ? [it.value] : []));
@@ -229,7 +229,7 @@ export class AntiEntropy {
       (it) => it.kind !== "ok" && it.reason === "damaged-record",
     ).length;
     if (pages.length < stretch.replicas.length) this.#missed(stretch.bucket);
-    if (pages.length + damaged < stretch.answersMin) return { keys: 0, through: undefined };
+    if (pages.length + damaged < stretch.responsesMin) return { keys: 0, through: undefined };
     // Each replica that answered has damage somewhere, but hardly all of them in the same partitions.
     if (pages.length === 0 && stretch.partitions.length > 1) await this.#compareApart(stretch);
     const { entries, through } = mergePages(pages);
@@ -253,26 +253,28 @@ export class AntiEntropy {
     [first, ...others]: readonly KvRecord[],
     replicas: number,
   ): "alike" | "different" | "expired" {
-    const { horizon } = this.#modules.forgetting;
+    const { clusterWatermark } = this.#modules.tombstoneGc;
     if (first === undefined) return "different";
     if (!others.every(({ bytes }) => equalBytes(bytes, first.bytes))) return "different";
-    if (others.length < replicas - 1 && !isForgettable(first, horizon)) return "different";
-    return hasExpired(first, horizon) ? "expired" : "alike";
+    if (others.length < replicas - 1 && !isCollectable(first, clusterWatermark)) return "different";
+    return hasExpired(first, clusterWatermark) ? "expired" : "alike";
   }
 
   #ask(
     { bucket, partitions, replicas: nodes }: Stretch,
     after: Key | undefined,
-  ): Promise<readonly Answer<ListAnswer>[]> {
+  ): Promise<readonly ReplicaResponse<ListResponse>[]> {
     const { clock, replicas } = this.#modules;
     const range = { bucket, prefix: new Uint8Array(), after };
     const request = { range, partitions, entriesMax: PAGE_KEYS, withRecent: true };
     const deadline = clock.now() + PAGE_MS_MAX;
-    const answerOf = (node: NodeId): Promise<Answer<ListAnswer>> =>
+    const responseOf = (node: NodeId): Promise<ReplicaResponse<ListResponse>> =>
       new Promise((resolve) => {
         replicas.of(node).list(request, deadline, resolve);
       });
-    return Promise.all(nodes.filter((node) => this.#modules.replicas.isPrompt(node)).map(answerOf));
+    return Promise.all(
+      nodes.filter((node) => this.#modules.replicas.isPrompt(node)).map(responseOf),
+    );
   }
 
   /**

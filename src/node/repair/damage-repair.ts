@@ -1,4 +1,4 @@
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ActorId } from "../../core/ids.ts";
 import { bucketOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
@@ -7,7 +7,7 @@ import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { Quarantine } from "../store/quarantine.ts";
-import { askOthers } from "./proof.ts";
+import { readFromOthers } from "./repair-read.ts";
 
 const REPAIRS_IN_FLIGHT_MAX = 4;
 const REPAIR_TIMEOUT_MS = 2_000;
@@ -23,7 +23,7 @@ interface DamageRepairModules {
   readonly actor: () => ActorId;
   readonly clock: Clock;
   readonly commits: CommitQueue;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly quarantine: Quarantine;
   /** From then on this node mints under a new actor. */
   readonly renewActor: () => Promise<void>;
@@ -102,7 +102,7 @@ export class DamageRepair {
     const { key } = task;
     const { clock, commits, document, replicas } = this.#modules;
     const deadline = clock.now() + REPAIR_TIMEOUT_MS;
-    const proof = await askOthers({ key, document: document(), replicas, deadline });
+    const proof = await readFromOthers({ key, document: document(), replicas, deadline });
     if (proof === undefined) return "unproven";
     if (!(await this.#becomeAnother(task))) return "refused";
     const answer = await commits.maintain({ kind: "restore", key, record: proof.record, deadline });

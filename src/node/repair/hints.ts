@@ -1,6 +1,6 @@
 import { latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -36,7 +36,7 @@ interface Missed {
 
 interface HintsModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   /** Clients wait for this node at this moment. */
   readonly isServing: () => boolean;
   readonly replicas: Replicas;

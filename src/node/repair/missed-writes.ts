@@ -1,12 +1,12 @@
 import { latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
-import { decodeWriteAnswer } from "../../core/messages/answer.ts";
-import { MISSED_KEYS_MAX } from "../../core/messages/missed.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { decodeWriteResponse } from "../../core/messages/response.ts";
+import { MISSED_KEYS_MAX } from "../../core/messages/missed-writes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { askPeer } from "../ask-peer.ts";
-import type { AskModules } from "../ask-peer.ts";
+import { requestPeer } from "../request-peer.ts";
+import type { PeerRequestModules } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 
 /** Keys kept until a member takes them. What is missed beyond them is found when all keys are compared. */
@@ -14,9 +14,9 @@ const KEYS_MAX = 10_000;
 const TELL_EVERY_MS = 200;
 const ANSWER_MS_MAX = 1_000;
 
-interface MissedWritesModules extends AskModules {
+interface MissedWritesModules extends PeerRequestModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly membership: Pick<Membership, "isAtLeast">;
 }
 
@@ -24,7 +24,7 @@ interface MissedWritesModules extends AskModules {
  * Tells members which replicas have missed writes that this node sent. They keep them as hints, so that nothing is lost
  * when this node ends.
  */
-export class MissedWritesTeller {
+export class MissedWritesReporter {
   readonly #modules: MissedWritesModules;
   readonly #missed = new Map<NodeId, Set<string>>();
   #count = 0;
@@ -41,7 +41,7 @@ export class MissedWritesTeller {
     const keys = this.#missed.get(replica) ?? new Set();
     this.#count += keys.has(latin1Text(key)) ? 0 : 1;
     this.#missed.set(replica, keys.add(latin1Text(key)));
-    this.#tellLater();
+    this.#reportLater();
   }
 
   /** Resolves when the members know, or do not answer. */
@@ -52,12 +52,12 @@ export class MissedWritesTeller {
     await this.#tell();
   }
 
-  #tellLater(): void {
+  #reportLater(): void {
     if (this.#isClosed) return;
     this.#timer ??= this.#modules.clock.after(TELL_EVERY_MS, () => {
       this.#telling = this.#tell().then(() => {
         this.#timer = undefined;
-        if (this.#count > 0) this.#tellLater();
+        if (this.#count > 0) this.#reportLater();
       });
     });
   }
@@ -87,6 +87,6 @@ export class MissedWritesTeller {
       request: { kind: "missed", missed },
       deadline: clock.now() + ANSWER_MS_MAX,
     } as const;
-    return (await askPeer(asked, decodeWriteAnswer, this.#modules)).kind === "ok";
+    return (await requestPeer(asked, decodeWriteResponse, this.#modules)).kind === "ok";
   }
 }

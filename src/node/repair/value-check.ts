@@ -2,13 +2,13 @@ import { PARTITION_COUNT } from "../../core/partition.ts";
 import { parseRecordKey, recordKeyPrefix } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { VALUE_RANGE } from "../../core/value-key.ts";
-import { areOutlined } from "../../core/version/outlined.ts";
+import { isMetadataEntry } from "../../core/version/metadata-record.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { KeyPage, OutlineStorage } from "../../ports/storage.ts";
+import type { KeyPage, MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
-import { outlinePages } from "../replica/outline-pages.ts";
+import { metadataPages } from "../replica/metadata-pages.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
 
 /** The pause before the first check, so that nodes that are restarted every day get there. */
@@ -23,8 +23,8 @@ const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 interface ValueCheckModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "maintain">;
-  readonly storage: Pick<OutlineStorage, "scanKeys" | "scanOutlines">;
-  readonly stored: Pick<StoredRecords, "getMany" | "getOutlines">;
+  readonly storage: Pick<MetadataStorage, "scanKeys" | "scanMetadata">;
+  readonly stored: Pick<StoredRecords, "getMany" | "getMetadata">;
   readonly telemetry: Telemetry;
 }
 
@@ -73,7 +73,7 @@ export class ValueCheck {
         PAGE_KEYS,
       );
       const keys = page.keys.flatMap((key) => parseRecordKey(key.subarray(1)) ?? []);
-      if (page.damaged || keys.length < page.keys.length) return this.#checkOutlined(after);
+      if (page.damaged || keys.length < page.keys.length) return this.#checkMetadata(after);
       await this.#checkAll(keys);
       const last = page.keys.at(-1);
       if (page.ended || last === undefined) return;
@@ -85,13 +85,13 @@ export class ValueCheck {
    * A block that cannot be read hides the keys in it and behind it, and one that has rotted may have other keys. Their
    * records still have outlines.
    */
-  async #checkOutlined(afterValue: Uint8Array): Promise<void> {
+  async #checkMetadata(afterValue: Uint8Array): Promise<void> {
     const range = {
       after: afterValue.length > 1 ? afterValue.subarray(1) : recordKeyPrefix(0),
       before: recordKeyPrefix(PARTITION_COUNT),
     };
-    for await (const entries of outlinePages(this.#modules.storage, range, PAGE)) {
-      const outlined = entries.filter(({ value }) => areOutlined(value));
+    for await (const entries of metadataPages(this.#modules.storage, range, PAGE)) {
+      const outlined = entries.filter(({ value }) => isMetadataEntry(value));
       await this.#checkAll(outlined.flatMap(({ key }) => parseRecordKey(key) ?? []));
       const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
       await this.#pauses.pause((1_000 * bytes) / BYTES_PER_SECOND);
@@ -101,7 +101,7 @@ export class ValueCheck {
 
   async #checkAll(keys: readonly RecordKey[]): Promise<void> {
     const { commits, stored } = this.#modules;
-    const outlines = await stored.getOutlines(keys);
+    const outlines = await stored.getMetadata(keys);
     for (const [i, key] of keys.entries()) {
       if (this.#pauses.ended) return;
       const found = outlines[i];

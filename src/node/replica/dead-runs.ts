@@ -1,5 +1,5 @@
 import { compareBytes } from "../../core/encoding/bytes.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
 
@@ -11,7 +11,7 @@ interface Begun {
   readonly partition: number;
   /** Below all its addresses. */
   readonly after: Uint8Array;
-  readonly aliveAt: Stamp;
+  readonly aliveAt: HlcTimestamp;
   readonly ticket: ReadTicket;
   readonly readAt: Instant;
 }
@@ -44,7 +44,7 @@ export class DeadRuns {
    * @param after below the first address that is asked for
    * @returns where to begin: everything between is dead
    */
-  begin(partition: number, after: Uint8Array, aliveAt: Stamp): Begun {
+  begin(partition: number, after: Uint8Array, aliveAt: HlcTimestamp): Begun {
     const { cache, clock } = this.#modules;
     const begun = {
       partition,

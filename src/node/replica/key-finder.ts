@@ -1,4 +1,4 @@
-import type { Failure } from "../../core/answer.ts";
+import type { Failure } from "../../core/response.ts";
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import { boundsIn } from "../../core/listing/key-range.ts";
 import type { KeyRange } from "../../core/listing/key-range.ts";
@@ -15,7 +15,7 @@ const EXTENSIONS_MAX = 64;
 /** In how many of them it reads further at a time. */
 const EXTENDED_MAX = 16;
 
-export interface KeysAsked {
+export interface KeyQuery {
   readonly range: KeyRange;
   readonly partitions: readonly number[];
   readonly keysMax: number;
@@ -47,7 +47,7 @@ export class KeyFinder {
   }
 
   /** @throws StorageError */
-  async find(asked: KeysAsked): Promise<FoundKeys | Failure> {
+  async find(asked: KeyQuery): Promise<FoundKeys | Failure> {
     const { partitions, keysMax } = asked;
     const share = keysMax / partitions.length;
     // The keys of a page are spread over the partitions by hash: few have many more than their share.
@@ -72,7 +72,7 @@ export class KeyFinder {
   async #extend(
     runs: Map<number, Run>,
     open: readonly Run[],
-    { range, refusal, runKeys }: KeysAsked & { readonly runKeys: number },
+    { range, refusal, runKeys }: KeyQuery & { readonly runKeys: number },
   ): Promise<Failure | undefined> {
     for (let at = 0; at < open.length; at += SCANS_MAX) {
       const failure = refusal();

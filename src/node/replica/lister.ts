@@ -1,4 +1,4 @@
-import type { Answer, Failure, OnAnswer } from "../../core/answer.ts";
+import type { ReplicaResponse, Failure, OnResponse } from "../../core/response.ts";
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { isWithin } from "../../core/listing/key-range.ts";
@@ -14,13 +14,13 @@ import {
 import type { KvRecord } from "../../core/version/record.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { OutlineStorage } from "../../ports/storage.ts";
+import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { DAMAGED, KeyFinder } from "./key-finder.ts";
 import type { FoundKeys } from "./key-finder.ts";
 import { isHeavy, LiveFinder } from "./live-finder.ts";
-import { OutlineMemory } from "./outline-memory.ts";
-import { OutlineReader } from "./outline-reader.ts";
+import { MetadataCache } from "./metadata-cache.ts";
+import { MetadataReader } from "./metadata-reader.ts";
 import type { Quarantine } from "../store/quarantine.ts";
 import type { RecordCache } from "../store/record-cache.ts";
 import { NEWER } from "../store/stored-records.ts";
@@ -30,7 +30,7 @@ import type { StoredRecords } from "../store/stored-records.ts";
 const LISTS_MAX = 4;
 const LISTS_WAITING_MAX = 256;
 /** Bytes of outlines in one answer, which holds at least one. */
-const ANSWER_BYTES_MAX = 256 * 1024;
+const RESPONSE_BYTES_MAX = 256 * 1024;
 /**
  * After this time an answer ends with the records that were read for it. Whoever waits much longer takes the replica for
  * a silent one, and has another read the same records. Where finding their keys took long, reading may take several times
@@ -50,12 +50,12 @@ interface ListerModules {
   readonly cache: Pick<RecordCache, "ticket" | "partitionTicket">;
   readonly clock: Clock;
   readonly quarantine: Pick<Quarantine, "filter">;
-  readonly storage: Pick<OutlineStorage, "scanKeys" | "scanOutlines">;
-  readonly stored: Pick<StoredRecords, "getMany" | "getOutlines">;
+  readonly storage: Pick<MetadataStorage, "scanKeys" | "scanMetadata">;
+  readonly stored: Pick<StoredRecords, "getMany" | "getMetadata">;
   readonly telemetry: Telemetry;
 }
 
-interface PageBounds {
+interface PageLimits {
   readonly withRecent: boolean;
   readonly until: Instant;
   readonly refusal: () => Failure | undefined;
@@ -70,7 +70,7 @@ export class Lister {
   readonly #modules: ListerModules;
   readonly #finder: KeyFinder;
   readonly #liveFinder: LiveFinder;
-  readonly #outlines: OutlineReader;
+  readonly #outlines: MetadataReader;
   /** Buckets whose keys are found before their records are read, until a page of them is light again. */
   readonly #heavy = new Set<BucketName>();
   #running = 0;
@@ -82,15 +82,15 @@ export class Lister {
     this.#modules = modules;
     this.#finder = new KeyFinder(modules);
     this.#liveFinder = new LiveFinder(modules);
-    this.#outlines = new OutlineReader({ ...modules, memory: new OutlineMemory(modules) });
+    this.#outlines = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
   }
 
-  page(request: ListRequest, deadline: Instant, onAnswer: OnAnswer<Page>): void {
-    const start = (): void => void this.#run(request, deadline, onAnswer);
+  page(request: ListRequest, deadline: Instant, onResponse: OnResponse<Page>): void {
+    const start = (): void => void this.#run(request, deadline, onResponse);
     if (this.#running < LISTS_MAX) return start();
     if (this.#waiting.length >= LISTS_WAITING_MAX) {
       this.#modules.telemetry.metrics.refused.with("listsWaitingMax").add();
-      return onAnswer({ kind: "refused", reason: "overloaded" });
+      return onResponse({ kind: "refused", reason: "overloaded" });
     }
     this.#waiting.push(start);
   }
@@ -104,16 +104,16 @@ export class Lister {
     });
   }
 
-  async #run(request: ListRequest, deadline: Instant, onAnswer: OnAnswer<Page>): Promise<void> {
+  async #run(request: ListRequest, deadline: Instant, onResponse: OnResponse<Page>): Promise<void> {
     this.#running += 1;
     const answer = await this.#answer(request, deadline);
     this.#running -= 1;
     this.#waiting.shift()?.();
     if (this.#running === 0) this.#onIdle();
-    onAnswer(answer);
+    onResponse(answer);
   }
 
-  async #answer(request: ListRequest, deadline: Instant): Promise<Answer<Page>> {
+  async #answer(request: ListRequest, deadline: Instant): Promise<ReplicaResponse<Page>> {
     try {
       const before = this.#quarantined(request);
       const page = await this.#pageFor(request, deadline);
@@ -145,7 +145,7 @@ export class Lister {
     }
     if (aliveAt === undefined) return this.#read(request, deadline);
     if (!this.#heavy.has(range.bucket)) {
-      const bounds = { answerBytesMax: ANSWER_BYTES_MAX, deadline, refusal };
+      const bounds = { answerBytesMax: RESPONSE_BYTES_MAX, deadline, refusal };
       const live = await this.#liveFinder.find({ range, partitions, keysMax, aliveAt, ...bounds });
       if (live !== "heavy") return live;
       this.#heavy.add(range.bucket);
@@ -190,7 +190,7 @@ export class Lister {
   /** Reads the records of the keys, as far as the page reaches. */
   async #pageOf(
     { keys, ended }: FoundKeys,
-    { withRecent, until, refusal }: PageBounds,
+    { withRecent, until, refusal }: PageLimits,
   ): Promise<ReadPage | Failure> {
     const entries: PageEntry<KvRecord>[] = [];
     let recordBytes = 0;
@@ -203,7 +203,7 @@ export class Lister {
         if ("kind" in outline) return FAILURES[outline.kind];
         const entry = { key: keyOfRecordKey(outline.key), value: outline.record };
         bytes += listEntryBytes(entry);
-        if (bytes > ANSWER_BYTES_MAX && entries.length > 0) {
+        if (bytes > RESPONSE_BYTES_MAX && entries.length > 0) {
           return { entries, ended: false, recordBytes };
         }
         entries.push(entry);

@@ -1,6 +1,6 @@
-import type { Failure } from "../../core/answer.ts";
+import type { Failure } from "../../core/response.ts";
 import { compareBytes } from "../../core/encoding/bytes.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Key } from "../../core/ids.ts";
 import { boundsIn } from "../../core/listing/key-range.ts";
 import { LiveKeys } from "../../core/listing/live-keys.ts";
@@ -9,16 +9,16 @@ import type { OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
 import { listEntryBytes } from "../../core/messages/list.ts";
 import { keyOfRecordKey, parseRecordKey, recordKeyIn } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { outlineOf } from "../../core/version/outline.ts";
+import { metadataOf } from "../../core/version/record-metadata.ts";
 import { isSoundTombstone } from "../../core/version/record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { decodeOutlined } from "../../core/version/outlined.ts";
+import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { OutlineStorage, StoragePage } from "../../ports/storage.ts";
+import type { MetadataStorage, StoragePage } from "../../ports/storage.ts";
 import { DeadRuns } from "./dead-runs.ts";
 import { DAMAGED } from "./key-finder.ts";
-import type { KeysAsked } from "./key-finder.ts";
+import type { KeyQuery } from "./key-finder.ts";
 import type { RecordCache } from "../store/record-cache.ts";
 import { NEWER } from "../store/stored-records.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
@@ -39,8 +39,8 @@ const TIME_SHARE = 0.25;
 /** How far the cost may be ahead of the share of partitions that are done; so much more each time the page is shortened. */
 const AHEAD = 0.25;
 
-interface LiveAsked extends KeysAsked {
-  readonly aliveAt: Stamp;
+interface LiveKeyQuery extends KeyQuery {
+  readonly aliveAt: HlcTimestamp;
   readonly deadline: Instant;
   readonly answerBytesMax: number;
 }
@@ -53,7 +53,7 @@ interface ReadRun extends LiveRun<KvRecord> {
 interface LiveFinderModules {
   readonly cache: Pick<RecordCache, "partitionTicket">;
   readonly clock: Clock;
-  readonly storage: Pick<OutlineStorage, "scanOutlines">;
+  readonly storage: Pick<MetadataStorage, "scanMetadata">;
   readonly stored: Pick<StoredRecords, "getMany">;
 }
 
@@ -74,7 +74,7 @@ export class LiveFinder {
    * @returns `heavy`: the records are too large to read others than those of the page
    * @throws StorageError
    */
-  async find(asked: LiveAsked): Promise<OrderedPage<KvRecord> | Failure | "heavy"> {
+  async find(asked: LiveKeyQuery): Promise<OrderedPage<KvRecord> | Failure | "heavy"> {
     const { partitions, answerBytesMax, refusal } = asked;
     const keys = new LiveKeys<KvRecord>(asked);
     const cost = new PageCost(this.#modules.clock, asked.deadline);
@@ -105,14 +105,14 @@ export class LiveFinder {
   async #read(
     partition: number,
     through: Key | undefined,
-    asked: LiveAsked,
+    asked: LiveKeyQuery,
   ): Promise<ReadRun | Failure> {
     const { range, partitions, aliveAt } = asked;
     const { after, before } = boundsIn(range, partition, through);
     const begun = this.#dead.begin(partition, after, aliveAt);
     if (compareBytes(begun.after, before) >= 0) return { live: [], reach: undefined, entries: [] };
     const share = Math.ceil(PASSED_MAX / partitions.length);
-    const page = await this.#modules.storage.scanOutlines(
+    const page = await this.#modules.storage.scanMetadata(
       { after: begun.after, before },
       {
         // The first partitions decide how far the page reaches. The others have about as many records up to there.
@@ -135,19 +135,19 @@ export class LiveFinder {
   /** Outlines of the live records, or why one of the records cannot be judged. */
   async #sift(
     entries: StoragePage["entries"],
-    { aliveAt }: LiveAsked,
+    { aliveAt }: LiveKeyQuery,
   ): Promise<readonly PageEntry<KvRecord>[] | Failure> {
     const live: PageEntry<KvRecord>[] = [];
     for (const { key, value } of entries) {
       if (isSoundTombstone(key, value)) continue;
       const address = parseRecordKey(key);
       if (address === undefined) return DAMAGED;
-      const stored = decodeOutlined(address, value);
+      const stored = decodeMetadataRecord(address, value);
       const record = stored.kind === "outlined" ? stored.record : await this.#readAgain(address);
       if (record === undefined) continue;
       if (record.kind !== "record") return record;
       if (!isLive(record, aliveAt)) continue;
-      live.push({ key: keyOfRecordKey(address), value: outlineOf(address, record) });
+      live.push({ key: keyOfRecordKey(address), value: metadataOf(address, record) });
     }
     return live;
   }

@@ -1,16 +1,16 @@
-import type { Answer, Failure } from "../../core/answer.ts";
+import type { ReplicaResponse, Failure } from "../../core/response.ts";
 import { changeKey, parseChangeKey, parseChangeValue } from "../../core/changes/log-key.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import type { Stamp } from "../../core/hlc.ts";
-import type { LogAnswer, LogEntry, LogRequest } from "../../core/messages/changes.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { LogResponse, LogEntry, LogRequest } from "../../core/messages/changes.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Storage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { OutlineMemory } from "./outline-memory.ts";
-import { OutlineReader } from "./outline-reader.ts";
-import type { Outlined } from "./outline-reader.ts";
+import { MetadataCache } from "./metadata-cache.ts";
+import { MetadataReader } from "./metadata-reader.ts";
+import type { MetadataResult } from "./metadata-reader.ts";
 import type { ChangeLog, Logged } from "../store/change-log.ts";
 import type { Directory } from "../store/directory.ts";
 import type { RecordCache } from "../store/record-cache.ts";
@@ -20,24 +20,24 @@ import type { StoredRecords } from "../store/stored-records.ts";
 const READ = { entriesMax: 512, bytesMax: 256 * 1024 };
 const READS_MAX = 16;
 /** Bytes of outlines in one answer, which holds at least one. */
-const ANSWER_BYTES_MAX = 512 * 1024;
+const RESPONSE_BYTES_MAX = 512 * 1024;
 
 interface LogReaderModules {
   readonly cache: Pick<RecordCache, "ticket">;
   readonly changeLog: ChangeLog;
   readonly clock: Clock;
   /** The clock by which expiry is judged. */
-  readonly clockReading: () => Stamp;
+  readonly clockReading: () => HlcTimestamp;
   readonly directory: Pick<Directory, "state">;
-  readonly horizon: () => Stamp;
+  readonly clusterWatermark: () => HlcTimestamp;
   /** This replica holds whatever it acknowledged in the partition. */
-  readonly isWhole: (partition: number) => boolean;
+  readonly isInSync: (partition: number) => boolean;
   readonly storage: Pick<Storage, "scan">;
-  readonly stored: Pick<StoredRecords, "getOutlines">;
+  readonly stored: Pick<StoredRecords, "getMetadata">;
   readonly telemetry: Telemetry;
 }
 
-type Names = Pick<LogAnswer, "ended"> & {
+type Names = Pick<LogResponse, "ended"> & {
   readonly through: number;
   readonly entries: readonly Omit<LogEntry, "outline">[];
 };
@@ -45,14 +45,14 @@ type Names = Pick<LogAnswer, "ended"> & {
 /** Tells coordinators what has changed in this directory. */
 export class LogReader {
   readonly #modules: LogReaderModules;
-  readonly #outlines: OutlineReader;
+  readonly #outlines: MetadataReader;
   /** Answers under way. */
   readonly #running = new Set<Promise<unknown>>();
   #isClosed = false;
 
   constructor(modules: LogReaderModules) {
     this.#modules = modules;
-    this.#outlines = new OutlineReader({ ...modules, memory: new OutlineMemory(modules) });
+    this.#outlines = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
   }
 
   /** Resolves when nothing is read any more, so that the storage may be closed. */
@@ -62,18 +62,18 @@ export class LogReader {
   }
 
   /** Never rejects. */
-  answer(request: LogRequest, deadline: Instant): Promise<Answer<LogAnswer>> {
+  answer(request: LogRequest, deadline: Instant): Promise<ReplicaResponse<LogResponse>> {
     const answer = this.#answer(request, deadline);
     this.#running.add(answer);
     return answer.finally(() => this.#running.delete(answer));
   }
 
-  async #answer(request: LogRequest, deadline: Instant): Promise<Answer<LogAnswer>> {
+  async #answer(request: LogRequest, deadline: Instant): Promise<ReplicaResponse<LogResponse>> {
     if (this.#isClosed) return { kind: "refused", reason: "stopping" };
     const { changeLog, clock, telemetry } = this.#modules;
     const logged = changeLog.buckets.get(request.bucket);
     const isReady = changeLog.isReady(request.bucket);
-    if (!isReady || logged?.since !== request.since) return OTHER_DOCUMENT;
+    if (!isReady || logged?.since !== request.since) return OTHER_CONFIG;
     if (clock.now() > deadline) return { kind: "refused", reason: "expired" };
     try {
       return { kind: "ok", value: await this.#page(request, logged) };
@@ -83,15 +83,15 @@ export class LogReader {
     }
   }
 
-  async #page(request: LogRequest, logged: Logged): Promise<LogAnswer> {
-    const { changeLog, clockReading, directory, horizon } = this.#modules;
+  async #page(request: LogRequest, logged: Logged): Promise<LogResponse> {
+    const { changeLog, clockReading, directory, clusterWatermark } = this.#modules;
     const { directoryId } = directory.state;
     // Before anything is read: what is copied meanwhile counts from the next page on.
     const counts = this.#counting(request);
     const begin = this.#beginning(request, logged);
     const copied = Array.from({ length: PARTITION_COUNT }, (_, at) => changeLog.copiedTo(at));
     const facts = {
-      horizon: Math.max(horizon(), ...copied) as Stamp,
+      clusterWatermark: Math.max(clusterWatermark(), ...copied) as HlcTimestamp,
       directory: directoryId,
       counts,
     };
@@ -99,15 +99,15 @@ export class LogReader {
       return { ...facts, clock: clockReading(), through: undefined, ended: false, entries: [] };
     }
     const names = await this.#names(request, begin);
-    const told = request.withOutlines ? await this.#outlined(request, names) : untold(names);
+    const told = request.withMetadata ? await this.#outlined(request, names) : untold(names);
     return { ...facts, ...told, clock: clockReading() };
   }
 
   #counting({ fence, position }: LogRequest): ReadonlySet<number> {
-    const { changeLog, isWhole } = this.#modules;
+    const { changeLog, isInSync } = this.#modules;
     const counts = new Set<number>();
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
-      if (!isWhole(partition)) continue;
+      if (!isInSync(partition)) continue;
       // Whoever begins at the end will ask for everything that is there.
       if (position === "end" || changeLog.copiedTo(partition) <= fence) counts.add(partition);
     }
@@ -153,7 +153,7 @@ export class LogReader {
   async #outlined(
     { bucket }: LogRequest,
     names: Names,
-  ): Promise<Pick<LogAnswer, "through" | "ended" | "entries">> {
+  ): Promise<Pick<LogResponse, "through" | "ended" | "entries">> {
     const entries: LogEntry[] = [];
     const keys = names.entries.map(({ key }) => recordKey(bucket, key));
     let bytes = 0;
@@ -161,9 +161,9 @@ export class LogReader {
       for (const outlined of outlines) {
         const name = names.entries[entries.length];
         if (name === undefined) break;
-        const outline = outlineIn(outlined);
+        const outline = metadataIn(outlined);
         bytes += name.key.length + (typeof outline === "object" ? outline.bytes.length : 0);
-        if (bytes > ANSWER_BYTES_MAX && entries.length > 0) {
+        if (bytes > RESPONSE_BYTES_MAX && entries.length > 0) {
           return { through: name.number - 1, ended: false, entries };
         }
         entries.push({ ...name, outline });
@@ -173,7 +173,7 @@ export class LogReader {
   }
 }
 
-function outlineIn(outlined: Outlined): LogEntry["outline"] {
+function metadataIn(outlined: MetadataResult): LogEntry["outline"] {
   if (outlined === "nothing") return undefined;
   return "recordBytes" in outlined ? outlined.record : "unknown";
 }
@@ -182,7 +182,7 @@ function untold({
   through,
   ended,
   entries,
-}: Names): Pick<LogAnswer, "through" | "ended" | "entries"> {
+}: Names): Pick<LogResponse, "through" | "ended" | "entries"> {
   return { through, ended, entries: entries.map((name) => ({ ...name, outline: "unknown" })) };
 }
 
@@ -191,4 +191,4 @@ function beginsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
 }
 
 const DAMAGED = "a part of the log is damaged";
-const OTHER_DOCUMENT: Failure = { kind: "refused", reason: "epoch-mismatch" };
+const OTHER_CONFIG: Failure = { kind: "refused", reason: "epoch-mismatch" };

@@ -1,20 +1,20 @@
-import type { Answer, OnAnswer } from "../../core/answer.ts";
+import type { ReplicaResponse, OnResponse } from "../../core/response.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { KnownRecord, ReadTicket, RecordCache } from "../store/record-cache.ts";
 import { KEYS_AT_A_TIME, NEWER } from "../store/stored-records.ts";
-import type { StoredOutline, StoredRecords } from "../store/stored-records.ts";
+import type { StoredMetadata, StoredRecords } from "../store/stored-records.ts";
 
 export interface Reading {
   readonly key: RecordKey;
   /** False: the caller needs no values, so a large record may come as its outline. */
-  readonly isWhole: boolean;
+  readonly withValues: boolean;
 }
 
 interface Waiting extends Reading {
   readonly ticket: ReadTicket;
-  readonly onAnswer: OnAnswer<KnownRecord>;
+  readonly onResponse: OnResponse<KnownRecord>;
 }
 
 interface ReadQueueModules {
@@ -42,24 +42,24 @@ export class ReadQueue {
     return this.#outstanding;
   }
 
-  read({ key, isWhole }: Reading, deadline: Instant, onAnswer: OnAnswer<KnownRecord>): void {
+  read({ key, withValues }: Reading, deadline: Instant, onResponse: OnResponse<KnownRecord>): void {
     const { cache, clock, telemetry } = this.#modules;
     if (clock.now() > deadline) {
-      onAnswer({ kind: "refused", reason: "expired" });
+      onResponse({ kind: "refused", reason: "expired" });
       return;
     }
-    const cached = isWhole ? cache.lookUp(key) : cache.lookUpOutline(key);
+    const cached = withValues ? cache.lookUp(key) : cache.lookUpMetadata(key);
     if (cached !== undefined) {
-      onAnswer({ kind: "ok", value: cached });
+      onResponse({ kind: "ok", value: cached });
       return;
     }
     if (this.#outstanding >= this.#readQueueMax) {
       telemetry.metrics.refused.with("readQueueMax").add();
-      onAnswer({ kind: "refused", reason: "overloaded" });
+      onResponse({ kind: "refused", reason: "overloaded" });
       return;
     }
     this.#outstanding += 1;
-    this.#waiting.push({ key, isWhole, ticket: cache.ticket(key), onAnswer });
+    this.#waiting.push({ key, withValues, ticket: cache.ticket(key), onResponse });
     if (this.#waiting.length === 1) clock.soon(() => void this.#flush());
   }
 
@@ -73,19 +73,19 @@ export class ReadQueue {
 
   async #readAll(batch: readonly Waiting[]): Promise<void> {
     const { cache, stored } = this.#modules;
-    const whole = new Set(batch.filter(({ isWhole }) => isWhole).map(({ key }) => key));
+    const whole = new Set(batch.filter(({ withValues }) => withValues).map(({ key }) => key));
     const keys = batch.map(({ key }) => key);
-    const found = await stored.getOutlines(keys, whole);
+    const found = await stored.getMetadata(keys, whole);
     this.#outstanding -= batch.length;
-    for (const [i, { key, ticket, onAnswer }] of batch.entries()) {
+    for (const [i, { key, ticket, onResponse }] of batch.entries()) {
       const each = found[i];
       if (each?.kind === "whole" || each?.kind === "outlined") cache.enterRead(key, each, ticket);
-      onAnswer(answerOf(each));
+      onResponse(responseOf(each));
     }
   }
 }
 
-function answerOf(stored: StoredOutline | undefined): Answer<KnownRecord> {
+function responseOf(stored: StoredMetadata | undefined): ReplicaResponse<KnownRecord> {
   if (stored?.kind === "whole" || stored?.kind === "outlined") return { kind: "ok", value: stored };
   if (stored?.kind === "newer") return NEWER;
   if (stored?.kind === "quarantined") return { kind: "refused", reason: "damaged-record" };

@@ -1,16 +1,20 @@
 import { assert } from "../../core/assert.ts";
-import type { Failure, OnAnswer } from "../../core/answer.ts";
-import type { WritePurpose } from "../../core/bounds/free-space.ts";
-import type { Stamp } from "../../core/hlc.ts";
-import type { LogAnswer, LogRequest } from "../../core/messages/changes.ts";
-import type { DigestAnswer, LearnAnswer, ReadAnswer } from "../../core/messages/answer.ts";
+import type { Failure, OnResponse } from "../../core/response.ts";
+import type { WritePurpose } from "../../core/limits/free-space.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { LogResponse, LogRequest } from "../../core/messages/changes.ts";
+import type {
+  DigestResponse,
+  TimestampQueryResponse,
+  ReadResponse,
+} from "../../core/messages/response.ts";
 import type { AcceptRequest, PromiseRequest } from "../../core/messages/request.ts";
 import type { Vote } from "../../core/messages/vote.ts";
-import type { ListAnswer, ListRequest } from "../../core/messages/list.ts";
+import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
 import { partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
-import { findRecent } from "../../core/version/recent.ts";
+import { findRecent } from "../../core/version/recent-writes.ts";
 import { digestOf } from "../../core/version/record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { accept, asRegister, promise } from "../../core/version/strong/strong.ts";
@@ -31,14 +35,14 @@ interface ReplicaModules extends StoreRecords {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
   /** This node's hybrid logical clock as it reads now. */
-  readonly clockReading: () => Stamp;
+  readonly clockReading: () => HlcTimestamp;
   /** False: the partition may lack what this node acknowledged, so what it holds proves nothing. */
-  readonly isWhole: (partition: number) => boolean;
+  readonly isInSync: (partition: number) => boolean;
   readonly directory: Pick<Directory, "state">;
   /** Up to this stamp all replicas hold the same. */
-  readonly horizon: () => Stamp;
+  readonly clusterWatermark: () => HlcTimestamp;
   /** This replica takes no new writes that are stamped up to this. */
-  readonly fence: () => Stamp;
+  readonly fence: () => HlcTimestamp;
 }
 
 /** This node as a replica: its reads and commits, whoever coordinates. */
@@ -65,87 +69,87 @@ export class Replica implements PeerHandler {
     await Promise.all([this.#lister.close(), this.#logReader.close()]);
   }
 
-  read(key: RecordKey, deadline: Instant, onAnswer: OnAnswer<ReadAnswer>): void {
+  read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>): void {
     const { clockReading } = this.#modules;
-    this.#read({ key, isWhole: true }, deadline, (answer) => {
-      if (answer.kind !== "ok") return onAnswer(answer);
+    this.#read({ key, withValues: true }, deadline, (answer) => {
+      if (answer.kind !== "ok") return onResponse(answer);
       assert(answer.value.kind === "whole", "the record was read whole");
-      onAnswer({ kind: "ok", value: { record: answer.value.record, clock: clockReading() } });
+      onResponse({ kind: "ok", value: { record: answer.value.record, clock: clockReading() } });
     });
   }
 
-  digest(key: RecordKey, deadline: Instant, onAnswer: OnAnswer<DigestAnswer>): void {
+  digest(key: RecordKey, deadline: Instant, onResponse: OnResponse<DigestResponse>): void {
     const { clockReading } = this.#modules;
-    this.#read({ key, isWhole: false }, deadline, (answer) => {
-      if (answer.kind !== "ok") return onAnswer(answer);
+    this.#read({ key, withValues: false }, deadline, (answer) => {
+      if (answer.kind !== "ok") return onResponse(answer);
       const known = answer.value;
       const digest = known.kind === "whole" ? digestOf(known.record) : known.outline.digest;
-      onAnswer({ kind: "ok", value: { digest, clock: clockReading() } });
+      onResponse({ kind: "ok", value: { digest, clock: clockReading() } });
     });
   }
 
   learn(
     { key, idHash }: { readonly key: RecordKey; readonly idHash: WriteIdHash },
     deadline: Instant,
-    onAnswer: OnAnswer<LearnAnswer>,
+    onResponse: OnResponse<TimestampQueryResponse>,
   ): void {
     const { fence } = this.#modules;
-    this.#read({ key, isWhole: false }, deadline, (answer) => {
-      if (answer.kind !== "ok") return onAnswer(answer);
+    this.#read({ key, withValues: false }, deadline, (answer) => {
+      if (answer.kind !== "ok") return onResponse(answer);
       const known = answer.value;
       const record = known.kind === "whole" ? known.record : known.outline.record;
-      onAnswer({ kind: "ok", value: learnt(record, { idHash, fence: fence() }) });
+      onResponse({ kind: "ok", value: learnt(record, { idHash, fence: fence() }) });
     });
   }
 
-  write(write: ReplicaWrite, deadline: Instant, onAnswer: OnAnswer<"applied">): void {
-    this.#modules.commits.write(write, deadline, onAnswer);
+  write(write: ReplicaWrite, deadline: Instant, onResponse: OnResponse<"applied">): void {
+    this.#modules.commits.write(write, deadline, onResponse);
   }
 
   promise(
     { key, ballot, purpose }: PromiseRequest,
     deadline: Instant,
-    onAnswer: OnAnswer<Vote>,
+    onResponse: OnResponse<Vote>,
   ): void {
     const judge = (stored: StrongRecord | undefined): StrongRecord | undefined =>
       promise(key, stored, ballot);
-    this.#vote({ key, record: undefined, purpose, judge }, deadline, onAnswer);
+    this.#vote({ key, record: undefined, purpose, judge }, deadline, onResponse);
   }
 
   accept(
     { key, record, purpose }: AcceptRequest,
     deadline: Instant,
-    onAnswer: OnAnswer<Vote>,
+    onResponse: OnResponse<Vote>,
   ): void {
     const judge = (stored: StrongRecord | undefined): StrongRecord | undefined =>
       accept(stored, record);
-    this.#vote({ key, record, purpose, judge }, deadline, onAnswer);
+    this.#vote({ key, record, purpose, judge }, deadline, onResponse);
   }
 
-  list(request: ListRequest, deadline: Instant, onAnswer: OnAnswer<ListAnswer>): void {
-    const { clockReading, isWhole } = this.#modules;
-    const areWhole = (): boolean => request.partitions.every(isWhole);
-    if (!areWhole()) return onAnswer(RESYNCHRONISING);
+  list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
+    const { clockReading, isInSync } = this.#modules;
+    const areInSync = (): boolean => request.partitions.every(isInSync);
+    if (!areInSync()) return onResponse(RESYNCHRONISING);
     this.#lister.page(request, deadline, (answer) => {
-      if (!areWhole()) return onAnswer(RESYNCHRONISING);
-      if (answer.kind !== "ok") return onAnswer(answer);
-      onAnswer({ kind: "ok", value: { ...answer.value, clock: clockReading() } });
+      if (!areInSync()) return onResponse(RESYNCHRONISING);
+      if (answer.kind !== "ok") return onResponse(answer);
+      onResponse({ kind: "ok", value: { ...answer.value, clock: clockReading() } });
     });
   }
 
-  log(request: LogRequest, deadline: Instant, onAnswer: OnAnswer<LogAnswer>): void {
-    void this.#logReader.answer(request, deadline).then(onAnswer);
+  log(request: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void {
+    void this.#logReader.answer(request, deadline).then(onResponse);
   }
 
   /** A replica does not vote while its directory may lack what it promised. */
   #vote(
     { key, record, purpose, judge }: Ballotage,
     deadline: Instant,
-    onAnswer: OnAnswer<Vote>,
+    onResponse: OnResponse<Vote>,
   ): void {
-    const { commits, isWhole } = this.#modules;
+    const { commits, isInSync } = this.#modules;
     const partition = partitionOfRecordKey(key);
-    if (!isWhole(partition)) return onAnswer(RESYNCHRONISING);
+    if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
     let vote: Vote | undefined;
     const next = (stored: KvRecord | undefined): KvRecord | undefined => {
       const register = asRegister(stored);
@@ -157,31 +161,31 @@ export class Replica implements PeerHandler {
       return granted ?? stored;
     };
     commits.write({ key, record, next, purpose }, deadline, (answer) => {
-      if (answer.kind !== "ok") return onAnswer(answer);
+      if (answer.kind !== "ok") return onResponse(answer);
       // The partition may have turned out to lack something during the write, which cannot be undone.
-      if (vote === undefined || !isWhole(partition)) return onAnswer(DOUBT);
-      onAnswer({ kind: "ok", value: vote });
+      if (vote === undefined || !isInSync(partition)) return onResponse(DOUBT);
+      onResponse({ kind: "ok", value: vote });
     });
   }
 
-  #read(reading: Reading, deadline: Instant, onAnswer: OnAnswer<KnownRecord>): void {
-    const { isWhole } = this.#modules;
+  #read(reading: Reading, deadline: Instant, onResponse: OnResponse<KnownRecord>): void {
+    const { isInSync } = this.#modules;
     const partition = partitionOfRecordKey(reading.key);
-    if (!isWhole(partition)) return onAnswer(RESYNCHRONISING);
+    if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
     this.#reads.read(reading, deadline, (answer) =>
       // The partition may have turned out to lack something during the read.
-      onAnswer(isWhole(partition) ? answer : RESYNCHRONISING),
+      onResponse(isInSync(partition) ? answer : RESYNCHRONISING),
     );
   }
 }
 
 function learnt(
   record: KvRecord | undefined,
-  { idHash, fence }: { readonly idHash: WriteIdHash; readonly fence: Stamp },
-): LearnAnswer {
+  { idHash, fence }: { readonly idHash: WriteIdHash; readonly fence: HlcTimestamp },
+): TimestampQueryResponse {
   if (record === undefined) return { newest: fence, known: undefined };
   const { recent } = record;
-  const newest = Math.max(record.stamp, fence) as Stamp;
+  const newest = Math.max(record.stamp, fence) as HlcTimestamp;
   const known = findRecent(recent, idHash);
   return record.mode === "siblings"
     ? { newest, known, seen: record.context }

@@ -1,13 +1,13 @@
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { areEnough, sourcesOf } from "../../core/resync/sources.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
-import { OneAtATime } from "../one-at-a-time.ts";
+import { SerialQueue } from "../serial-queue.ts";
 import { Pauses } from "../pauses.ts";
-import { mayHoldForgotten, MissedKeys } from "./missed-keys.ts";
+import { mayHoldCollected, MissedKeys } from "./missed-keys.ts";
 import type { MissedKeysModules } from "./missed-keys.ts";
 import { PageCopier } from "./page-copier.ts";
 import type { PageCopierModules, PageCopierOptions } from "./page-copier.ts";
@@ -38,20 +38,20 @@ export interface Lacking {
   readonly toCopy: readonly number[];
   /** Changes when there is more to copy: copies from before the change prove nothing any more. */
   readonly generation: number;
-  readonly isWholeEverywhere: boolean;
+  readonly isFullyInSync: boolean;
   /** They move to this node. Otherwise its directory has lost them. */
-  readonly areArriving: boolean;
+  readonly areInbound: boolean;
   /** Called when the partition holds what enough others hold, copied since `generation` began. */
   copied(partition: number, generation: number): Promise<void>;
 }
 
 export type CopierModules = PageCopierModules &
   MissedKeysModules & {
-    readonly isAnswering: (peer: NodeId) => boolean;
+    readonly isResponding: (peer: NodeId) => boolean;
     /** Up to this stamp the peer has all that any replica holds; undefined when it lacks something itself. */
-    readonly floorOf: (peer: NodeId) => Stamp | undefined;
+    readonly floorOf: (peer: NodeId) => HlcTimestamp | undefined;
     /** The partition was copied, and counts as whole when this has resolved. @throws StorageError */
-    readonly beforeWhole: (partition: number) => Promise<void>;
+    readonly beforeInSync: (partition: number) => Promise<void>;
     /** The last missing partition was copied. */
     readonly onCopied: () => Promise<void>;
     readonly lacking: Lacking;
@@ -88,7 +88,7 @@ export class Copier {
   /** Partitions that were copied from what sources there were, with those that stand in the way, and since when. */
   readonly #incomplete = new Map<number, ReadonlyMap<NodeId, Instant>>();
   /** Each partition that ends rewrites the list of those that are left. */
-  readonly #ending = new OneAtATime();
+  readonly #ending = new SerialQueue();
   #running: Promise<void> | undefined;
 
   constructor(options: CopierOptions, modules: CopierModules) {
@@ -143,7 +143,7 @@ export class Copier {
       pauseMs = brought ? PASS_PAUSE_MS : Math.min(2 * pauseMs, PASS_PAUSE_MS_MAX);
       if (lacking.toCopy.length > 0) await this.#pauses.pause(pauseMs);
     }
-    if (!lacking.isWholeEverywhere) return;
+    if (!lacking.isFullyInSync) return;
     await this.#modules.onCopied();
   }
 
@@ -167,11 +167,11 @@ export class Copier {
   }
 
   async #copyPartition(partition: number): Promise<void> {
-    const { clock, document, isAnswering, lacking } = this.#modules;
-    const { areArriving: isArriving, generation } = lacking;
-    const at = { document: document(), partition, node: this.#options.id, isArriving };
+    const { clock, document, isResponding, lacking } = this.#modules;
+    const { areInbound: isInbound, generation } = lacking;
+    const at = { document: document(), partition, node: this.#options.id, isInbound };
     const copied = new Set<NodeId>();
-    const missed = (await mayHoldForgotten(partition, this.#modules))
+    const missed = (await mayHoldCollected(partition, this.#modules))
       ? new MissedKeys(this.#options.id, this.#modules, this.#pauses)
       : undefined;
     const stored = new StoredPages();
@@ -184,7 +184,7 @@ export class Copier {
     for (const peer of sources.toSorted((a, b) => isLater(a) - isLater(b))) {
       if (areEnough(copied, at, away)) break;
       if (inTheWay !== undefined && !areEnough(without(failed, sources), at, away)) break;
-      const obstacle = isAnswering(peer)
+      const obstacle = isResponding(peer)
         ? await this.#copyFrom(peer, partition, { missed, stored })
         : "unreachable";
       if (obstacle === undefined) copied.add(peer);
@@ -207,14 +207,14 @@ export class Copier {
     const isClean = await (missed?.forget(copied) ?? true);
     if (!isClean) return;
     await this.#ending.run(async () => {
-      await this.#modules.beforeWhole(partition);
+      await this.#modules.beforeInSync(partition);
       await lacking.copied(partition, generation);
     });
   }
 
   /** Those that have stood in the way for too long to be only restarting. */
   #awayFor(
-    { voters }: ClusterDocument,
+    { voters }: ClusterConfig,
     inTheWay: ReadonlyMap<NodeId, Instant> = new Map(),
   ): ReadonlySet<NodeId> {
     // Before that, no stage of a transfer ends while a member is away.
@@ -227,7 +227,7 @@ export class Copier {
   #bucketsToCopy(partition: number): readonly (BucketName | undefined)[] {
     const { document, lacking } = this.#modules;
     const { buckets, layout, voters } = document();
-    if (!lacking.areArriving || voters === undefined) return [undefined];
+    if (!lacking.areInbound || voters === undefined) return [undefined];
     const gained = [...buckets].flatMap(([name, bucket]) =>
       layout.gaining(partition, bucket).includes(this.#options.id) ? [name] : [],
     );

@@ -1,6 +1,6 @@
 import type { ResyncView } from "../../ports/node-view.ts";
 import type { Transport } from "../../ports/transport.ts";
-import { askPeer } from "../ask-peer.ts";
+import { requestPeer } from "../request-peer.ts";
 import { Copier } from "./copier.ts";
 import type { CopierModules, CopierOptions, Lacking } from "./copier.ts";
 import type { Resync } from "./resync.ts";
@@ -23,7 +23,7 @@ export class Copying {
     const copying: Omit<CopierModules, "lacking"> = {
       ...modules,
       scan: (peer, scan, deadline, stored) =>
-        askPeer(
+        requestPeer(
           { peer, request: { kind: "scan", scan }, deadline },
           (payload) => stored.decode(payload),
           modules,

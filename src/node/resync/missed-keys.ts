@@ -1,17 +1,17 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_STAMP } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ScanPage } from "../../core/messages/scan.ts";
 import { parseRecordKey, recordKeyPrefix } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { bucketOfBoth, isSourceOf } from "../../core/resync/sources.ts";
-import { decodeOutlined } from "../../core/version/outlined.ts";
+import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { OutlineStorage } from "../../ports/storage.ts";
+import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Pauses } from "../pauses.ts";
-import { outlinePages } from "../replica/outline-pages.ts";
+import { metadataPages } from "../replica/metadata-pages.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { rangeOf } from "./scan-server.ts";
 
@@ -22,11 +22,11 @@ const OWN_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
 const STAYS: ReadonlySet<string> = new Set(["damaged-record", "newer-record"]);
 
 export interface MissedKeysModules {
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "maintain">;
   /** No record with a higher stamp was ever forgotten. */
-  readonly highestFence: () => Stamp;
-  readonly storage: Pick<OutlineStorage, "scanOutlines">;
+  readonly highestFence: () => HlcTimestamp;
+  readonly storage: Pick<MetadataStorage, "scanMetadata">;
 }
 
 /** What a source holds of a partition, or of one bucket in it, between two of its keys. */
@@ -42,7 +42,7 @@ interface Page {
 interface Source {
   readonly peer: NodeId;
   /** undefined: the peer lacks something itself. */
-  readonly floor: Stamp | undefined;
+  readonly floor: HlcTimestamp | undefined;
 }
 
 /** A key that this directory holds, and the sources in `by` do not. */
@@ -50,17 +50,17 @@ interface Missed {
   readonly key: RecordKey;
   readonly by: Set<NodeId>;
   /** The highest floor of those sources. */
-  floor: Stamp;
+  floor: HlcTimestamp;
 }
 
 /** Whether this directory may hold what others have forgotten: not if nothing was forgotten, or nothing is here. */
-export async function mayHoldForgotten(
+export async function mayHoldCollected(
   partition: number,
   { highestFence, storage }: MissedKeysModules,
 ): Promise<boolean> {
-  if (highestFence() === NO_STAMP) return false;
+  if (highestFence() === NO_TIMESTAMP) return false;
   const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
-  const { entries } = await storage.scanOutlines(range, { entriesMax: 1, bytesMax: 1 });
+  const { entries } = await storage.scanMetadata(range, { entriesMax: 1, bytesMax: 1 });
   return entries.length > 0;
 }
 
@@ -90,7 +90,7 @@ export class MissedKeys {
       const id = latin1Text(key);
       const known = this.#missed.get(id) ?? { key, by: new Set(), floor };
       known.by.add(peer);
-      known.floor = Math.max(known.floor, floor) as Stamp;
+      known.floor = Math.max(known.floor, floor) as HlcTimestamp;
       this.#missed.set(id, known);
     }
     return true;
@@ -119,12 +119,12 @@ export class MissedKeys {
     const held = new Set(entries.map(({ key }) => latin1Text(key)));
     const whole = rangeOf(partition, bucket);
     const range = { after: after ?? whole.after, before: through ?? whole.before };
-    for await (const page of outlinePages(storage, range, OWN_PAGE)) {
+    for await (const page of metadataPages(storage, range, OWN_PAGE)) {
       if (this.#copy.ended) return;
       for (const { key: bytes, value } of page) {
         const key = parseRecordKey(bytes);
         if (key === undefined || held.has(latin1Text(key))) continue;
-        const outlined = decodeOutlined(key, value);
+        const outlined = decodeMetadataRecord(key, value);
         if (outlined.kind !== "outlined" || outlined.record.stamp <= highestFence()) yield key;
       }
     }

@@ -1,14 +1,14 @@
-import type { Answer, Failure } from "../../core/answer.ts";
+import type { ReplicaResponse, Failure } from "../../core/response.ts";
 import { copyBytes } from "../../core/encoding/bytes.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
 import { bucketOfRecordKey, isInBucket } from "../../core/record-key.ts";
 import { bucketOfBoth } from "../../core/resync/sources.ts";
 import { recordOf } from "../../core/version/record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { OneAtATime } from "../one-at-a-time.ts";
+import { SerialQueue } from "../serial-queue.ts";
 import type { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { rangeOf } from "./scan-server.ts";
@@ -39,7 +39,7 @@ export interface PageCopierOptions {
 
 export interface PageCopierModules {
   readonly clock: Clock;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "copy" | "write">;
   /** @param stored decodes the page, unless the same one is stored already */
   readonly scan: (
@@ -47,7 +47,7 @@ export interface PageCopierModules {
     scan: ScanRequest,
     deadline: Instant,
     stored: StoredPages,
-  ) => Promise<Answer<SourcePage>>;
+  ) => Promise<ReplicaResponse<SourcePage>>;
   readonly telemetry: Telemetry;
 }
 
@@ -59,7 +59,7 @@ export class PageCopier {
   readonly #options: PageCopierOptions;
   readonly #modules: PageCopierModules;
   readonly #pauses: Pauses;
-  readonly #fetching = new OneAtATime();
+  readonly #fetching = new SerialQueue();
   /** No page is fetched before, which keeps the copy to `resyncBytesPerSecond`. */
   #dueAt: Instant = Number.NEGATIVE_INFINITY;
 
@@ -71,7 +71,11 @@ export class PageCopier {
   }
 
   /** Fetches and stores one page. If it is refused for lack of resources, it is requested again a few times. */
-  async copy(peer: NodeId, scan: ScanRequest, stored: StoredPages): Promise<Answer<SourcePage>> {
+  async copy(
+    peer: NodeId,
+    scan: ScanRequest,
+    stored: StoredPages,
+  ): Promise<ReplicaResponse<SourcePage>> {
     for (let attempt = 1; ; attempt++) {
       const answer = await this.#page(peer, scan, stored);
       const result = answer.kind === "ok" ? "ok" : answer.reason;
@@ -86,7 +90,7 @@ export class PageCopier {
     peer: NodeId,
     request: ScanRequest,
     stored: StoredPages,
-  ): Promise<Answer<SourcePage>> {
+  ): Promise<ReplicaResponse<SourcePage>> {
     const { clock, commits, telemetry } = this.#modules;
     const { answer, deadline } = await this.#fetching.run(() => this.#fetch(peer, request, stored));
     if (answer.kind !== "ok") return answer;
@@ -114,7 +118,7 @@ export class PageCopier {
     peer: NodeId,
     request: ScanRequest,
     stored: StoredPages,
-  ): Promise<{ readonly answer: Answer<SourcePage>; readonly deadline: Instant }> {
+  ): Promise<{ readonly answer: ReplicaResponse<SourcePage>; readonly deadline: Instant }> {
     const { clock, scan } = this.#modules;
     await this.#pauses.pause(this.#dueAt - clock.now());
     const begun = clock.now();

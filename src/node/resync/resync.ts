@@ -1,9 +1,9 @@
-import type { Answer } from "../../core/answer.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type {
   Heartbeat,
-  HeartbeatAnswer,
+  HeartbeatResponse,
   RememberedDirectory,
 } from "../../core/messages/heartbeat.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
@@ -11,14 +11,14 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { DamagedRecord } from "../../core/version/record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ResyncView } from "../../ports/node-view.ts";
-import type { OutlineStorage, StorageWrite } from "../../ports/storage.ts";
+import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Directory } from "../store/directory.ts";
 import type { Lacking } from "./copier.ts";
-import { PeerMemory } from "./peer-memory.ts";
+import { PeerDirectories } from "./peer-directories.ts";
 import { ScanServer } from "./scan-server.ts";
-import { Wholeness } from "./wholeness.ts";
-import type { WholenessOptions } from "./wholeness.ts";
+import { ResyncState } from "./resync-state.ts";
+import type { ResyncStateOptions } from "./resync-state.ts";
 
 /** A peer that has not said by then what it remembers of this node is taken to be away. */
 export const FIRST_WORDS_MS = 2_000;
@@ -26,14 +26,14 @@ export const FIRST_WORDS_MS = 2_000;
 interface ResyncModules {
   readonly clock: Clock;
   readonly directory: Directory;
-  readonly document: () => ClusterDocument;
+  readonly document: () => ClusterConfig;
   /** There is a newer document, perhaps with buckets that this one does not have. */
   readonly isBehind: () => boolean;
   /** A stored record turned out to be damaged. */
   readonly onDamaged: (key: RecordKey, reason: DamagedRecord["reason"]) => void;
   /** Stores entries, synced, all of them or none. */
   readonly put: (...writes: readonly StorageWrite[]) => Promise<void>;
-  readonly storage: OutlineStorage;
+  readonly storage: MetadataStorage;
   readonly telemetry: Telemetry;
 }
 
@@ -43,27 +43,30 @@ interface ResyncModules {
  */
 export class Resync {
   readonly #modules: ResyncModules;
-  readonly #memory: PeerMemory;
-  readonly #wholeness: Wholeness;
+  readonly #memory: PeerDirectories;
+  readonly #resyncState: ResyncState;
   readonly #openedAt: Instant;
   readonly #scans: ScanServer;
   #onLacking = (): void => {};
   #onJudged: (() => void)[] = [];
 
-  private constructor(modules: ResyncModules, parts: { memory: PeerMemory; wholeness: Wholeness }) {
+  private constructor(
+    modules: ResyncModules,
+    parts: { memory: PeerDirectories; resyncState: ResyncState },
+  ) {
     this.#modules = modules;
     this.#openedAt = modules.clock.now();
     this.#memory = parts.memory;
-    this.#wholeness = parts.wholeness;
-    this.#scans = new ScanServer({ ...modules, isWhole: (partition) => this.isWhole(partition) });
-    this.#wholeness.watch(() => this.#changed());
+    this.#resyncState = parts.resyncState;
+    this.#scans = new ScanServer({ ...modules, isInSync: (partition) => this.isInSync(partition) });
+    this.#resyncState.watch(() => this.#changed());
   }
 
-  static async open(options: WholenessOptions, modules: ResyncModules): Promise<Resync> {
+  static async open(options: ResyncStateOptions, modules: ResyncModules): Promise<Resync> {
     const peers = modules.document().layout.others(options.id);
-    const memory = await PeerMemory.open(peers, modules);
-    const wholeness = await Wholeness.open(options, modules);
-    return new Resync(modules, { memory, wholeness });
+    const memory = await PeerDirectories.open(peers, modules);
+    const resyncState = await ResyncState.open(options, modules);
+    return new Resync(modules, { memory, resyncState });
   }
 
   /** Calls back whenever there may be more to copy than before. */
@@ -73,41 +76,43 @@ export class Resync {
 
   /** What is to be copied, partition by partition. */
   get lacking(): Lacking {
-    return this.#wholeness;
+    return this.#resyncState;
   }
 
   /** No partition counts as whole until every peer has had the time to say that it remembers more of this node. */
-  isWhole(partition: number): boolean {
-    return this.#wholeness.isWhole(partition) && this.hasListened;
+  isInSync(partition: number): boolean {
+    return this.#resyncState.isInSync(partition) && this.hasListened;
   }
 
   /** Every peer has had the time to say that it remembers more of this node. */
   get hasListened(): boolean {
-    return this.#wholeness.isJudged || this.#modules.clock.now() - this.#openedAt >= FIRST_WORDS_MS;
+    return (
+      this.#resyncState.isJudged || this.#modules.clock.now() - this.#openedAt >= FIRST_WORDS_MS
+    );
   }
 
   /** Every peer has said what it remembers of this node. */
   get hasHeardAll(): boolean {
-    return this.#wholeness.hasHeardAll;
+    return this.#resyncState.hasHeardAll;
   }
 
   /** A majority of the members, this node included, knows whether it has lost something. */
   get isVouchedFor(): boolean {
-    return this.#wholeness.isVouchedFor;
+    return this.#resyncState.isVouchedFor;
   }
 
   /** Changes when everything turns out to be missing. */
   get generation(): number {
-    return this.#wholeness.generation;
+    return this.#resyncState.generation;
   }
 
-  get isWholeEverywhere(): boolean {
-    return this.#wholeness.isWholeEverywhere;
+  get isFullyInSync(): boolean {
+    return this.#resyncState.isFullyInSync;
   }
 
   /** Resolves when every peer was heard and it is known whether there is anything to copy. */
   judged(): Promise<void> {
-    if (this.#wholeness.isJudged) return Promise.resolve();
+    if (this.#resyncState.isJudged) return Promise.resolve();
     return new Promise((resolve) => {
       this.#onJudged.push(resolve);
     });
@@ -115,7 +120,7 @@ export class Resync {
 
   /** Why this directory lacks something, and whose word on that is missing; undefined: it is whole. */
   get view(): ResyncView | undefined {
-    const { cause, missing, yetToConfirm } = this.#wholeness;
+    const { cause, missing, yetToConfirm } = this.#resyncState;
     if (cause === undefined) return undefined;
     const awaited = yetToConfirm.map((node) => ({
       node,
@@ -128,25 +133,25 @@ export class Resync {
     return this.#memory.remembered(peer);
   }
 
-  onHeard(peer: NodeId, answer: HeartbeatAnswer): void {
+  onHeard(peer: NodeId, answer: HeartbeatResponse): void {
     this.#memory.onHeard(peer, answer);
   }
 
   onAsked(heartbeat: Heartbeat): void {
-    this.#wholeness.onAsked(heartbeat);
+    this.#resyncState.onAsked(heartbeat);
   }
 
   /** Called when the cluster document has changed. */
-  onDocument(): void {
-    this.#wholeness.onDocument();
+  onConfig(): void {
+    this.#resyncState.onConfig();
   }
 
-  scan(request: ScanRequest, deadline: Instant): Promise<Answer<ScanPage>> {
+  scan(request: ScanRequest, deadline: Instant): Promise<ReplicaResponse<ScanPage>> {
     return this.#scans.scan(request, deadline);
   }
 
   #changed(): void {
     this.#onLacking();
-    if (this.#wholeness.isJudged) for (const resolve of this.#onJudged.splice(0)) resolve();
+    if (this.#resyncState.isJudged) for (const resolve of this.#onJudged.splice(0)) resolve();
   }
 }

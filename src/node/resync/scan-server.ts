@@ -1,4 +1,4 @@
-import type { Answer } from "../../core/answer.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { scanEntryBytes } from "../../core/messages/scan.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
@@ -21,7 +21,7 @@ interface ScanServerModules {
   readonly clock: Clock;
   readonly storage: Storage;
   readonly telemetry: Telemetry;
-  readonly isWhole: (partition: number) => boolean;
+  readonly isInSync: (partition: number) => boolean;
   /** A stored record turned out to be damaged. */
   readonly onDamaged: (key: RecordKey, reason: DamagedRecord["reason"]) => void;
 }
@@ -41,10 +41,10 @@ export class ScanServer {
   async scan(
     { partition, after, bucket }: ScanRequest,
     deadline: Instant,
-  ): Promise<Answer<ScanPage>> {
-    const { clock, isWhole, storage, telemetry } = this.#modules;
+  ): Promise<ReplicaResponse<ScanPage>> {
+    const { clock, isInSync, storage, telemetry } = this.#modules;
     if (clock.now() > deadline) return { kind: "refused", reason: "expired" };
-    if (!isWhole(partition)) return { kind: "refused", reason: "resynchronising" };
+    if (!isInSync(partition)) return { kind: "refused", reason: "resynchronising" };
     if (this.#running >= SCANS_MAX) {
       telemetry.metrics.refused.with("scansMax").add();
       return { kind: "refused", reason: "overloaded" };
@@ -65,7 +65,7 @@ export class ScanServer {
     }
   }
 
-  #answer({ entries: stored, ended, damaged }: StoragePage): Answer<ScanPage> {
+  #answer({ entries: stored, ended, damaged }: StoragePage): ReplicaResponse<ScanPage> {
     const entries: { key: RecordKey; record: KvRecord }[] = [];
     let bytes = 0;
     for (const { key, value } of stored) {
@@ -95,4 +95,4 @@ export function rangeOf(
   return { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
 }
 
-const DAMAGED: Answer<ScanPage> = { kind: "refused", reason: "damaged-record" };
+const DAMAGED: ReplicaResponse<ScanPage> = { kind: "refused", reason: "damaged-record" };

@@ -1,4 +1,4 @@
-import { withId } from "../../core/resync/memory.ts";
+import { withId } from "../../core/resync/directory-history.ts";
 import type { ResyncEntry } from "./resync-entry.ts";
 
 /**

@@ -1,7 +1,7 @@
-import type { Answer } from "../../core/answer.ts";
-import { copyApart } from "../../core/encoding/bytes.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
+import { copyUnpooled } from "../../core/encoding/bytes.ts";
 import { digestOfBytes } from "../../core/encoding/hash.ts";
-import { decodeScanAnswer } from "../../core/messages/answer.ts";
+import { decodeScanResponse } from "../../core/messages/response.ts";
 import { scanEntryBytes } from "../../core/messages/scan.ts";
 import type { ScanPage } from "../../core/messages/scan.ts";
 import type { RecordKey } from "../../core/record-key.ts";
@@ -26,13 +26,13 @@ export class StoredPages {
   readonly #pages = new Map<string, SourcePage>();
 
   /** A page that is stored already comes without its entries. @throws DecodeError */
-  decode(payload: Uint8Array): Answer<SourcePage> {
+  decode(payload: Uint8Array): ReplicaResponse<SourcePage> {
     // A CRC would not do: each record ends in its own, so that of the page would be the same for other values.
     const digest = digestOfBytes(payload);
     const stored = this.#pages.get(digest);
     if (stored !== undefined) return { kind: "ok", value: stored };
     // One copy for all its records: the payload may lie in a larger chunk.
-    const answer = decodeScanAnswer(copyApart(payload));
+    const answer = decodeScanResponse(copyUnpooled(payload));
     return answer.kind === "ok" ? { kind: "ok", value: pageOf(answer.value, digest) } : answer;
   }
 

@@ -9,10 +9,10 @@ import { LogMarks } from "../../core/changes/log-marks.ts";
 import type { LogMark } from "../../core/changes/log-marks.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { NO_STAMP, stampOfMs } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import {
   bucketOfRecordKey,
@@ -32,7 +32,7 @@ const STATE_KEY = metaKey("changes");
 /** Entries that may be numbered before the next number is put on the disk. */
 const LEASE = 1_000_000;
 /** Clocks of other nodes may be so far ahead of this one's. */
-const CLOCKS_APART_MS = 60_000;
+const CLOCK_SKEW_MS = 60_000;
 
 /** Since when a bucket is logged in this directory. */
 export interface Logged {
@@ -41,7 +41,7 @@ export interface Logged {
   /** The first entry, or where the log was cut. */
   readonly from: number;
   /** What this directory held before has no greater stamp. */
-  readonly stamp: Stamp;
+  readonly stamp: HlcTimestamp;
   /** All values that will expire are in the index of expiries. */
   readonly knowsExpiries: boolean;
 }
@@ -51,9 +51,9 @@ interface State {
   readonly lease: number;
   readonly buckets: Readonly<Record<string, Logged>>;
   /** Records up to this stamp may have been copied into this directory without an entry. */
-  readonly skipped: Stamp;
+  readonly skipped: HlcTimestamp;
   /** The same by partition, where the copy has ended. */
-  readonly copied: Readonly<Record<string, Stamp>>;
+  readonly copied: Readonly<Record<string, HlcTimestamp>>;
   readonly marks: readonly LogMark[];
 }
 
@@ -81,11 +81,11 @@ interface ChangeLogModules {
 export class ChangeLog {
   readonly #modules: ChangeLogModules;
   readonly #logged: Map<BucketName, Logged>;
-  readonly #copied: Map<number, Stamp>;
+  readonly #copied: Map<number, HlcTimestamp>;
   readonly #marks: LogMarks;
   /** Buckets of which every record that is written by now has an entry. */
   readonly #ready: Set<BucketName>;
-  #skipped: Stamp;
+  #skipped: HlcTimestamp;
   /** The first number of this run. */
   readonly #begun: number;
   #lease: number;
@@ -94,7 +94,7 @@ export class ChangeLog {
   #end: number;
   #lastBucket: BucketName | undefined;
   /** Up to this stamp all other replicas hold the same. */
-  #alike: () => Stamp = () => NO_STAMP;
+  #alike: () => HlcTimestamp = () => NO_TIMESTAMP;
   /** Entries behind this one were lost with the power, if there were any. */
   readonly #found: number;
 
@@ -117,7 +117,7 @@ export class ChangeLog {
     const [bytes] = await modules.storage.getMany([STATE_KEY]);
     // The first entries may be stored just before the first state, so their numbers must not begin alike each time.
     const lease = modules.clock.wallMs();
-    const nothing = { lease, buckets: {}, skipped: NO_STAMP, copied: {}, marks: [] };
+    const nothing = { lease, buckets: {}, skipped: NO_TIMESTAMP, copied: {}, marks: [] };
     const state = bytes === undefined ? nothing : parseState(bytes);
     let found = 0;
     for (const bucket of Object.keys(state.buckets) as BucketName[]) {
@@ -150,7 +150,7 @@ export class ChangeLog {
     for (const name of names) if (this.#logged.has(name)) this.#ready.add(name);
   }
 
-  watchOthers(alike: () => Stamp): void {
+  watchOthers(alike: () => HlcTimestamp): void {
     this.#alike = alike;
   }
 
@@ -161,21 +161,21 @@ export class ChangeLog {
   }
 
   /** Up to which stamp records of the partition were copied into this directory without an entry. */
-  copiedTo(partition: number): Stamp {
-    return this.#copied.get(partition) ?? NO_STAMP;
+  copiedTo(partition: number): HlcTimestamp {
+    return this.#copied.get(partition) ?? NO_TIMESTAMP;
   }
 
   /**
    * Where somebody has to begin who was told everything up to the fence: behind this entry.
    * @returns undefined: the log does not go back that far.
    */
-  beginning({ from, stamp }: Logged, fence: Stamp): number | undefined {
+  beginning({ from, stamp }: Logged, fence: HlcTimestamp): number | undefined {
     if (stamp > fence) return undefined;
     return Math.max(from - 1, this.#marks.before(fence) ?? 0);
   }
 
   /** Begins to log the buckets that the document says can be followed. @returns what to store; undefined: no news */
-  onDocument({ buckets }: Pick<ClusterDocument, "buckets">): StorageWrite | undefined {
+  onConfig({ buckets }: Pick<ClusterConfig, "buckets">): StorageWrite | undefined {
     let isNews = false;
     for (const name of this.#logged.keys()) {
       if (buckets.get(name)?.changesSince !== undefined) continue;
@@ -204,7 +204,7 @@ export class ChangeLog {
   cut(name: BucketName, number: number): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined || logged.from > number) return undefined;
-    const stamp = Math.max(logged.stamp, this.#marks.highestUpTo(number)) as Stamp;
+    const stamp = Math.max(logged.stamp, this.#marks.highestUpTo(number)) as HlcTimestamp;
     return this.learn(name, { from: number + 1, stamp });
   }
 
@@ -222,7 +222,7 @@ export class ChangeLog {
   announce(commits: readonly Change[], expired: readonly RecordKey[]): Announced {
     if (this.#logged.size === 0) return NOTHING;
     const writes: StorageWrite[] = [];
-    const now = stampOfMs(this.#modules.clock.wallMs());
+    const now = timestampOfMs(this.#modules.clock.wallMs());
     const alike = this.#alike();
     let skipped = this.#skipped;
     for (const { key, isCopy, isNews, merged } of commits) {
@@ -241,7 +241,7 @@ export class ChangeLog {
     }
     const isOver = this.#last > this.#lease;
     if (!isOver && skipped <= this.#skipped) return { writes, sync: false };
-    this.#skipped = Math.max(this.#skipped, skipped) as Stamp;
+    this.#skipped = Math.max(this.#skipped, skipped) as HlcTimestamp;
     return { writes: [...writes, this.#stateWrite()], sync: true };
   }
 
@@ -257,7 +257,7 @@ export class ChangeLog {
     return (this.#lastBucket = bucketOfRecordKey(key));
   }
 
-  #entry(bucket: BucketName, key: RecordKey, stamp: Stamp): StorageWrite {
+  #entry(bucket: BucketName, key: RecordKey, stamp: HlcTimestamp): StorageWrite {
     this.#last += 1;
     this.#marks.add(this.#last, stamp);
     const name = changeKey(bucket, this.#last);
@@ -265,8 +265,8 @@ export class ChangeLog {
   }
 
   /** Above every stamp that was minted by now. */
-  #latest(): Stamp {
-    return stampOfMs(this.#modules.clock.wallMs() + CLOCKS_APART_MS);
+  #latest(): HlcTimestamp {
+    return timestampOfMs(this.#modules.clock.wallMs() + CLOCK_SKEW_MS);
   }
 
   #stateWrite(): StorageWrite {

@@ -1,6 +1,6 @@
-import type { Answer, Failure, OnAnswer, Refusal } from "../../core/answer.ts";
-import type { Upkeep, WritePurpose } from "../../core/bounds/free-space.ts";
-import { LineBudget } from "../../core/bounds/line-budget.ts";
+import type { ReplicaResponse, Failure, OnResponse, Refusal } from "../../core/response.ts";
+import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
+import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { compareBytes, concatBytes } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -19,14 +19,14 @@ import type {
   MetadataWrite,
   RegisterWrite,
 } from "./commit-requests.ts";
-import type { Floor } from "./floor.ts";
+import type { GcWatermark } from "./gc-watermark.ts";
 import { KeyCommit } from "./key-commit.ts";
 import type { QueuedWrite } from "./key-commit.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { RecordCache } from "./record-cache.ts";
 import type { SpaceWatch } from "./space-watch.ts";
 import { KEYS_AT_A_TIME, NEWER } from "./stored-records.ts";
-import type { StoredOutline, StoredRecords } from "./stored-records.ts";
+import type { StoredMetadata, StoredRecords } from "./stored-records.ts";
 import { sizeOf, WaitingWrites } from "./waiting-writes.ts";
 
 type WaitingPut = MetadataWrite & {
@@ -65,7 +65,7 @@ interface CommitQueueModules {
   readonly cache: RecordCache;
   readonly changeLog: Pick<ChangeLog, "announce" | "stored">;
   readonly clock: Clock;
-  readonly floor: Floor;
+  readonly floor: GcWatermark;
   readonly quarantine: Quarantine;
   readonly space: SpaceWatch;
   readonly storage: Storage;
@@ -89,7 +89,7 @@ interface CommitQueueModules {
 export class CommitQueue {
   readonly #options: CommitQueueOptions;
   readonly #modules: CommitQueueModules;
-  readonly #slowLogBudget = new LineBudget({ perSecond: 1, burst: 5 });
+  readonly #slowLogBudget = new LogRateLimiter({ perSecond: 1, burst: 5 });
   #waiting = new WaitingWrites();
   #puts: WaitingPut[] = [];
   /** At most one for each partition that is being copied. */
@@ -118,7 +118,7 @@ export class CommitQueue {
   /** Why a write of this record would be refused now; undefined if it would be accepted. */
   refusalOf(
     write: Pick<QueuedWrite, "record">,
-    purpose: WritePurpose | Upkeep,
+    purpose: WritePurpose | MaintenanceWrite,
   ): Refusal | undefined {
     const { space, telemetry } = this.#modules;
     if (this.#state !== "open") return "stopping";
@@ -132,14 +132,14 @@ export class CommitQueue {
   write(
     write: ReplicaWrite | RegisterWrite,
     deadline: Instant,
-    onAnswer: OnAnswer<"applied">,
+    onResponse: OnResponse<"applied">,
   ): void {
     const queuedAt = this.#modules.clock.now();
-    this.#enqueue(queuedWriteOf(write, { queuedAt, deadline, onAnswer }), write.purpose);
+    this.#enqueue(queuedWriteOf(write, { queuedAt, deadline, onResponse }), write.purpose);
   }
 
   /** Purges, rewrites or restores the record of one key. */
-  maintain(task: MaintenanceTask): Promise<Answer<"applied">> {
+  maintain(task: MaintenanceTask): Promise<ReplicaResponse<"applied">> {
     return new Promise((resolve) => {
       const write = queuedMaintenanceOf(task, this.#modules.clock.now(), resolve);
       this.#enqueue(write, task.kind === "restore" ? "repair" : "upkeep");
@@ -197,9 +197,9 @@ export class CommitQueue {
     return this.#state !== "failed" && !this.#modules.space.isFull;
   }
 
-  #enqueue(write: QueuedWrite, purpose: WritePurpose | Upkeep): void {
+  #enqueue(write: QueuedWrite, purpose: WritePurpose | MaintenanceWrite): void {
     const reason = this.refusalOf(write, purpose);
-    if (reason !== undefined) return write.onAnswer({ kind: "refused", reason });
+    if (reason !== undefined) return write.onResponse({ kind: "refused", reason });
     this.#waiting.push(write);
     this.#schedule();
   }
@@ -341,7 +341,7 @@ export class CommitQueue {
     // Keys whose merge needs the stored values, not only the record metadata.
     const needingValues: KeyCommit[] = [];
     for (const commit of commits) {
-      const cached = cache.lookUpOutline(commit.key, commit.id);
+      const cached = cache.lookUpMetadata(commit.key, commit.id);
       if (cached === undefined) uncached.push(commit);
       else {
         commit.merge(cached, floor.fence);
@@ -350,7 +350,7 @@ export class CommitQueue {
     }
     for (let at = 0; at < uncached.length; at += KEYS_AT_A_TIME) {
       const chunk = uncached.slice(at, at + KEYS_AT_A_TIME);
-      const olds = await stored.getOutlines(chunk.map(({ key }) => key));
+      const olds = await stored.getMetadata(chunk.map(({ key }) => key));
       for (const commit of this.#mergeWith(chunk, olds)) {
         (commit.needsValues ? needingValues : merged).push(commit);
       }
@@ -362,13 +362,13 @@ export class CommitQueue {
     return merged;
   }
 
-  #mergeWith(commits: readonly KeyCommit[], olds: readonly StoredOutline[]): readonly KeyCommit[] {
+  #mergeWith(commits: readonly KeyCommit[], olds: readonly StoredMetadata[]): readonly KeyCommit[] {
     const { floor } = this.#modules;
     return commits.filter((commit, i) => {
       const old = olds[i];
       if (old === undefined || old.kind === "failed" || old.kind === "newer") {
-        for (const { onAnswer } of commit.writers)
-          onAnswer(old?.kind === "newer" ? NEWER : OUTCOME_UNKNOWN);
+        for (const { onResponse } of commit.writers)
+          onResponse(old?.kind === "newer" ? NEWER : OUTCOME_UNKNOWN);
         return false;
       }
       commit.merge(old, floor.fence);
@@ -381,9 +381,9 @@ export class CommitQueue {
     const { key, merged } = commit;
     if (commit.lifts) quarantine.lift(key);
     if (commit.isNews) for (const listener of this.#listeners) listener(key);
-    if (!commit.isWhole || merged === undefined || quarantine.has(key)) cache.drop(key);
+    if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
     else if (commit.changes) cache.enterCommit(key, merged, commit.id);
-    for (const writer of commit.writers) writer.onAnswer(commit.answerTo(writer));
+    for (const writer of commit.writers) writer.onResponse(commit.responseTo(writer));
   }
 
   /**
@@ -394,12 +394,12 @@ export class CommitQueue {
     const isFull = storageErrorKind(error) === "no-space";
     if (isFull) this.#modules.space.filled(error);
     else this.#state = "failed";
-    for (const { onAnswer } of writers) onAnswer(OUTCOME_UNKNOWN);
+    for (const { onResponse } of writers) onResponse(OUTCOME_UNKNOWN);
     for (const { onDone } of puts) onDone(error);
     const waiting = this.#waiting;
     this.#waiting = new WaitingWrites();
     const reason = isFull ? "no-space" : "stopping";
-    for (const { onAnswer } of waiting.all()) onAnswer({ kind: "refused", reason });
+    for (const { onResponse } of waiting.all()) onResponse({ kind: "refused", reason });
     for (const { onDone } of this.#copies.splice(0)) onDone(false);
     const waitingPuts = this.#puts;
     this.#puts = [];

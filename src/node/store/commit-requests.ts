@@ -1,5 +1,5 @@
-import type { OnAnswer } from "../../core/answer.ts";
-import type { Upkeep, WritePurpose } from "../../core/bounds/free-space.ts";
+import type { OnResponse } from "../../core/response.ts";
+import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
@@ -11,7 +11,7 @@ import type { QueuedWrite } from "./key-commit.ts";
 export interface RegisterWrite extends Pick<QueuedWrite, "key" | "record"> {
   /** Called at commit time with the stored record. Returns the record to store. */
   readonly next: NonNullable<QueuedWrite["next"]>;
-  readonly purpose: WritePurpose | Upkeep;
+  readonly purpose: WritePurpose | MaintenanceWrite;
 }
 
 /** Background work on the record of one key. It is always written with fsync. */
@@ -58,11 +58,11 @@ export interface CopiedRange {
 
 export function queuedWriteOf(
   write: ReplicaWrite | RegisterWrite,
-  { queuedAt, deadline, onAnswer }: Pick<QueuedWrite, "deadline" | "onAnswer" | "queuedAt">,
+  { queuedAt, deadline, onResponse }: Pick<QueuedWrite, "deadline" | "onResponse" | "queuedAt">,
 ): QueuedWrite {
   if ("next" in write) {
     const { key, record, next } = write;
-    return { key, record, next, durability: "sync", proven: false, queuedAt, deadline, onAnswer };
+    return { key, record, next, durability: "sync", proven: false, queuedAt, deadline, onResponse };
   }
   const { above, key, record, durability, purpose, isCopy } = write;
   return {
@@ -75,14 +75,14 @@ export function queuedWriteOf(
     proven: false,
     queuedAt,
     deadline,
-    onAnswer,
+    onResponse,
   };
 }
 
 export function queuedMaintenanceOf(
   task: MaintenanceTask,
   queuedAt: Instant,
-  onAnswer: OnAnswer<"applied">,
+  onResponse: OnResponse<"applied">,
 ): QueuedWrite {
   const common: QueuedWrite = {
     key: task.key,
@@ -91,7 +91,7 @@ export function queuedMaintenanceOf(
     proven: false,
     queuedAt,
     deadline: Number.POSITIVE_INFINITY,
-    onAnswer,
+    onResponse,
   };
   switch (task.kind) {
     case "purge":

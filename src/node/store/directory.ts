@@ -1,20 +1,20 @@
 import { equalBytes, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { FINAL_RELEASE } from "../../core/releases/features.ts";
-import { isStamp, NO_STAMP } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import { isTimestamp, NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import { parseActorId } from "../../core/ids.ts";
 import type { ActorId, ClusterId, NodeId } from "../../core/ids.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 import type { Voter } from "../../core/layout/voters.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { DirectoryState } from "../../core/messages/heartbeat.ts";
-import type { EndedRun } from "../../core/resync/memory.ts";
+import type { EndedRun } from "../../core/resync/directory-history.ts";
 import { recordKeyPrefix } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
-import { OneAtATime } from "../one-at-a-time.ts";
+import { SerialQueue } from "../serial-queue.ts";
 import { META_RANGE, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 
 const FORMAT = 1;
@@ -88,7 +88,7 @@ interface DirectoryModules {
  */
 export class Directory {
   /** Stamps up to this one may have been minted by an earlier run. */
-  readonly lease: Stamp;
+  readonly lease: HlcTimestamp;
   /** No identity was found: this start made the directory. */
   readonly isNew: boolean;
   readonly #modules: DirectoryModules;
@@ -99,12 +99,12 @@ export class Directory {
   #actor: ActorId;
   #format: number;
   #position: number;
-  readonly #becoming = new OneAtATime();
+  readonly #becoming = new SerialQueue();
   #isForsaken = false;
 
   private constructor(
     modules: DirectoryModules,
-    found: { identity: Identity; lease: Stamp; position: number; isNew: boolean },
+    found: { identity: Identity; lease: HlcTimestamp; position: number; isNew: boolean },
   ) {
     this.#modules = modules;
     this.#identity = found.identity;
@@ -135,7 +135,7 @@ export class Directory {
     const isEmpty = (isMoved || found === undefined) && !(await holdsRecords(storage));
     const before = isMoved && isEmpty ? undefined : found;
     if (before?.placement !== undefined && isMoved) refusePlaced(before.placement, placement);
-    const lease = leaseBytes === undefined ? NO_STAMP : parseLease(leaseBytes);
+    const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);
     const isNew = before === undefined;
     const position = isNew || positionBytes === undefined ? 0 : parsePosition(positionBytes);
     // What a directory that is made anew knew of its former cluster is forgotten below.
@@ -180,7 +180,7 @@ export class Directory {
   }
 
   /** The stored lease, above which a later directory of this node has to mint; undefined when it cannot be read. */
-  static async leaseOf(storage: Storage): Promise<Stamp | undefined> {
+  static async leaseOf(storage: Storage): Promise<HlcTimestamp | undefined> {
     try {
       const [bytes] = await storage.getMany([LEASE_KEY]);
       return bytes === undefined ? undefined : parseLease(bytes);
@@ -189,7 +189,7 @@ export class Directory {
     }
   }
 
-  static leaseWrite(lease: Stamp): StorageWrite {
+  static leaseWrite(lease: HlcTimestamp): StorageWrite {
     return { key: LEASE_KEY, value: encodeMeta(LEASE_KEY, lease) };
   }
 
@@ -296,12 +296,12 @@ export class Directory {
   }
 
   /** Proves to the next start that nothing was forgotten. Call it after the last commit. */
-  async close(lastMinted: Stamp, { hasRoom = true } = {}): Promise<void> {
+  async close(lastAssigned: HlcTimestamp, { hasCapacity = true } = {}): Promise<void> {
     const clean = identityWrite({ ...this.#identity, format: this.#format, clean: true });
     const { storage } = this.#modules;
     // LevelDB passes over what has rotted in its log, and does not say so. What is in a table is found damaged.
-    if (hasRoom) await storage.flush();
-    await storage.batch([clean, Directory.leaseWrite(lastMinted)], { sync: true });
+    if (hasCapacity) await storage.flush();
+    await storage.batch([clean, Directory.leaseWrite(lastAssigned)], { sync: true });
   }
 }
 
@@ -398,9 +398,9 @@ function isPlacement(value: unknown): boolean {
   return typeof fields.get("hash") === "number" && typeof fields.get("members") === "string";
 }
 
-function parseLease(bytes: Uint8Array): Stamp {
+function parseLease(bytes: Uint8Array): HlcTimestamp {
   const value = decodeMeta(LEASE_KEY, bytes);
-  if (typeof value !== "number" || !isStamp(value)) {
+  if (typeof value !== "number" || !isTimestamp(value)) {
     throw new KvError("directory-damaged", "the directory's clock lease entry is damaged");
   }
   return value;

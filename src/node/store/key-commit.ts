@@ -1,16 +1,16 @@
-import type { Answer, OnAnswer } from "../../core/answer.ts";
+import type { ReplicaResponse, OnResponse } from "../../core/response.ts";
 import type { Durability } from "../../core/buckets/bucket.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_STAMP } from "../../core/hlc.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { isForgettable } from "../../core/version/forgettable.ts";
+import { isCollectable } from "../../core/version/gc-eligibility.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { unconfirmedBytes } from "../../core/version/unconfirmed.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
-import type { StoredOutline } from "./stored-records.ts";
+import type { StoredMetadata } from "./stored-records.ts";
 
 /** A record on its way to the disk. */
 export interface QueuedWrite {
@@ -25,7 +25,7 @@ export interface QueuedWrite {
   /** A client's write, not a copy of what other replicas hold. */
   readonly isClients?: boolean;
   /** As in `ReplicaWrite`. */
-  readonly above?: Stamp | undefined;
+  readonly above?: HlcTimestamp | undefined;
   /** As in `ReplicaWrite`. */
   readonly isCopy?: boolean | undefined;
   /**
@@ -35,15 +35,15 @@ export interface QueuedWrite {
   readonly proven: boolean;
   readonly queuedAt: Instant;
   readonly deadline: Instant;
-  readonly onAnswer: OnAnswer<"applied">;
+  readonly onResponse: OnResponse<"applied">;
 }
 
-const APPLIED: Answer<"applied"> = { kind: "ok", value: "applied" };
-const DAMAGED: Answer<"applied"> = { kind: "refused", reason: "damaged-record" };
-const TOO_LATE: Answer<"applied"> = { kind: "refused", reason: "expired" };
+const APPLIED: ReplicaResponse<"applied"> = { kind: "ok", value: "applied" };
+const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
+const TOO_LATE: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
 /** What was stored, as far as a write can be merged with it. */
-type Judged = Exclude<StoredOutline, { kind: "failed" | "newer" }>;
+type Judged = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
 /** All writes of one batch to one key, and their result. */
 export class KeyCommit {
@@ -86,7 +86,7 @@ export class KeyCommit {
    * The record of a quarantined key is merged like any other, but stays in doubt. What was stored is not kept: a batch
    * of small writes may replace many large values.
    */
-  merge(stored: Judged, fence: Stamp): void {
+  merge(stored: Judged, fence: HlcTimestamp): void {
     const before = stored.kind === "outlined" ? stored.outline.record : stored.record;
     this.#before = stored.kind === "quarantined" ? "quarantined" : "whole";
     this.#replacedBytes = sizeOf(stored);
@@ -119,12 +119,12 @@ export class KeyCommit {
   }
 
   /** Whether the write would supersede what is stored, although what superseded it may be forgotten here. */
-  #isLate({ above, isClients }: QueuedWrite, record: KvRecord, fence: Stamp): boolean {
+  #isLate({ above, isClients }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
     const last = isClients === true ? fence : above;
     if (last === undefined || record.stamp > last || record.mode !== "lww") return false;
-    if (record.stamp <= (this.merged?.stamp ?? NO_STAMP)) return false;
+    if (record.stamp <= (this.merged?.stamp ?? NO_TIMESTAMP)) return false;
     // Others may still hold what this replica has forgotten, and a reader brings it back.
-    return isClients === true || !isForgettable(record, last);
+    return isClients === true || !isCollectable(record, last);
   }
 
   /** Nobody has written the key but who copies its partition. */
@@ -137,12 +137,12 @@ export class KeyCommit {
   }
 
   /** After this commit the replica can vouch for the record. */
-  get isWhole(): boolean {
+  get isConfirmed(): boolean {
     return this.#before === "whole" || this.lifts;
   }
 
   /** A register whose bytes are damaged cannot move, because nobody knows what it may have promised. */
-  answerTo(writer: QueuedWrite): Answer<"applied"> {
+  responseTo(writer: QueuedWrite): ReplicaResponse<"applied"> {
     if (this.#late?.has(writer) === true) return TOO_LATE;
     return writer.next === undefined || this.#before === "whole" ? APPLIED : DAMAGED;
   }
@@ -153,7 +153,11 @@ export class KeyCommit {
     const replacedBytes = this.#replacedBytes;
     if (merged === undefined)
       return this.changes ? { key, value: undefined, replacedBytes } : undefined;
-    return { key, value: this.isWhole ? merged.bytes : unconfirmedBytes(merged), replacedBytes };
+    return {
+      key,
+      value: this.isConfirmed ? merged.bytes : unconfirmedBytes(merged),
+      replacedBytes,
+    };
   }
 }
 

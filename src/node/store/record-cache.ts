@@ -2,10 +2,10 @@ import { assert } from "../../core/assert.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { latin1, latin1Text, copyApart } from "../../core/encoding/bytes.ts";
+import { latin1, latin1Text, copyUnpooled } from "../../core/encoding/bytes.ts";
 import { recordOf } from "../../core/version/record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { OutlinedRecord } from "../../core/version/outlined.ts";
+import type { MetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
 /** What an entry costs beside its key and its record's bytes, above all the bookkeeping of a Map. */
@@ -15,15 +15,15 @@ const SLOT_COUNT = 4096;
 const POOLED_BYTES_MAX = 4096;
 
 /** The record that is stored, or proof that none is. */
-export interface WholeRecord {
+export interface FullRecord {
   readonly kind: "whole";
   readonly record: KvRecord | undefined;
 }
 
 /** What is known of a stored record: itself, or what can be said of it without its values. */
 export type KnownRecord =
-  | WholeRecord
-  | { readonly kind: "outlined"; readonly outline: OutlinedRecord };
+  | FullRecord
+  | { readonly kind: "outlined"; readonly outline: MetadataRecord };
 
 interface Kept {
   readonly known: KnownRecord;
@@ -74,7 +74,7 @@ export class RecordCache {
   }
 
   /** @param id the key's text, for callers that have it already. The same holds for the methods below. */
-  lookUp(key: RecordKey, id: string = latin1Text(key)): WholeRecord | undefined {
+  lookUp(key: RecordKey, id: string = latin1Text(key)): FullRecord | undefined {
     const entry = this.#entries.get(id);
     if (entry?.known.kind !== "whole") {
       this.#misses.add();
@@ -86,7 +86,7 @@ export class RecordCache {
   }
 
   /** For callers that need no values. */
-  lookUpOutline(key: RecordKey, id: string = latin1Text(key)): KnownRecord | undefined {
+  lookUpMetadata(key: RecordKey, id: string = latin1Text(key)): KnownRecord | undefined {
     const entry = this.#entries.get(id);
     if (entry === undefined) {
       this.#misses.add();
@@ -177,7 +177,7 @@ function apart(id: string, known: KnownRecord): KnownRecord {
   // An outline comes from the storage, which gives it memory of its own.
   const bytes = known.kind === "whole" ? known.record?.bytes : undefined;
   if (bytes === undefined || bytes.length > POOLED_BYTES_MAX) return known;
-  return { kind: "whole", record: recordOf(latin1(id) as RecordKey, copyApart(bytes)) };
+  return { kind: "whole", record: recordOf(latin1(id) as RecordKey, copyUnpooled(bytes)) };
 }
 
 function sizeOf(id: string, known: KnownRecord): number {

@@ -1,5 +1,5 @@
-import { FreeSpace } from "../../core/bounds/free-space.ts";
-import type { DiskLack, Upkeep, WritePurpose } from "../../core/bounds/free-space.ts";
+import { FreeSpace } from "../../core/limits/free-space.ts";
+import type { DiskLack, MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { storageErrorKind } from "../../ports/storage.ts";
 import type { Storage } from "../../ports/storage.ts";
@@ -69,7 +69,7 @@ export class SpaceWatch {
     return this.#full;
   }
 
-  admits(purpose: WritePurpose | Upkeep): boolean {
+  admits(purpose: WritePurpose | MaintenanceWrite): boolean {
     return !this.#full && this.#space.admits(purpose);
   }
 
@@ -94,7 +94,7 @@ export class SpaceWatch {
 
   async #poll(): Promise<void> {
     await this.#measure();
-    if (this.#full && this.#space.isRoomy && !this.#stopped) await this.#recover();
+    if (this.#full && this.#space.hasFreeSpace && !this.#stopped) await this.#recover();
     this.start();
   }
 

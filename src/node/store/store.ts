@@ -1,25 +1,25 @@
 import { FEATURES } from "../../core/releases/features.ts";
-import type { Stamp } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { ClusterId, NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
-import { isFinal } from "../../core/layout/finality.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
 import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { ApartStorage } from "./apart-storage.ts";
+import { ValueSeparatingStorage } from "./value-separation.ts";
 import { ChangeLog } from "./change-log.ts";
 import { CommitQueue } from "./commit-queue.ts";
 import type { CommitQueueOptions } from "./commit-queue.ts";
-import type { CurrentDocument } from "./current-document.ts";
+import type { CurrentConfig } from "./current-config.ts";
 import { Directory } from "./directory.ts";
-import { Floor } from "./floor.ts";
+import { GcWatermark } from "./gc-watermark.ts";
 import { Quarantine } from "./quarantine.ts";
 import { RecordCache } from "./record-cache.ts";
 import { SpaceWatch } from "./space-watch.ts";
 import type { SpaceWatchOptions } from "./space-watch.ts";
-import { findDocument } from "./stored-document.ts";
+import { findClusterConfig } from "./stored-config.ts";
 import { StoredRecords } from "./stored-records.ts";
 
 export interface StoreOptions extends CommitQueueOptions, SpaceWatchOptions {
@@ -39,25 +39,25 @@ export interface StoreModules {
   readonly apartBytesMin?: number | undefined;
   readonly telemetry: Telemetry;
   /** The first document, in place of which the one on the disk is put. */
-  readonly current: CurrentDocument;
+  readonly current: CurrentConfig;
   /** Entries that a directory begins with if it is made by this start. */
-  readonly firstEntries: (document: ClusterDocument) => readonly StorageWrite[];
+  readonly firstEntries: (document: ClusterConfig) => readonly StorageWrite[];
   /** The storage failed for good: what was being written is in doubt, and the node must stop. */
   readonly onStorageError: (error: unknown) => void;
 }
 
 interface StoreParts {
-  readonly storage: ApartStorage;
+  readonly storage: ValueSeparatingStorage;
   readonly directory: Directory;
   readonly cache: RecordCache;
   readonly quarantine: Quarantine;
   readonly stored: StoredRecords;
   readonly space: SpaceWatch;
-  readonly floor: Floor;
+  readonly floor: GcWatermark;
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
   /** The cluster document was found on the disk, so nothing that this node confirmed is missing. */
-  readonly hadDocument: boolean;
+  readonly hadConfig: boolean;
 }
 
 export type StoreRecords = Pick<
@@ -67,16 +67,16 @@ export type StoreRecords = Pick<
 
 /** The node's data directory, and everything through which it is read and written. */
 export class Store implements StoreParts {
-  readonly storage: ApartStorage;
+  readonly storage: ValueSeparatingStorage;
   readonly directory: Directory;
   readonly cache: RecordCache;
   readonly quarantine: Quarantine;
   readonly stored: StoredRecords;
   readonly space: SpaceWatch;
-  readonly floor: Floor;
+  readonly floor: GcWatermark;
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
-  readonly hadDocument: boolean;
+  readonly hadConfig: boolean;
 
   private constructor(parts: StoreParts) {
     this.storage = parts.storage;
@@ -88,18 +88,18 @@ export class Store implements StoreParts {
     this.floor = parts.floor;
     this.changeLog = parts.changeLog;
     this.commits = parts.commits;
-    this.hadDocument = parts.hadDocument;
+    this.hadConfig = parts.hadConfig;
   }
 
   /** @throws KvError `directory-refused`, `directory-damaged` */
   static async open(options: StoreOptions, given: StoreModules): Promise<Store> {
     const { current, telemetry } = given;
-    const storage = new ApartStorage(given.storage, {
+    const storage = new ValueSeparatingStorage(given.storage, {
       ...given,
       isFinal: () => isFinal(current.get(), FEATURES["values-apart"].since),
     });
     const modules = { ...given, storage };
-    const { directory, hadDocument } = await openDirectory(options, modules);
+    const { directory, hadConfig } = await openDirectory(options, modules);
     const cache = new RecordCache(options, modules);
     const quarantine = new Quarantine({ cache, telemetry });
     const stored = new StoredRecords({ ...modules, quarantine });
@@ -112,12 +112,12 @@ export class Store implements StoreParts {
         await directory.renew();
       },
     });
-    const floor = await Floor.open(storage);
+    const floor = await GcWatermark.open(storage);
     const changeLog = await ChangeLog.open(modules);
     const known = { cache, changeLog, floor, quarantine, space, stored };
     const commits = new CommitQueue(options, { ...modules, ...known, journal: directory });
     const parts = { ...known, storage, directory, commits };
-    return new Store({ ...parts, hadDocument });
+    return new Store({ ...parts, hadConfig });
   }
 
   /** Everything that reads and writes records. */
@@ -142,7 +142,7 @@ export class Store implements StoreParts {
   }
 
   /** Stores the document's entry. With a final one, the directory becomes final as well. */
-  putDocument(write: StorageWrite, { finality }: ClusterDocument): Promise<void> {
+  putDocument(write: StorageWrite, { finality }: ClusterConfig): Promise<void> {
     if (finality === undefined) return this.pledge(write);
     return this.directory.finalise([write], (writes) => this.pledge(...writes));
   }
@@ -156,15 +156,15 @@ export class Store implements StoreParts {
    * Commits what is queued. The directory can then prove a clean stop, unless a write failed: in that case nobody
    * knows what it holds, and the next start mints under a new actor.
    *
-   * @param lastMinted called after the last commit, because until then more may be minted, or turn out not to be
+   * @param lastAssigned called after the last commit, because until then more may be minted, or turn out not to be
    * stored; undefined: some version that this node minted may not be on its disk
    */
-  async close(lastMinted: () => Stamp | undefined): Promise<void> {
+  async close(lastAssigned: () => HlcTimestamp | undefined): Promise<void> {
     await this.space.stop();
-    const isWhole = await this.commits.close();
-    const last = lastMinted();
-    if (isWhole && last !== undefined) {
-      await this.directory.close(last, { hasRoom: !this.space.readOnly });
+    const isCleanClose = await this.commits.close();
+    const last = lastAssigned();
+    if (isCleanClose && last !== undefined) {
+      await this.directory.close(last, { hasCapacity: !this.space.readOnly });
     }
     await this.storage.idle();
   }
@@ -173,10 +173,16 @@ export class Store implements StoreParts {
 /** Opens the directory by the cluster document that it has, which becomes the current one. */
 async function openDirectory(
   { id, clusterId, acceptDataLoss }: StoreOptions,
-  { clock, rng, current, firstEntries, storage }: StoreModules & { readonly storage: ApartStorage },
-): Promise<Pick<StoreParts, "directory" | "hadDocument">> {
+  {
+    clock,
+    rng,
+    current,
+    firstEntries,
+    storage,
+  }: StoreModules & { readonly storage: ValueSeparatingStorage },
+): Promise<Pick<StoreParts, "directory" | "hadConfig">> {
   const first = current.get();
-  const known = await findDocument(id, first, storage);
+  const known = await findClusterConfig(id, first, storage);
   const { layout, finality } = known.document;
   // A change of the members moves keys as well, and the directory may still name their former placement.
   const isMoved = layout.epoch.number > FIRST_EPOCH_NUMBER;
@@ -193,7 +199,7 @@ async function openDirectory(
     },
   );
   // A directory that was made anew has forgotten its document.
-  const found = directory.isNew ? await findDocument(id, first, storage) : known;
+  const found = directory.isNew ? await findClusterConfig(id, first, storage) : known;
   current.set(found.document);
-  return { directory, hadDocument: found.isStored };
+  return { directory, hadConfig: found.isStored };
 }

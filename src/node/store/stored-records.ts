@@ -1,16 +1,16 @@
 import { assert } from "../../core/assert.ts";
-import type { Failure } from "../../core/answer.ts";
-import { LineBudget } from "../../core/bounds/line-budget.ts";
+import type { Failure } from "../../core/response.ts";
+import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { bucketOfRecordKey, keyHash } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { decodeOutlined } from "../../core/version/outlined.ts";
+import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { storageErrorKind } from "../../ports/storage.ts";
-import type { OutlineStorage } from "../../ports/storage.ts";
+import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Quarantine } from "./quarantine.ts";
-import type { KnownRecord, WholeRecord } from "./record-cache.ts";
+import type { KnownRecord, FullRecord } from "./record-cache.ts";
 
 /** Nothing certain. `record` is what was written since the damage was found. */
 interface QuarantinedRecord {
@@ -22,14 +22,14 @@ interface QuarantinedRecord {
 
 /** What a replica's disk says about a key. */
 export type Stored =
-  | WholeRecord
+  | FullRecord
   | QuarantinedRecord
   /** A record that only a newer version can read. It must not be changed. */
   | { readonly kind: "newer" }
   | { readonly kind: "failed"; readonly error: unknown };
 
 /** The same, read without the values that stand apart. */
-export type StoredOutline = Stored | KnownRecord;
+export type StoredMetadata = Stored | KnownRecord;
 
 /**
  * How often the same keys are read. A read that began before a repair ended may return the old damage, which would
@@ -51,7 +51,7 @@ type Read = (keys: readonly RecordKey[]) => Promise<readonly (Uint8Array | undef
 
 interface StoredRecordsModules {
   readonly clock: Clock;
-  readonly storage: OutlineStorage;
+  readonly storage: MetadataStorage;
   readonly quarantine: Quarantine;
   readonly telemetry: Telemetry;
 }
@@ -59,7 +59,7 @@ interface StoredRecordsModules {
 /** Reads records from the storage so that damage to one of them affects no other key. */
 export class StoredRecords {
   readonly #modules: StoredRecordsModules;
-  readonly #newerLines = new LineBudget({ perSecond: 0.1, burst: 1 });
+  readonly #newerLines = new LogRateLimiter({ perSecond: 0.1, burst: 1 });
 
   constructor(modules: StoredRecordsModules) {
     this.#modules = modules;
@@ -76,14 +76,14 @@ export class StoredRecords {
   }
 
   /** As `getMany`, but large records come as their outlines unless their keys are in `whole`. */
-  getOutlines(
+  getMetadata(
     keys: readonly RecordKey[],
     whole?: ReadonlySet<RecordKey>,
-  ): Promise<readonly StoredOutline[]> {
-    return this.#read(keys, (some) => this.#modules.storage.getOutlines(some, whole));
+  ): Promise<readonly StoredMetadata[]> {
+    return this.#read(keys, (some) => this.#modules.storage.getMetadata(some, whole));
   }
 
-  async #read(keys: readonly RecordKey[], read: Read): Promise<readonly StoredOutline[]> {
+  async #read(keys: readonly RecordKey[], read: Read): Promise<readonly StoredMetadata[]> {
     const { clock, quarantine, telemetry } = this.#modules;
     const begun = clock.now();
     let found: readonly Found[] = [];
@@ -118,7 +118,7 @@ export class StoredRecords {
     }
   }
 
-  #judge(key: RecordKey, found: Found): StoredOutline {
+  #judge(key: RecordKey, found: Found): StoredMetadata {
     const { quarantine } = this.#modules;
     if (found.kind === "failed") {
       if (storageErrorKind(found.error) !== "corruption") return found;
@@ -126,9 +126,9 @@ export class StoredRecords {
       return { kind: "quarantined", record: undefined };
     }
     const { bytes } = found;
-    const stored = bytes === undefined ? undefined : decodeOutlined(key, bytes);
+    const stored = bytes === undefined ? undefined : decodeMetadataRecord(key, bytes);
     if (stored?.kind === "newer") {
-      this.#tellNewer(key);
+      this.#reportNewer(key);
       return stored;
     }
     if (stored?.kind === "damaged") {
@@ -141,14 +141,14 @@ export class StoredRecords {
     }
     // Even if the bytes are right again, or gone, something newer may have been lost.
     const isQuarantined = quarantine.has(key);
-    if (stored?.isWhole === false) {
+    if (stored?.hasValues === false) {
       if (!isQuarantined) return { kind: "outlined", outline: stored };
       return { kind: "quarantined", record: undefined, isUnread: true };
     }
     return { kind: isQuarantined ? "quarantined" : "whole", record: stored?.record };
   }
 
-  #tellNewer(key: RecordKey): void {
+  #reportNewer(key: RecordKey): void {
     const { clock, telemetry } = this.#modules;
     const suppressed = this.#newerLines.take(clock.now());
     if (suppressed === undefined) return;

@@ -2,8 +2,8 @@ import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { isRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { valueKey } from "../../core/value-key.ts";
-import { areOutlined, decodeOutlined } from "../../core/version/outlined.ts";
-import type { OutlinedRecord } from "../../core/version/outlined.ts";
+import { isMetadataEntry, decodeMetadataRecord } from "../../core/version/metadata-record.ts";
+import type { MetadataRecord } from "../../core/version/metadata-record.ts";
 import { storageErrorKind } from "../../ports/storage.ts";
 import type { Storage } from "../../ports/storage.ts";
 
@@ -26,7 +26,7 @@ const ALL: Wanted = () => true;
 interface Outline {
   readonly at: number;
   readonly key: RecordKey;
-  readonly outlined: OutlinedRecord;
+  readonly outlined: MetadataRecord;
 }
 
 /** Puts whole records in the place of their outlines. */
@@ -58,7 +58,7 @@ export class ValueReader {
    * @returns the same with whole records; undefined for those that have been removed since
    */
   async join(keys: readonly Uint8Array[], found: Found, isWanted = ALL): Promise<Found> {
-    const outlines = outlinesAmong(keys, found).filter(({ key }) => isWanted(key));
+    const outlines = metadataAmong(keys, found).filter(({ key }) => isWanted(key));
     if (outlines.length === 0) return found;
     this.#expecting = READS_EXPECTING;
     const values = await this.#storage.getMany(outlines.map(({ key }) => valueKey(key)));
@@ -95,7 +95,7 @@ export class ValueReader {
     const found = await this.#storage.getMany([...keys, ...wanted.map(valueKey)]);
     const joined = found.slice(0, keys.length);
     const values = new Map(wanted.map((key, i) => [key, found[keys.length + i]]));
-    const outlines = outlinesAmong(keys, joined).filter(({ key }) => isWanted(key));
+    const outlines = metadataAmong(keys, joined).filter(({ key }) => isWanted(key));
     for (const { at, key, outlined } of outlines) {
       const value = values.get(key);
       joined[at] = value !== undefined && outlined.isOf(value) ? value : DAMAGED;
@@ -108,17 +108,17 @@ export class ValueReader {
 
 /** Size of the record that stands under a key, or that is outlined there. */
 export function recordBytesAt(key: Uint8Array, value: Uint8Array): number {
-  if (!areOutlined(value)) return value.length;
-  return outlinesAmong([key], [value])[0]?.outlined.recordBytes ?? value.length;
+  if (!isMetadataEntry(value)) return value.length;
+  return metadataAmong([key], [value])[0]?.outlined.recordBytes ?? value.length;
 }
 
 /** A damaged outline is left where it is: it is a damaged record, too. */
-function outlinesAmong(keys: readonly Uint8Array[], found: Found): readonly Outline[] {
+function metadataAmong(keys: readonly Uint8Array[], found: Found): readonly Outline[] {
   const outlines: Outline[] = [];
   for (const [at, value] of found.entries()) {
     const key = keys[at];
-    if (value === undefined || !areOutlined(value) || key === undefined) continue;
-    const outlined = isRecordKey(key) ? decodeOutlined(key, value) : undefined;
+    if (value === undefined || !isMetadataEntry(value) || key === undefined) continue;
+    const outlined = isRecordKey(key) ? decodeMetadataRecord(key, value) : undefined;
     if (isRecordKey(key) && outlined?.kind === "outlined") outlines.push({ at, key, outlined });
   }
   return outlines;

@@ -36,7 +36,7 @@ class Line {
       count += 1;
       this.bytes -= size;
       if (now > waiting.deadline) {
-        waiting.onAnswer({ kind: "refused", reason: "expired" });
+        waiting.onResponse({ kind: "refused", reason: "expired" });
         continue;
       }
       bytes += size;

@@ -1,20 +1,20 @@
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterDocument } from "../../core/layout/cluster-document.ts";
-import { obstacleOf, participants } from "../../core/plans/awaited.ts";
-import type { Awaited, MemberReport } from "../../core/plans/awaited.ts";
-import type { Documents } from "../document/documents.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { blockerOf, participants } from "../../core/plans/blockers.ts";
+import type { AwaitedMember, MemberReport } from "../../core/plans/blockers.ts";
+import type { ConfigManager } from "../cluster-config/config-manager.ts";
 import type { ConfigurationPropagation } from "../membership/configuration-propagation.ts";
 import type { Membership } from "../membership/membership.ts";
 
 interface StageModules {
   readonly self: NodeId;
-  readonly documents: Pick<Documents, "current" | "isBehind">;
+  readonly documents: Pick<ConfigManager, "current" | "isBehind">;
   /** This node's own. */
   readonly holdings: {
     readonly isTransferring: boolean;
-    readonly resync: { readonly isWholeEverywhere: boolean };
+    readonly resync: { readonly isFullyInSync: boolean };
   };
-  readonly membership: Pick<Membership, "answerOf"> & {
+  readonly membership: Pick<Membership, "responseOf"> & {
     readonly propagation: Pick<ConfigurationPropagation, "checkInEffect">;
   };
 }
@@ -22,20 +22,18 @@ interface StageModules {
 /** The present stage of the transfer that is under way, as far as this node can see it. */
 export class Stage {
   readonly #modules: StageModules;
-  #last:
-    | { readonly document: ClusterDocument; readonly participants: readonly NodeId[] }
-    | undefined;
+  #last: { readonly document: ClusterConfig; readonly participants: readonly NodeId[] } | undefined;
 
   constructor(modules: StageModules) {
     this.#modules = modules;
   }
 
   /** Whom it waits for; nobody while no transfer is under way. */
-  get awaited(): readonly Awaited[] {
+  get awaited(): readonly AwaitedMember[] {
     const document = this.#modules.documents.current;
     if (document.layout.transfer === undefined) return [];
     return this.#participants(document).flatMap((node) => {
-      const why = obstacleOf(document, this.#reportOf(node));
+      const why = blockerOf(document, this.#reportOf(node));
       return why === undefined ? [] : [{ node, why }];
     });
   }
@@ -50,15 +48,15 @@ export class Stage {
 
   #reportOf(node: NodeId): MemberReport | undefined {
     const { documents, holdings, membership, self } = this.#modules;
-    if (node !== self) return membership.answerOf(node);
+    if (node !== self) return membership.responseOf(node);
     return {
       documentVersion: documents.current.version,
-      resynchronising: !holdings.resync.isWholeEverywhere,
+      resynchronising: !holdings.resync.isFullyInSync,
       transferring: holdings.isTransferring,
     };
   }
 
-  #participants(document: ClusterDocument): readonly NodeId[] {
+  #participants(document: ClusterConfig): readonly NodeId[] {
     if (this.#last?.document !== document) {
       this.#last = { document, participants: participants(document) };
     }

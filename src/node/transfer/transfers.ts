@@ -4,11 +4,11 @@ import type { AdvanceChange } from "../../core/layout/member-change.ts";
 import { nextToRetire, stays } from "../../core/layout/voters.ts";
 import type { RetireChange } from "../../core/layout/voters.ts";
 import type { RememberedDirectory } from "../../core/messages/heartbeat.ts";
-import { idsOf } from "../../core/resync/memory.ts";
+import { idsOf } from "../../core/resync/directory-history.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { DocumentChanges } from "../document/document-changes.ts";
-import type { Documents } from "../document/documents.ts";
+import type { ConfigChanges } from "../cluster-config/config-changes.ts";
+import type { ConfigManager } from "../cluster-config/config-manager.ts";
 import { Pauses } from "../pauses.ts";
 import type { Stage } from "./stage.ts";
 
@@ -22,8 +22,8 @@ const PATIENCE_MS = 15_000;
 
 interface TransfersModules {
   readonly clock: Clock;
-  readonly changes: Pick<DocumentChanges, "inOrder" | "isSequencer">;
-  readonly documents: Pick<Documents, "current">;
+  readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
+  readonly documents: Pick<ConfigManager, "current">;
   /** The member answers, or is this one. */
   readonly isThere: (member: NodeId) => boolean;
   /** What this node remembers of a member's directory. */
@@ -31,7 +31,7 @@ interface TransfersModules {
   readonly stage: Pick<Stage, "checkDone">;
   readonly telemetry: Telemetry;
   /** Has this node see what it has to copy or to drop. */
-  readonly wakeHoldings: () => void;
+  readonly wakeOwnership: () => void;
 }
 
 /**
@@ -73,7 +73,7 @@ export class Transfers {
       await this.#pauses.pause(LOOK_MS);
       if (this.#pauses.ended || this.#modules.documents.current.layout.transfer === undefined)
         continue;
-      this.#modules.wakeHoldings();
+      this.#modules.wakeOwnership();
       this.wake();
     }
   }

@@ -4,9 +4,9 @@ import { Cluster } from "./cluster/cluster.tsx";
 import { Frame } from "./frame/frame.tsx";
 import { Health } from "./health/health.tsx";
 import { Keys } from "./keys/keys.tsx";
-import { followNodes } from "./node/nodes.ts";
+import { pollNodes } from "./node/nodes.ts";
 
-followNodes();
+pollNodes();
 const page = document.getElementById("page");
 if (page === null) throw new Error("the page has no place for the console");
 page.textContent = "";

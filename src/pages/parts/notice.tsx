@@ -1,7 +1,7 @@
 import "./notice.css";
 import type { ComponentChildren } from "preact";
 import type { Tone } from "./badge.tsx";
-import { Refusal } from "./ask.ts";
+import { Refusal } from "./request.ts";
 
 /** Something to read before anything else. Screen readers say at once what is bad. */
 export function Notice({ tone, children }: { tone: Tone; children: ComponentChildren }) {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Introduction } from "../../../src/core/releases/features.ts";
-import type { Finality } from "../../../src/core/layout/cluster-document.ts";
+import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";
 import {
   ask,
@@ -114,7 +114,7 @@ test("a final cluster and release 0.1.0: neither connects to the other, and both
 
 test("once the upgrade is final, open connections to earlier releases end", async () => {
   const { members, one, two } = await pair();
-  let finality: Finality | undefined;
+  let finality: Finalisation | undefined;
   await using old = await openPeer(one, members);
   await using present = await openPeer(two, members, {
     introduction: () => said("0.2.0"),

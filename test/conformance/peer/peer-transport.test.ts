@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
-import { NOT_IN_FLIGHT } from "../../../src/core/bounds/in-flight.ts";
+import { NOT_IN_FLIGHT } from "../../../src/core/limits/in-flight.ts";
 import { payloadBytesMax } from "../../../src/core/messages/request.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";

@@ -4,10 +4,10 @@ import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import type { Introduction } from "../../../src/core/releases/features.ts";
 import type { ClusterId, NodeId } from "../../../src/core/ids.ts";
 import { parseClusterId, parseNodeId } from "../../../src/core/ids.ts";
-import type { Finality } from "../../../src/core/layout/cluster-document.ts";
+import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "../../../src/core/layout/layout.ts";
 import type { Member } from "../../../src/core/layout/layout.ts";
-import { refusalOfPeer } from "../../../src/core/membership/refused-peer.ts";
+import { refusalOfPeer } from "../../../src/core/membership/peer-rejection.ts";
 import { payloadBytesMax } from "../../../src/core/messages/request.ts";
 import type { Reply, RequestHandler } from "../../../src/ports/transport.ts";
 import type { Certificates } from "../../../src/node/io/certificates.ts";
@@ -59,7 +59,7 @@ type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
   /** What it says of its program; release 0.1.0 says nothing. */
   readonly introduction?: () => Introduction;
   /** Whether its cluster is final; it follows a change at the next `reach`. */
-  readonly finality?: () => Finality | undefined;
+  readonly finality?: () => Finalisation | undefined;
 };
 
 export interface OpenPeer extends AsyncDisposable {

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { contentsOf } from "../../../src/client/answers/reading.ts";
+import { contentsOf } from "../../../src/client/responses/reading.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import type { BucketGiven } from "../../../src/client/client.ts";
 import { Interrupted } from "../../../src/cli/exit-code.ts";

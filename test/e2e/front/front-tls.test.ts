@@ -7,7 +7,7 @@ import { describeFronts } from "../../support/front/fronts.ts";
 import { NODE_NAMES, tlsEdits } from "../../support/front/tls-edits.ts";
 import { send } from "../../support/http/raw-http.ts";
 import { needs } from "../../support/needs.ts";
-import { Authority } from "../../support/processes/authority.ts";
+import { Authority } from "../../support/processes/certificate-authority.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 

@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { expect, test } from "vitest";
-import { Authority } from "../../support/processes/authority.ts";
+import { Authority } from "../../support/processes/certificate-authority.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
 import { needs } from "../../support/needs.ts";

@@ -47,7 +47,7 @@ export interface Deployment extends AsyncDisposable {
   /** What restarts have run; undefined: the present release. */
   readonly releases: DrawnReleases | undefined;
   /** Whether no member joins any more, and all nodes are ready, see each other and lack nothing, within a time limit. */
-  isWhole(opts?: { readonly withinMs?: number }): Promise<boolean>;
+  isHealthy(opts?: { readonly withinMs?: number }): Promise<boolean>;
 }
 
 export async function deploy(options: RunOptions, needs: ReadonlySet<Need>): Promise<Deployment> {
@@ -130,7 +130,7 @@ async function open(
       }
       if (options.through === "nodes") asked.push(...endpoints.slice(members.length));
     },
-    isWhole: (opts?: { withinMs?: number }) => isWhole(nodes, endpoints, opts),
+    isHealthy: (opts?: { withinMs?: number }) => isHealthy(nodes, endpoints, opts),
   };
   if (options.through === "nodes") return { ...own, asked };
   const [one = "", two = "", three = ""] = nodes.map(({ url }) => new URL(url).host);
@@ -161,7 +161,7 @@ async function openLinks(
   return proxies;
 }
 
-async function isWhole(
+async function isHealthy(
   nodes: readonly ClusterNode[],
   endpoints: readonly Endpoint[],
   { withinMs = WHOLE_MS_MAX }: { withinMs?: number } = {},

@@ -6,15 +6,15 @@ import { checkersFor } from "../../../src/checker/checkers-for.ts";
 import { findingFields } from "../../../src/checker/lines/finding-fields.ts";
 import { parseHistory } from "../../../src/checker/lines/history-lines.ts";
 import type { AnyOperation, Finding, History, Verdict } from "../../../src/checker/history.ts";
-import { liveness } from "../../../src/checker/promises/liveness.ts";
-import { processHealth } from "../../../src/checker/promises/process-health.ts";
-import type { NodeEvents } from "../../../src/checker/promises/process-health.ts";
+import { liveness } from "../../../src/checker/guarantees/liveness.ts";
+import { processHealth } from "../../../src/checker/guarantees/process-health.ts";
+import type { NodeEvents } from "../../../src/checker/guarantees/process-health.ts";
 import { FAULTS_FILE, HISTORY_FILE, REPLICAS_FILE, RESULTS_FILE } from "./recorder.ts";
 import type { FaultSpan } from "./recorder.ts";
 import { commandOf, nameOf, nodesOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
 import { TIMEOUT_MS } from "./run.ts";
-import type { FollowedRun } from "../workload/follower.ts";
+import type { FollowedRun } from "../workload/subscriber.ts";
 import type { RanRun, RecordedExit } from "./run.ts";
 
 const RESULTS_FORMAT = 2;
@@ -62,7 +62,7 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
     ...checkAll(history, checkersFor(history)),
     recovery(facts),
     liveness(operationsOf(history), {
-      answerBound: ANSWER_NS_MAX,
+      responseLimit: ANSWER_NS_MAX,
       calm: facts.calm === null ? [] : [facts.calm],
       excused: ["condition-unmet"],
     }),

@@ -7,7 +7,7 @@ import type { Layout } from "../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey, recordKey } from "../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../src/core/record-key.ts";
 import { valueKey } from "../../../src/core/value-key.ts";
-import { areOutlined } from "../../../src/core/version/outlined.ts";
+import { isMetadataEntry } from "../../../src/core/version/metadata-record.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
@@ -49,7 +49,7 @@ export async function dumpReplica(
       const list = layout.preferenceList(partitionOfRecordKey(address), n);
       if (!list.some((id) => id === node)) continue;
       const stored = await level.get(address);
-      const isApart = stored !== undefined && areOutlined(stored);
+      const isApart = stored !== undefined && isMetadataEntry(stored);
       const bytes = isApart ? await level.get(valueKey(address)) : stored;
       records.set(key, bytes === undefined ? ABSENT : recordOf(key, { address, bytes }));
     }

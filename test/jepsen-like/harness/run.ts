@@ -4,15 +4,15 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { replicaLines } from "../../../src/checker/lines/history-lines.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
-import { firstClusterDocument } from "../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { Layout } from "../../../src/core/layout/layout.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import type { Calm } from "../../../src/checker/promises/liveness.ts";
+import type { QuiescentPeriod } from "../../../src/checker/guarantees/liveness.ts";
 import { Etags } from "../../support/etags.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
-import { Follower } from "../workload/follower.ts";
-import type { FollowedRun } from "../workload/follower.ts";
+import { Follower } from "../workload/subscriber.ts";
+import type { FollowedRun } from "../workload/subscriber.ts";
 import { createBucket, SIBLINGS, WORKLOADS } from "../workload/workloads.ts";
 import { deploy } from "./deployment.ts";
 import type { Deployment } from "./deployment.ts";
@@ -50,7 +50,7 @@ export interface RanRun {
   /** Whether the cluster came back by itself once nothing was broken any more. */
   readonly recovered: boolean;
   /** The span after mending in which the clients still worked; null: the cluster did not recover. */
-  readonly calm: Calm | null;
+  readonly calm: QuiescentPeriod | null;
   readonly exits: readonly RecordedExit[];
   /** Keys that could not be read through every node in the end, with the last error. */
   readonly unread: readonly string[];
@@ -112,7 +112,7 @@ export async function runOnce(
   const nemesis = new Nemesis(faultsNamed(options.faults), context, recorder);
   const joined = joinLater(deployment, options);
   let recovered = false;
-  let calm: Calm | null = null;
+  let calm: QuiescentPeriod | null = null;
   try {
     await sleep(options.time * 1_000);
     await nemesis.stop();
@@ -200,7 +200,7 @@ async function mend(deployment: Deployment): Promise<boolean> {
     node.resume();
     if (!node.running) await node.restart();
   }
-  return deployment.isWhole();
+  return deployment.isHealthy();
 }
 
 /** Dumps what the databases hold of every key; the nodes must be down. */
@@ -227,7 +227,7 @@ async function dumpAll(
 /** The nodes that hold a key follow from the ids of the nodes alone. */
 function layoutOf(nodes: Deployment["nodes"]): Layout {
   const peers = nodes.map(({ id, url }) => `${id}=${new URL(url).host}`).join(",");
-  return firstClusterDocument(parsePeers(peers)).layout;
+  return firstClusterConfig(parsePeers(peers)).layout;
 }
 
 function writeLines(file: string, lines: readonly string[]): void {

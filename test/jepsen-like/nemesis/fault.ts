@@ -20,7 +20,7 @@ export interface FaultContext {
   /** W of the bucket: W − 1 disks may be lost, one after the other. */
   readonly w: number;
   /** Waits, for at most `withinMs`, until no node lacks anything that it once acknowledged. @returns whether it came. */
-  readonly isWhole: (opts?: { readonly withinMs?: number }) => Promise<boolean>;
+  readonly isHealthy: (opts?: { readonly withinMs?: number }) => Promise<boolean>;
   /** Has every record on every disk checked, and waits until the damaged ones are repaired. */
   readonly isSound: () => Promise<boolean>;
 }

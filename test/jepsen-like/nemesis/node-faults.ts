@@ -84,7 +84,7 @@ async function onALostDisk(
 ): Promise<ActiveFault> {
   const [node] = someNodes(context, "one");
   if (node === undefined || context.w < 2) return { what: `${what}: W is too small`, end() {} };
-  if (!(await context.isWhole({ withinMs: WHOLE_MS_MAX })))
+  if (!(await context.isHealthy({ withinMs: WHOLE_MS_MAX })))
     return { what: `${what}: nobody, not all are whole`, end() {} };
   await node.kill();
   await lose(node.data);
@@ -92,7 +92,7 @@ async function onALostDisk(
     what: `${what}: ${node.id}`,
     down: [node],
     end() {},
-    recovered: () => context.isWhole(),
+    recovered: () => context.isHealthy(),
   };
 }
 
@@ -101,12 +101,12 @@ async function onALostDisk(
  * come upon a block that it cannot read, or end the process over keys that are out of order, when it compacts their
  * table much later. That would count as a second lost disk if another fault had struck meanwhile.
  */
-async function mendRot({ isWhole, isSound }: FaultContext, node: ClusterNode): Promise<void> {
+async function mendRot({ isHealthy, isSound }: FaultContext, node: ClusterNode): Promise<void> {
   for (const salvage of ["false", "true"]) {
     await node.stop();
     node.start({ env: { KV_SALVAGE: salvage } });
     await using _supervisor = new Supervisor(node);
-    await isWhole();
+    await isHealthy();
     node.mayEnd = salvage === "false" || !(await isSound());
   }
 }

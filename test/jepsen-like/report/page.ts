@@ -1,5 +1,5 @@
 import type { Finding } from "../../../src/checker/history.ts";
-import { documentOf, escapeMarkup, paragraph, table } from "../../support/markup.ts";
+import { clusterConfigOf, escapeMarkup, paragraph, table } from "../../support/markup.ts";
 import type { Judged } from "../harness/judge.ts";
 import { evidence, STYLE } from "./evidence.ts";
 
@@ -14,7 +14,7 @@ export function reportPage(judged: Judged): string {
   const { name, verdict, command, commit, counts, neverSeen } = results;
   const broken = new Set(namesOf(findings));
   const others = anomalies.filter(({ checker }) => !broken.has(checker));
-  return documentOf(`${name}: ${WORDS[verdict]}`, [
+  return clusterConfigOf(`${name}: ${WORDS[verdict]}`, [
     STYLE,
     `<pre>${escapeMarkup(command)}</pre>`,
     paragraph(`${counts.ok} ok, ${counts.fail} fail, ${counts.info} info; commit ${commit}`),

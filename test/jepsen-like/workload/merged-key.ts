@@ -1,6 +1,6 @@
 import { KvError, hasCode } from "../../../src/client/client.ts";
 import type { KvClient, SiblingContent } from "../../../src/client/client.ts";
-import { contentsOf } from "../../../src/client/answers/reading.ts";
+import { contentsOf } from "../../../src/client/responses/reading.ts";
 import type { CollectionOperation } from "../../../src/checker/collection-operation.ts";
 import type { SessionModules, SessionOptions } from "./session.ts";
 

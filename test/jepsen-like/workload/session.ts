@@ -99,7 +99,7 @@ export class Session {
       const ifAbsent = condition !== undefined && seen?.etag === undefined;
       const options = { ...this.#writeOptions(version, seen), ifAbsent };
       const { etag, context } = await client.put(key, value, options);
-      return { version, stamp: stampOf(etag), context };
+      return { version, stamp: timestampOf(etag), context };
     });
     return told !== undefined;
   }
@@ -115,7 +115,7 @@ export class Session {
     const plan = { kind: "delete", key, version, context: seen?.context, condition } as const;
     const told = await this.#record(plan, async (client) => {
       const { etag, context } = await client.delete(key, this.#writeOptions(writeId, seen));
-      return { version, stamp: stampOf(etag), context };
+      return { version, stamp: timestampOf(etag), context };
     });
     return told !== undefined;
   }
@@ -218,7 +218,7 @@ export function deletedBy(writeId: string): string {
 }
 
 /** An ETag begins with the stamp of the version. */
-function stampOf(etag: string | undefined): number | undefined {
+function timestampOf(etag: string | undefined): number | undefined {
   const text = /^"([0-9a-z]+)-/.exec(etag ?? "")?.[1];
   return text === undefined ? undefined : Number.parseInt(text, 36);
 }
@@ -227,7 +227,7 @@ function toldOf(reading: Reading): Told {
   switch (reading.kind) {
     case "value": {
       const { value, etag } = reading;
-      return { version: versionOf(value), stamp: stampOf(etag), etag };
+      return { version: versionOf(value), stamp: timestampOf(etag), etag };
     }
     case "absent":
       return { version: reading.writeId && deletedBy(reading.writeId) };
@@ -242,7 +242,7 @@ function siblingsOf(reading: Reading): Told {
     case "absent":
       return { context, siblings: [] };
     case "value": {
-      const stamp = stampOf(reading.etag) ?? 0;
+      const stamp = timestampOf(reading.etag) ?? 0;
       const version = versionOf(reading.value);
       return { context, siblings: [seen(version, { stamp, writeId: reading.writeId ?? "" })] };
     }

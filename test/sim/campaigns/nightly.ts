@@ -4,7 +4,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import type { ChunkReport, ReportedFailure } from "./chunk-report.ts";
-import { belowFloors } from "../states/floors.ts";
+import { belowFloors } from "../states/gc-watermarks.ts";
 import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
 
 /** Seeds per process: few enough that a crash costs little, many enough for the process to warm up. */

@@ -2,7 +2,7 @@ import type { Causality, Operation, Present, SeenSibling } from "../../../src/ch
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
-import { msOfStamp, STAMPS_PER_MS } from "../../../src/core/hlc.ts";
+import { msOfTimestamp, TIMESTAMPS_PER_MS } from "../../../src/core/hlc.ts";
 import { parseKey, parseWriteId } from "../../../src/core/ids.ts";
 import { dotText } from "../../../src/core/version/dot.ts";
 import { etagOf } from "../../../src/core/version/etag.ts";
@@ -205,7 +205,7 @@ function written({ kind, writeId, value }: Plan): Pick<Version, "writeId" | "con
 
 /** Only a learned stamp lifts a new one far above the wall clock of its coordinator. */
 function noteSkew({ sometimes }: World, stamp: number | undefined, wallMs: number): void {
-  if (stamp !== undefined && stamp > (wallMs + LEARNED_AHEAD_MS) * STAMPS_PER_MS) {
+  if (stamp !== undefined && stamp > (wallMs + LEARNED_AHEAD_MS) * TIMESTAMPS_PER_MS) {
     sometimes.note("a write learned a stamp above its own clock");
   }
 }
@@ -274,7 +274,8 @@ async function perform(
   const { stamp } = version;
   // Where clocks are judged, a time to live does not begin with a stamp that is too far ahead.
   const ttlSeconds = isGuarded(scenario) ? undefined : plan.ttlSeconds;
-  const expiresAt = ttlSeconds === undefined ? undefined : msOfStamp(stamp) + ttlSeconds * 1_000;
+  const expiresAt =
+    ttlSeconds === undefined ? undefined : msOfTimestamp(stamp) + ttlSeconds * 1_000;
   return {
     identity: identityOf(write),
     stamp,

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import type { Operation } from "../../../src/checker/history.ts";
-import { learnsFrom } from "../../../src/checker/indexed/version-history.ts";
+import { queriesFrom } from "../../../src/checker/indexed/version-history.ts";
 import { weakestR } from "./weakest-r.ts";
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
-const assumed = (n: number, r: number, w: number): number => learnsFrom({ n, r, w } as Operation);
+const assumed = (n: number, r: number, w: number): number => queriesFrom({ n, r, w } as Operation);
 
 test.for(upTo(7))("of N = %i, checkers assume exactly what holds under every greater R", (n) => {
   for (const r of upTo(n)) {

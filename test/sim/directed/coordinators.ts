@@ -1,5 +1,5 @@
-import { insist, openWithVoters } from "./documents.ts";
-import { deleteAndForget, expectGone, SOON } from "./forgetting.ts";
+import { insist, openWithVoters } from "./cluster-config.ts";
+import { deleteAndForget, expectGone, SOON } from "./tombstone-gc.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 

@@ -1,5 +1,5 @@
 import type { NodeId } from "../../../src/core/ids.ts";
-import type { DocumentRequest } from "../../../src/core/messages/document.ts";
+import type { ConfigRequest } from "../../../src/core/messages/cluster-config.ts";
 import { decodeRequest } from "../../../src/core/messages/request.ts";
 import type { PeerRequest } from "../../../src/core/messages/request.ts";
 import type { Arrival, Message } from "../../../src/testing/in-process-network.ts";
@@ -8,7 +8,7 @@ import type { Arrival, Message } from "../../../src/testing/in-process-network.t
 export interface Which {
   readonly kind: PeerRequest["kind"] | readonly PeerRequest["kind"][];
   /** For those about the cluster document: the step that they take. */
-  readonly ask?: DocumentRequest["ask"];
+  readonly ask?: ConfigRequest["ask"];
   readonly leg?: "request" | "answer";
   /** The sender; of an answer, the node that was asked. */
   readonly from?: NodeId | readonly NodeId[];

@@ -1,4 +1,4 @@
-import { rescue } from "../../../src/node/resync/rescue.ts";
+import { salvageDatabase } from "../../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import { addressOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
@@ -18,7 +18,7 @@ async function putWithoutC(stage: Stage, value: string): Promise<void> {
 async function expectCopied(stage: Stage, value: string): Promise<void> {
   const { cluster, a, b, c, key } = stage;
   await cluster.connected();
-  await stage.until(() => a.isWhole, "It is copied from both others.");
+  await stage.until(() => a.isInSync, "It is copied from both others.");
   cluster.cut([b], [a, c]);
   stage.expect(valueIn(await cluster.run(stage.get(c, key))) === value, "A has it again.");
   cluster.heal([b], [a, c]);
@@ -46,7 +46,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       stage.expect(told.outcome !== "ok", "Of those who answer nobody has to know of 2.");
       cluster.heal([b], [a, c]);
       await cluster.connected();
-      await stage.until(() => a.isWhole, "Everybody is there, so A becomes whole by itself.");
+      await stage.until(() => a.isInSync, "Everybody is there, so A becomes whole by itself.");
       stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "2 is found.");
       return stage.end();
     },
@@ -100,7 +100,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       damaged.rot(addressOf(key), new Uint8Array(50));
       a.disk = new MemoryDisk();
       const [from, to] = [await damaged.open(), await a.disk.open()];
-      const { damaged: lost } = await cluster.run(rescue({ from, to }));
+      const { damaged: lost } = await cluster.run(salvageDatabase({ from, to }));
       stage.expect(lost === 1, "The record of the write is beyond rescue.");
       await Promise.all([from.close(), to.close()]);
       await cluster.run(a.start());
@@ -156,7 +156,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       cluster.network.heal(c.id, a.id);
       cluster.heal([b], [a, c]);
       await cluster.connected();
-      await stage.until(() => a.isWhole, "It is copied from both others.");
+      await stage.until(() => a.isInSync, "It is copied from both others.");
       stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "2", "2 is found.");
       return stage.end();
     },

@@ -2,7 +2,7 @@ import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { NO_PLAN } from "../../../src/core/layout/plan.ts";
 import type { PlanChange } from "../../../src/core/layout/plan.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
-import { openWithVoters } from "./documents.ts";
+import { openWithVoters } from "./cluster-config.ts";
 import type { Schedule } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
 

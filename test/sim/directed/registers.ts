@@ -63,7 +63,7 @@ export const REGISTERS: readonly Schedule[] = [
         const { cluster, a, b, c } = stage;
         c.losePower();
         await cluster.run(c.start());
-        await stage.until(() => a.sees(c) && b.sees(c) && c.isWhole, "C is back.");
+        await stage.until(() => a.sees(c) && b.sees(c) && c.isInSync, "C is back.");
         await stage.advance(2_500);
       }),
   },

@@ -1,9 +1,9 @@
 import { CLOCKS } from "./clocks.ts";
 import { COORDINATORS } from "./coordinators.ts";
 import { CRASHES } from "./crashes.ts";
-import { DOCUMENTS } from "./documents.ts";
-import { FOLLOWERS } from "./followers.ts";
-import { FORGETTING } from "./forgetting.ts";
+import { DOCUMENTS } from "./cluster-config.ts";
+import { FOLLOWERS } from "./subscribers.ts";
+import { FORGETTING } from "./tombstone-gc.ts";
 import { LATE } from "./late.ts";
 import { LAYOUTS } from "./layouts.ts";
 import { LOST_DIRECTORIES } from "./lost-directories.ts";

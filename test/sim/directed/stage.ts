@@ -29,7 +29,7 @@ import { seenSibling } from "../clients/attempt.ts";
 import { identityOf, isKnown } from "../../support/identity.ts";
 import { Hold } from "./hold.ts";
 import type { Which } from "./hold.ts";
-import { wholeBytes } from "../../support/virtual/whole-bytes.ts";
+import { fullBytes } from "../../support/virtual/full-bytes.ts";
 
 /** Longer than any operation may take: what has not happened by then never will. */
 const REST_MS = 10_000;
@@ -262,7 +262,7 @@ export class Stage {
       for (const key of this.#keys) {
         if (!this.cluster.holders(key).includes(node.id)) continue;
         const state =
-          this.cluster.forgotten.state(addressOf(key), wholeBytes(node.disk, addressOf(key))) ??
+          this.cluster.forgotten.state(addressOf(key), fullBytes(node.disk, addressOf(key))) ??
           STATES[this.#bucket.mode](node, key);
         if (state !== undefined) records.set(key, state);
       }

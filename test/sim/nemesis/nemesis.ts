@@ -239,7 +239,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: Strike) => void>> = {
   },
   wipe({ world, machine }) {
     if (machine.isCoordinator || !mayLoseADisk(world, { others: "being copied" })) return;
-    if (world.now.members.some((it) => !it.isWhole)) world.sometimes.note("two disks were lost");
+    if (world.now.members.some((it) => !it.isInSync)) world.sometimes.note("two disks were lost");
     machine.kill();
     machine.disk = new MemoryDisk();
     world.sometimes.note("a disk was wiped");
@@ -279,8 +279,8 @@ export function mayLoseADisk(
   if (w < 2 || weakShare > 0 || faults.includes("bit-rot") || faults.includes("swap")) return false;
   // With all that vote, what they have decided is lost: a member counts again once it has its vote back.
   const { voters } = now.document;
-  const isBack = ({ disk, id, isReady, isWhole }: SupervisedMachine): boolean =>
-    isReady && isWhole && (voters === undefined || voters.get(id) === directoryIdOn(disk));
+  const isBack = ({ disk, id, isReady, isInSync }: SupervisedMachine): boolean =>
+    isReady && isInSync && (voters === undefined || voters.get(id) === directoryIdOn(disk));
   const lost = now.members.filter((member) => !isBack(member)).length;
   return (
     lost === 0 || (others === "being copied" && scenario.joiners === undefined && lost < w - 1)

@@ -1,11 +1,11 @@
-import type { AskedChange } from "../../../src/checker/document-history.ts";
+import type { RequestedChange } from "../../../src/checker/config-history.ts";
 import { DEFAULT_BUCKET, majority, VALUE_BYTES_MAX } from "../../../src/core/buckets/bucket.ts";
 import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { parseBucketName } from "../../../src/core/ids.ts";
 import type { BucketChange } from "../../../src/core/layout/bucket-change.ts";
-import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
-import { CHANGE_MS_MAX } from "../../../src/node/document/document-changes.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { changesSizes, hasUsualExpiry, losesDisks, pickOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
@@ -34,7 +34,7 @@ const LAST_MS_MAX = 120_000;
 type Given = Partial<BucketProperties>;
 
 /** How one attempt at a change ended. */
-interface Told extends Pick<AskedChange, "outcome" | "document"> {
+interface Told extends Pick<RequestedChange, "outcome" | "document"> {
   readonly code?: string;
   /** Who was asked. */
   readonly by?: SupervisedMachine | undefined;
@@ -47,7 +47,7 @@ const NOTHING_TOLD: Told = { outcome: "unknown", document: undefined };
  * moment, R + W > N holds for it and every W that a write may have had before.
  */
 export class BucketOwner {
-  readonly asked: AskedChange[] = [];
+  readonly asked: RequestedChange[] = [];
   readonly #world: World;
   readonly #rng: SeededRng;
   /** R of the bucket in use, as the last answer says. */
@@ -132,7 +132,7 @@ export class BucketOwner {
     // It is in the history from its beginning: the run may end before an answer comes.
     const at = this.asked.push({ change, call, ...NOTHING_TOLD }) - 1;
     const late = this.#world.pause(ANSWER_MS_MAX).then(() => NOTHING_TOLD);
-    const told = await Promise.race([answerTo(node.change(change)), late]);
+    const told = await Promise.race([responseTo(node.change(change)), late]);
     const { outcome, document } = told;
     this.#world.sometimes.note(`a change of a bucket: ${told.code ?? outcome}`);
     this.asked[at] = { change, call, outcome, document };
@@ -214,7 +214,7 @@ function isInUse(change: BucketChange): change is BucketChange & { readonly kind
   return change.kind === "put" && change.name === DEFAULT_BUCKET;
 }
 
-async function answerTo(change: Promise<ClusterDocument>): Promise<Told> {
+async function responseTo(change: Promise<ClusterConfig>): Promise<Told> {
   try {
     return { outcome: "ok", document: await change };
   } catch (error) {

@@ -1,7 +1,7 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { parseZone } from "../../../src/core/ids.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
-import type { DocumentChange } from "../../../src/core/layout/document-change.ts";
+import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import type { Member } from "../../../src/core/layout/layout.ts";
 import { NO_PLAN } from "../../../src/core/layout/plan.ts";
 import type { Adjustment, PlanChange } from "../../../src/core/layout/plan.ts";
@@ -24,10 +24,10 @@ const WEIGHT_MAX = 3;
 const REPLICAS_LEAST = 2;
 
 /** What an operator asks for next: one node more or less or, where a majority decides, a whole plan. */
-export function drawMove(world: World, rng: SeededRng): DocumentChange | undefined {
+export function drawMove(world: World, rng: SeededRng): ConfigChange | undefined {
   const { layout, voters } = world.now.document;
   const isBack = layout.transfer !== undefined && rng.fraction() < TAKEN_BACK_SHARE;
-  if (voters === undefined) return isBack ? takenBack(world) : drawStep(world, rng);
+  if (voters === undefined) return isBack ? planCancelled(world) : drawStep(world, rng);
   if (isBack) return { kind: "take-back" };
   const isFree = layout.transfer === undefined || rng.fraction() < ADDED_SHARE;
   return isFree ? drawPlan(world, rng) : undefined;
@@ -38,7 +38,7 @@ export function withoutDead({ machines, now }: World, dead: readonly NodeId[]): 
   return { ...NO_PLAN, dead, join: strangersTo(now.members, machines).flatMap(memberOf) };
 }
 
-function drawStep(world: World, rng: SeededRng): DocumentChange | undefined {
+function drawStep(world: World, rng: SeededRng): ConfigChange | undefined {
   const { machines, now, scenario } = world;
   const joining = any(rng, strangersTo(now.members, machines));
   const leaving = now.members.length > scenario.n ? any(rng, now.members) : undefined;
@@ -49,7 +49,7 @@ function drawStep(world: World, rng: SeededRng): DocumentChange | undefined {
   return any(rng, changes);
 }
 
-function takenBack({ now }: World): DocumentChange | undefined {
+function planCancelled({ now }: World): ConfigChange | undefined {
   const { layout } = now.document;
   const to = layout.transfer?.to ?? [];
   const joining = to.find(({ id }) => !layout.isFullMember(id));

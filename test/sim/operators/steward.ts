@@ -1,8 +1,8 @@
 import { KvError } from "../../../src/core/errors.ts";
-import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
-import { changeJson } from "../../../src/core/layout/document-change.ts";
-import type { DocumentChange } from "../../../src/core/layout/document-change.ts";
-import { CHANGE_MS_MAX } from "../../../src/node/document/document-changes.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+import { changeJson } from "../../../src/core/layout/config-change.ts";
+import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
+import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { mayLoseADisk } from "../nemesis/nemesis.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
@@ -32,7 +32,7 @@ export class Steward {
   #waitsUntil = 0;
   #mayChangeUntil = 0;
   /** The newest document at the last moment when a node took requests. */
-  #seen: ClusterDocument;
+  #seen: ClusterConfig;
 
   constructor(world: World) {
     this.#world = world;
@@ -129,7 +129,7 @@ export class Steward {
     );
   }
 
-  #ask(change: DocumentChange | undefined): void {
+  #ask(change: ConfigChange | undefined): void {
     const { now, sometimes, trace, time } = this.#world;
     const asked = any(this.#rng, this.#ready(now.members))?.node;
     if (asked === undefined || change === undefined) return;
@@ -161,7 +161,7 @@ export class Steward {
 }
 
 /** What a campaign has to see of such changes. */
-function statesOf(change: DocumentChange): readonly string[] {
+function statesOf(change: ConfigChange): readonly string[] {
   if (change.kind === "take-back") return ["a change of the members was taken back"];
   if (change.kind !== "plan") return ["the members changed"];
   const { dead, adjust, sizes, join, leave } = change;

@@ -3,7 +3,7 @@ import { hex, utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import type { World } from "../world/world.ts";
-import { wholeBytes } from "../../support/virtual/whole-bytes.ts";
+import { fullBytes } from "../../support/virtual/full-bytes.ts";
 
 /**
  * How long a cluster without faults may take until the replicas of one more key are alike. With the shortest queues
@@ -57,7 +57,7 @@ function differs(world: World, key: string): boolean {
   const held = now.members
     .filter(({ id }) => list.includes(id))
     .map(({ disk }) => {
-      const bytes = wholeBytes(disk, address);
+      const bytes = fullBytes(disk, address);
       return forgotten.state(address, bytes)?.digest ?? (bytes && hex(bytes));
     });
   return new Set(held).size > 1;

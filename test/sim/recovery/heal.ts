@@ -3,7 +3,7 @@ import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
-import { wholeBytes } from "../../support/virtual/whole-bytes.ts";
+import { fullBytes } from "../../support/virtual/full-bytes.ts";
 import { DISK_BYTES } from "../nemesis/nemesis.ts";
 import { isGuarded, isStrong, keysOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
@@ -25,12 +25,12 @@ const READ_MS_MAX = 3_000;
 /** Pause before a get that a small queue refused is tried again. */
 export const READ_PAUSE_MS = 500;
 
-export function isWhole({ now: { members }, serving }: World): boolean {
+export function isHealed({ now: { members }, serving }: World): boolean {
   return serving.every(
     (machine) =>
       machine.isReady &&
       (!machine.isCoordinator || machine.isServing) &&
-      machine.isWhole &&
+      machine.isInSync &&
       machine.node?.clockProblem === undefined &&
       members.every((peer) => peer === machine || machine.sees(peer)),
   );
@@ -51,7 +51,7 @@ export async function heal(world: World): Promise<void> {
     }
   }
   await rest(world);
-  await world.time.runUntil(() => isWhole(world), { withinMs: HEAL_MS_MAX });
+  await world.time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
 }
 
 /**
@@ -78,7 +78,7 @@ export async function repairRotten(world: World): Promise<void> {
     machine.kill();
     machine.start();
   }
-  await world.time.runUntil(() => isWhole(world), { withinMs: HEAL_MS_MAX });
+  await world.time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
   for (const key of damaged) {
     for (const { operations } of world.now.members) {
       // A read queue of one may still be full with the spare request of the previous get. Then the node would not meet the
@@ -102,7 +102,7 @@ function damagedKeys({ now: { members: machines }, scenario }: World): ReadonlyS
   for (const key of keysOf(scenario)) {
     const address = recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
     for (const { disk } of machines) {
-      const bytes = wholeBytes(disk, address);
+      const bytes = fullBytes(disk, address);
       if (bytes !== undefined && decodeRecord(address, bytes).kind === "damaged") damaged.add(key);
     }
   }

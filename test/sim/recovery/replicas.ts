@@ -2,7 +2,7 @@ import type { ReplicaState } from "../../../src/checker/history.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { hex, utf8 } from "../../../src/core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../../src/core/errors.ts";
-import { NO_STAMP } from "../../../src/core/hlc.ts";
+import { NO_TIMESTAMP } from "../../../src/core/hlc.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../src/core/record-key.ts";
@@ -13,7 +13,7 @@ import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts"
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Operations, ReadRequest } from "../../../src/ports/operations.ts";
 import { identityOf, isKnown } from "../../support/identity.ts";
-import { wholeBytes } from "../../support/virtual/whole-bytes.ts";
+import { fullBytes } from "../../support/virtual/full-bytes.ts";
 import { seenSibling } from "../clients/attempt.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
@@ -104,16 +104,16 @@ function dump(machine: SupervisedMachine, keys: readonly string[], world: World)
 
 /** A register that was read but never written holds ballots and no version. */
 function holdsVersion({ disk }: SupervisedMachine, address: RecordKey): boolean {
-  const bytes = wholeBytes(disk, address);
+  const bytes = fullBytes(disk, address);
   const record = bytes && decodeRecord(address, bytes);
-  return record !== undefined && !(record.kind === "record" && record.stamp === NO_STAMP);
+  return record !== undefined && !(record.kind === "record" && record.stamp === NO_TIMESTAMP);
 }
 
 function recordState(
   machine: SupervisedMachine,
   { key, address, world }: { key: string; address: RecordKey; world: World },
 ): RecordState {
-  const bytes = wholeBytes(machine.disk, address);
+  const bytes = fullBytes(machine.disk, address);
   if (machine.disk.get(valueKey(address)) !== undefined) {
     world.sometimes.note("a record stood apart from its outline");
   }

@@ -3,7 +3,7 @@ import { fieldsOf } from "../../../src/core/encoding/json-fields.ts";
 import { FINAL_RELEASE } from "../../../src/core/releases/features.ts";
 import { metaKey, decodeMeta } from "../../../src/node/store/meta.ts";
 import { isDirectoryState } from "../../../src/node/resync/directory-state.ts";
-import { peerKey } from "../../../src/node/resync/peer-memory.ts";
+import { peerKey } from "../../../src/node/resync/peer-directories.ts";
 import type { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 
 const IDENTITY_KEY = metaKey("identity");

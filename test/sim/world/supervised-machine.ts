@@ -1,6 +1,6 @@
-import type { ClockRange } from "../../../src/checker/promises/expiry.ts";
+import type { ClockRange } from "../../../src/checker/guarantees/expiry.ts";
 import type { Operations } from "../../../src/ports/operations.ts";
-import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { ServedNode } from "../../../src/node/served-node.ts";
 import { FIRST_WORDS_MS } from "../../../src/node/resync/resync.ts";
 import { sleep } from "../../../src/ports/clock.ts";
@@ -60,7 +60,7 @@ export class SupervisedMachine extends Machine {
   }
 
   /** The document that the node follows; undefined while it takes no requests. */
-  get document(): ClusterDocument | undefined {
+  get document(): ClusterConfig | undefined {
     return this.node?.document;
   }
 

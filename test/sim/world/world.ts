@@ -6,11 +6,11 @@ import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
 import { decodeRequest } from "../../../src/core/messages/request.ts";
-import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../src/core/record-key.ts";
 import type { BuggifyPoint } from "../../../src/ports/buggify.ts";
-import { documentOf } from "../../../src/simulation/founders.ts";
+import { clusterConfigOf } from "../../../src/simulation/founders.ts";
 import { InProcessNetwork } from "../../../src/testing/in-process-network.ts";
 import type { Message } from "../../../src/testing/in-process-network.ts";
 import type { DiskWork } from "../../../src/testing/memory-storage.ts";
@@ -18,8 +18,8 @@ import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { drain } from "./drain.ts";
 import { Etags } from "../../support/etags.ts";
-import { Forgotten } from "../../support/virtual/forgotten.ts";
-import { SeenDocuments } from "./seen-documents.ts";
+import { Forgotten } from "../../support/virtual/garbage-collected.ts";
+import { SeenConfigs } from "./seen-configs.ts";
 import { SupervisedMachine } from "./supervised-machine.ts";
 import type { FaultKind } from "../scenario/fault-kinds.ts";
 import { isStrong } from "../scenario/scenario.ts";
@@ -59,7 +59,7 @@ export class World {
   readonly time: VirtualTime;
   readonly network = new InProcessNetwork();
   /** The document of the first members. */
-  readonly document: ClusterDocument;
+  readonly document: ClusterConfig;
   readonly machines: readonly SupervisedMachine[];
   /** Those of the machines whose nodes coordinate only. */
   readonly coordinators: readonly SupervisedMachine[];
@@ -74,13 +74,13 @@ export class World {
   readonly slowLinks = new Map<string, number>();
   readonly slowDisks = new Map<SupervisedMachine, number>();
   /** undefined: nobody changes the document but the nodes. */
-  readonly documents: SeenDocuments | undefined;
+  readonly documents: SeenConfigs | undefined;
   readonly etags = new Etags();
   readonly forgotten = new Forgotten();
   /** Keys whose causal context is full. */
   readonly crowdedKeys = new Set<string>();
   /** The document as if all machines were first members. */
-  readonly #all: ClusterDocument;
+  readonly #all: ClusterConfig;
   readonly #networkRng: SeededRng;
   readonly #buggifyRng: SeededRng;
   readonly #diskRng: SeededRng;
@@ -103,7 +103,7 @@ export class World {
     this.programs = new Programs(this, former);
     const { changesBuckets, joiners, upgrade } = scenario;
     const isWatched = changesBuckets === true || joiners !== undefined || upgrade !== undefined;
-    this.documents = isWatched ? new SeenDocuments() : undefined;
+    this.documents = isWatched ? new SeenConfigs() : undefined;
     const onQuiescent = (): void => this.documents?.look(this.machines, this.time.now());
     this.time = new VirtualTime({ drain, onQuiescent, wallMs: WALL_MS });
     const count = scenario.nodes + (scenario.joiners ?? 0);
@@ -122,8 +122,13 @@ export class World {
       ...scenario.knobs,
     };
     for (const knob of Object.keys(scenario.knobs ?? {})) this.sometimes.note(`knob ${knob}`);
-    this.document = documentOf(ids.slice(0, scenario.nodes), { n, r, w, ...bucketOf(scenario) });
-    this.#all = scenario.joiners === undefined ? this.document : documentOf(ids);
+    this.document = clusterConfigOf(ids.slice(0, scenario.nodes), {
+      n,
+      r,
+      w,
+      ...bucketOf(scenario),
+    });
+    this.#all = scenario.joiners === undefined ? this.document : clusterConfigOf(ids);
     this.network.fate = (message) => this.#fate(message);
     const stateless = Array.from({ length: scenario.coordinators ?? 0 }, (_, i) =>
       parseNodeId(`c${i + 1}`),
@@ -138,17 +143,17 @@ export class World {
    * The document that a machine with an empty disk starts from. One that is to join, or to join again, knows all others by
    * name.
    */
-  toldTo({ id, isCoordinator, joinsAgain }: SupervisedMachine): ClusterDocument {
+  toldTo({ id, isCoordinator, joinsAgain }: SupervisedMachine): ClusterConfig {
     if (isCoordinator) return this.#peerList;
     const isFounder = this.document.layout.members.some((member) => member.id === id);
     return isFounder && !joinsAgain ? this.document : this.#all;
   }
 
   /** What somebody writes down who looks up the present members. */
-  get #peerList(): ClusterDocument {
+  get #peerList(): ClusterConfig {
     const { layout } = this.now.document;
     const haveChanged = layout.epoch.number > this.document.layout.epoch.number;
-    return haveChanged ? documentOf(layout.members.map(({ id }) => id)) : this.document;
+    return haveChanged ? clusterConfigOf(layout.members.map(({ id }) => id)) : this.document;
   }
 
   /** The instant of a client's call or answer. No two are equal, so successive events never count as concurrent. */
@@ -159,7 +164,7 @@ export class World {
 
   /** The newest document that any node follows, and the machines that are its members and were not taken for dead. */
   get now(): {
-    readonly document: ClusterDocument;
+    readonly document: ClusterConfig;
     readonly members: readonly SupervisedMachine[];
   } {
     const documents = this.machines.map((machine) => machine.document ?? this.document);

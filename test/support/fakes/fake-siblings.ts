@@ -32,7 +32,7 @@ export function keepsSiblings({
     const { method, path, headers } = request;
     const items = stored.get(path) ?? [];
     const all = ["seen", ...items.map(({ version }) => version)].join(" ");
-    if (method === "GET") return answerOf(items, all);
+    if (method === "GET") return responseOf(items, all);
     const sent = headers["kv-context"];
     if (sent === undefined && blindWrites === "refuse") return problem("context-required");
     const seen = String(sent ?? (blindWrites === "overwrite" ? all : "")).split(" ");
@@ -43,7 +43,7 @@ export function keepsSiblings({
   };
 }
 
-function answerOf(items: readonly Item[], context: string): Reply {
+function responseOf(items: readonly Item[], context: string): Reply {
   const [only] = items;
   if (items.every(({ value }) => value === null)) {
     const absent = problem("key-not-found");

@@ -1,21 +1,21 @@
 import { pathToFileURL } from "node:url";
 import { KvError } from "../../../src/core/errors.ts";
-import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
-import type { DocumentChange } from "../../../src/core/layout/document-change.ts";
-import { documentJson } from "../../../src/core/layout/document-json.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
+import { clusterConfigJson } from "../../../src/core/layout/config-json.ts";
 import type { Layout, Member } from "../../../src/core/layout/layout.ts";
-import { readDocument } from "../../../src/core/messages/document.ts";
+import { readClusterConfig } from "../../../src/core/messages/cluster-config.ts";
 import type { ServedNode } from "../../../src/node/served-node.ts";
 import { StorageError } from "../../../src/ports/storage.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { formerRelease } from "./release.ts";
 
 interface FormerModule {
-  readonly documentJson: (document: ClusterDocument) => unknown;
-  readonly firstClusterDocument: (members: readonly Member[]) => ClusterDocument;
+  readonly documentJson: (document: ClusterConfig) => unknown;
+  readonly firstClusterDocument: (members: readonly Member[]) => ClusterConfig;
   readonly KvError: typeof KvError;
   readonly Node: Program;
-  readonly readDocument: (json: unknown, layout: Layout) => ClusterDocument;
+  readonly readDocument: (json: unknown, layout: Layout) => ClusterConfig;
   readonly StorageError: typeof StorageError;
 }
 
@@ -28,9 +28,9 @@ export async function formerNode(): Promise<Program> {
     open: async (options, modules) => {
       const { layout } = modules.document;
       const first = former.firstClusterDocument(layout.members);
-      const document = former.readDocument(documentJson(modules.document), first.layout);
+      const document = former.readDocument(clusterConfigJson(modules.document), first.layout);
       const node = await former.Node.open(options, { ...modules, document });
-      return asPresent(node, (its) => readDocument(former.documentJson(its), layout));
+      return asPresent(node, (its) => readClusterConfig(former.documentJson(its), layout));
     },
   };
 }
@@ -54,7 +54,7 @@ function shareErrors(former: FormerModule): void {
  */
 function asPresent(
   node: ServedNode,
-  translated: (its: ClusterDocument) => ClusterDocument,
+  translated: (its: ClusterConfig) => ClusterConfig,
 ): ServedNode {
   let its = node.document;
   let document = translated(its);
@@ -70,7 +70,7 @@ function asPresent(
       // In that release, the properties of `MemberStatus` are on the node itself.
       if (name === "memberStatus") return target;
       if (name === "change") {
-        return async (change: DocumentChange) => translated(await target.change(change));
+        return async (change: ConfigChange) => translated(await target.change(change));
       }
       const member: unknown = Reflect.get(target, name, target);
       return typeof member === "function" ? (member.bind(target) as unknown) : member;

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Issued } from "../processes/authority.ts";
+import type { Issued } from "../processes/certificate-authority.ts";
 import { PROJECT } from "../project.ts";
 import type { Edit, FrontProgram } from "./front.ts";
 import { NGINX } from "./front-programs.ts";

@@ -18,7 +18,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
   },
   "changes-of-too-few-members": {
     breaks: "followers are told what one member too few has logged",
-    file: "src/core/changes/counting",
+    file: "src/core/changes/coverage",
     find: "return Math.max(r, n - w + 1) + extra;",
     replace: "return Math.max(r, n - w + 1) + extra - 1;",
   },
@@ -30,7 +30,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
   },
   "deletes-forgotten-early": {
     breaks: "a delete is forgotten although followers may not have heard of it",
-    file: "src/node/forgetting/sweeper",
+    file: "src/node/tombstone-gc/sweeper",
     find: "if (properties?.changesSince === undefined)",
     replace: "if (true)",
   },
@@ -48,7 +48,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     seeds: 100,
     workload: "followers",
     checkers: ["followers"],
-    file: "src/core/changes/held",
+    file: "src/core/changes/replica-versions",
     find: "return held.outlines.filter((outline) => digestOf(outline) === digest).length >= holders;",
     replace: "return true;",
   },

@@ -6,7 +6,7 @@ export const COORDINATORS: Readonly<Record<string, Mutant>> = {
     breaks: "a value comes back that a coordinator had read before it was deleted",
     checkers: ["no-resurrection", "regular"],
     file: "src/node/peers/peer-server",
-    find: "to.isCoordinator ? highestFloor() : undefined",
+    find: "to.isCoordinator ? highestWatermark() : undefined",
     replace: "undefined",
   },
   "coordinators-not-waited-for": {

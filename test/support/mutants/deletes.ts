@@ -16,8 +16,8 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "expiry-by-local-clock": {
     breaks: "a coordinator judges expiry by its own clock alone, and so revives versions",
     file: "src/coordinator/sessions/client-read",
-    find: "modules.stamps.latest(found.clock)",
-    replace: "modules.stamps.reading()",
+    find: "modules.timestamps.latest(found.clock)",
+    replace: "modules.timestamps.reading()",
   },
   "clock-of-first-replica-forgotten": {
     breaks: "a read that fetches records judges expiry without the clock of whoever sent the first",
@@ -31,28 +31,29 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     first: 20,
     workload: "forgetting",
     checkers: OF_DELETES,
-    file: "src/node/forgetting/sweeper",
-    find: "const horizon = horizonNow();",
-    replace: "const horizon = 2048 * (this.#modules.clock.wallMs() - this.#options.forgetAfterMs);",
+    file: "src/node/tombstone-gc/sweeper",
+    find: "const clusterWatermark = clusterWatermarkNow();",
+    replace:
+      "const clusterWatermark = 2048 * (this.#modules.clock.wallMs() - this.#options.forgetAfterMs);",
   },
   "fence-not-learnt": {
     breaks: "writes by a slow clock are stamped below what was forgotten, and refused",
     file: "src/node/node",
-    find: "fence: () => forgetting.highestFence",
+    find: "fence: () => tombstoneGc.highestFence",
     replace: "fence: () => 0",
   },
   "copied-directory-keeps-the-forgotten": {
     breaks: "what a rolled-back directory holds of deleted keys is there again",
     checkers: OF_DELETES,
     file: "src/node/resync/missed-keys",
-    find: "if (highestFence() === NO_STAMP)",
+    find: "if (highestFence() === NO_TIMESTAMP)",
     replace: "if (true)",
   },
   "copied-directory-without-floor": {
     breaks: "a directory that was copied cannot tell another one what was forgotten",
     checkers: ["no-resurrection", "regular", "convergence"],
-    file: "src/node/holdings",
-    find: "onCopied: () => forgetting.copied()",
+    file: "src/node/ownership",
+    find: "onCopied: () => tombstoneGc.copied()",
     replace: "onCopied: async () => {}",
   },
   "floor-before-the-disk": {

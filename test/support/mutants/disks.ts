@@ -20,8 +20,8 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   "lease-forgotten": {
     breaks: "a restarted node mints by its wall clock alone, perhaps what it minted before",
     file: "src/node/store/directory",
-    find: "const lease = leaseBytes === undefined ? NO_STAMP : parseLease(leaseBytes);",
-    replace: "const lease = NO_STAMP;",
+    find: "const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);",
+    replace: "const lease = NO_TIMESTAMP;",
   },
   "checksum-off": {
     breaks: "a stored record is believed whatever its checksum says",
@@ -42,31 +42,31 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   "resynchronising-node-answers": {
     breaks: "a wiped node answers reads and learns before it was copied from others",
     file: "src/node/resync/resync",
-    find: "return this.#wholeness.isWhole(partition) && this.hasListened;",
+    find: "return this.#resyncState.isInSync(partition) && this.hasListened;",
     replace: "return true;",
   },
   "rolled-back-directory-believed": {
     breaks: "what peers remember of a node's directory counts for nothing",
-    file: "src/node/resync/wholeness",
+    file: "src/node/resync/resync-state",
     find: "if (!isRetired && contradicts(remembered, own, this.#state.entry.predecessors))",
     replace: "if (false)",
   },
   "peer-memory-forgotten": {
     breaks: "a restarted node has forgotten what its peers had announced to it",
-    file: "src/node/resync/peer-memory",
+    file: "src/node/resync/peer-directories",
     find: "if (isDirectoryState(state))",
     replace: "if (false)",
   },
   "peers-counted-before-their-word": {
     breaks: "a node counts itself beside peers that did not say yet what they remember of it",
     checkers: ["regular"],
-    file: "src/core/membership/presence",
+    file: "src/core/membership/liveness",
     find: "if (!hasAsked)",
     replace: "if (false)",
   },
   "salvage-without-resync": {
     breaks: "a salvaged directory is taken for the one that was damaged, as if it lacked nothing",
-    file: "src/node/resync/rescue",
+    file: "src/node/resync/salvage",
     find: "const count = { kept: 0, damaged: 0, gaps: 0 };",
     replace:
       'const count = { kept: 0, damaged: 0, gaps: 0 }; const own = ["identity", "position", "resync"].map(metaKey); const values = await from.getMany(own); await to.batch(own.map((key, i) => ({ key, value: values[i] })), { sync: true });',
@@ -82,7 +82,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   "repair-from-one": {
     breaks: "a damaged record is replaced by what one other replica holds, be it older",
     checkers: ["durability", "regular", "monotonic-reads", "write-order"],
-    file: "src/node/repair/proof",
+    file: "src/node/repair/repair-read",
     find: "const needed = othersThatHoldAll({ n, w }) + extra;",
     replace: "const needed = 1;",
   },

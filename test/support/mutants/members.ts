@@ -31,7 +31,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     first: 8,
     workload: "members",
     checkers: ["regular", "monotonic-reads", "write-order", "durability"],
-    file: "src/node/transfer/arrivals",
+    file: "src/node/transfer/inbound-transfers",
     find: "left: gainedBy(document, this.#id)",
     replace: "left: []",
   },
@@ -41,12 +41,12 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     workload: "lone-faults",
     checkers: ["liveness"],
-    file: "src/core/membership/suspicion",
+    file: "src/core/membership/failure-detector",
     find: "this.#silent = true;",
     replace: "this.#silent = false;",
     also: [
       {
-        file: "src/core/membership/suspicion",
+        file: "src/core/membership/failure-detector",
         find: 'now < this.#lateUntil ? "late" : "prompt"',
         replace: '"prompt"',
       },

@@ -7,7 +7,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 50,
     checkers: ["write-order", "regular"],
     file: "src/coordinator/lww/write",
-    find: "= await learn(plan, order, modules);",
+    find: "= await queryTimestamp(plan, order, modules);",
     replace: "= { newest: 0, recent: new Uint8Array(0), witnesses: [] };",
   },
   "learn-quorum-of-one": {
@@ -15,7 +15,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 100,
     first: 2,
     checkers: ["write-order", "regular"],
-    file: "src/core/buckets/learn-size",
+    file: "src/core/buckets/query-quorum-size",
     find: "return Math.max(r, n + 1 - Math.min(r, w));",
     replace: "return 1;",
   },
@@ -33,9 +33,9 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     first: 4,
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/rounds/quorum-read",
-    find: "const order = askingOrder(modules.replicas, plan.preferenceList);",
+    find: "const order = queryOrder(modules.replicas, plan.preferenceList);",
     replace:
-      "const all = askingOrder(modules.replicas, plan.preferenceList); const near = all.filter((node) => node === modules.replicas.self || modules.replicas.isPrompt(node)); const order = near.length === 0 ? all : near; plan = { ...plan, r: Math.min(plan.r, order.length) };",
+      "const all = queryOrder(modules.replicas, plan.preferenceList); const near = all.filter((node) => node === modules.replicas.self || modules.replicas.isPrompt(node)); const order = near.length === 0 ? all : near; plan = { ...plan, r: Math.min(plan.r, order.length) };",
   },
   "digests-always-agree": {
     breaks: "a digest says only that there is a record, so a read returns the first one",
@@ -106,8 +106,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     breaks: "a read while a partition moves asks as many replicas as at any time",
     checkers: ["regular"],
     file: "src/coordinator/rounds/quorum-read",
-    find: "needed: r }, modules.horizon());\n    let asked = 0;",
-    replace: "needed: plan.r }, modules.horizon());\n    let asked = 0;",
+    find: "needed: r }, modules.clusterWatermark());\n    let asked = 0;",
+    replace: "needed: plan.r }, modules.clusterWatermark());\n    let asked = 0;",
   },
   "unknown-as-not-applied": {
     breaks: "a write in doubt is reported as not applied",
@@ -185,7 +185,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     workload: "sessions",
     checkers: ["session-floor"],
     file: "src/coordinator/sessions/key-session",
-    find: "return this.#session.stampOf(this.#key)",
+    find: "return this.#session.timestampOf(this.#key)",
     replace: "return 0",
   },
 };

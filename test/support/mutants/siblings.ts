@@ -9,7 +9,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     replace: "actorEpochOf(before)",
     also: [
       {
-        file: "src/coordinator/siblings/siblings-minter",
+        file: "src/coordinator/siblings/siblings-sequencer",
         find: "this.#trust.doubt();",
         replace: ";",
       },
@@ -26,14 +26,14 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     seeds: 20,
     mode: "siblings",
     checkers: ["lost-siblings", "false-siblings"],
-    file: "src/coordinator/siblings/siblings-minter",
+    file: "src/coordinator/siblings/siblings-sequencer",
     find: 'const context = plan.context ?? (blindWrites === "overwrite" ? seen : NOTHING_SEEN);',
     replace: "const context = seen;",
   },
   "blind-write-sees-own-disk-alone": {
     breaks:
       "a blind write that overwrites supersedes what its minter holds, not what it has learned",
-    file: "src/coordinator/siblings/siblings-minter",
+    file: "src/coordinator/siblings/siblings-sequencer",
     find: 'const context = plan.context ?? (blindWrites === "overwrite" ? seen : NOTHING_SEEN);',
     replace:
       'const context = plan.context ?? (blindWrites === "overwrite" ? (before?.context ?? NOTHING_SEEN) : NOTHING_SEEN);',
@@ -94,7 +94,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "new-version-alone": {
     breaks: "a new version is sent out without the record that it belongs to",
     checkers: ["lost-siblings"],
-    file: "src/coordinator/siblings/siblings-minter",
+    file: "src/coordinator/siblings/siblings-sequencer",
     find: "const record = successor(plan.key, before, {",
     replace: "const record = successor(plan.key, undefined, {",
   },
@@ -109,10 +109,10 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "dots-counted-by-the-record": {
     breaks: "a node numbers versions by the record that it holds, under one name for ever",
     checkers: ["lost-siblings", "one-dot"],
-    file: "src/coordinator/siblings/siblings-minter",
-    find: "const stamp = stampAfter({ own: minted.stamp, newest: newestKnown(newest, before, context) });",
+    file: "src/coordinator/siblings/siblings-sequencer",
+    find: "const stamp = timestampAfter({\n            own: minted.stamp,\n            newest: newestKnown(newest, before, context),\n        });",
     replace:
-      "const actor = modules.stamps.actor; const held = before?.context.get(actor) ?? 0; const stamp = Math.max(held, context.get(actor) ?? 0) + 1;",
+      "const actor = modules.timestamps.actor; const held = before?.context.get(actor) ?? 0; const stamp = Math.max(held, context.get(actor) ?? 0) + 1;",
     also: [
       {
         file: "src/node/store/directory",
@@ -120,7 +120,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
         replace: "actorEpochOf(before)",
       },
       {
-        file: "src/coordinator/siblings/siblings-minter",
+        file: "src/coordinator/siblings/siblings-sequencer",
         find: "this.#trust.doubt();",
         replace: ";",
       },
@@ -147,13 +147,13 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "refused-by-own-disk-is-nothing": {
     breaks: "a node goes on under its old name although its disk lacks what it sent out",
     checkers: ["lost-siblings"],
-    file: "src/coordinator/siblings/siblings-minter",
+    file: "src/coordinator/siblings/siblings-sequencer",
     find: "this.#trust.lose();",
     replace: ";",
   },
   "minter-ignores-write-id": {
     breaks: "a retry among siblings is minted anew although the write was acknowledged",
-    file: "src/coordinator/siblings/siblings-minter",
+    file: "src/coordinator/siblings/siblings-sequencer",
     find: "if (witnesses.length > 0)",
     replace: "if (false)",
   },

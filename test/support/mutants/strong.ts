@@ -47,15 +47,15 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/strong/write",
     find: "const decided = await forward(asked, order, modules);",
     replace:
-      'const { ifMatch, ifNoneMatch } = condition ?? {}; let decided = await forward({ ...asked, intent: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_STAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...asked, condition: undefined }, order, modules);',
+      'const { ifMatch, ifNoneMatch } = condition ?? {}; let decided = await forward({ ...asked, intent: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...asked, condition: undefined }, order, modules);',
   },
   "lost-directory-votes": {
     breaks: "a replica that may lack what it promised and accepted votes all the same",
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/node/replica/replica",
-    find: "const { commits, isWhole } = this.#modules;",
-    replace: "const { commits } = this.#modules; const isWhole = () => true;",
+    find: "const { commits, isInSync } = this.#modules;",
+    replace: "const { commits } = this.#modules; const isInSync = () => true;",
   },
   "known-proposal-ignored": {
     breaks: "a write that took place takes place again when it is attempted again",

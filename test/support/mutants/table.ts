@@ -2,7 +2,7 @@ import { CHANGES } from "./changes.ts";
 import { COORDINATORS } from "./coordinators.ts";
 import { DELETES } from "./deletes.ts";
 import { DISKS } from "./disks.ts";
-import { DOCUMENTS } from "./documents.ts";
+import { DOCUMENTS } from "./cluster-config.ts";
 import { MEMBERS } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { QUORUMS } from "./quorums.ts";

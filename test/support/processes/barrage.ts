@@ -39,14 +39,15 @@ export async function strikeAll(
   const struck: Struck[] = [];
   const waiting = strikes.values();
   const worker = async (): Promise<void> => {
-    for (const strike of waiting) struck.push({ ...strike, answer: await answerTo(strike, port) });
+    for (const strike of waiting)
+      struck.push({ ...strike, answer: await responseTo(strike, port) });
   };
   await Promise.all(Array.from({ length: atOnce }, worker));
   return struck;
 }
 
 /** Everything that comes until the other side ends the connection. */
-function answerTo({ bytes, manner }: Strike, port: number): Promise<string> {
+function responseTo({ bytes, manner }: Strike, port: number): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: manner === "end" });
     let answer = "";

@@ -5,22 +5,22 @@ import type { Config } from "../../../src/core/config/config.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { parseNodeId, parseWriteId } from "../../../src/core/ids.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
-import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { ListRequest } from "../../../src/core/messages/list.ts";
 import { decodeRequest } from "../../../src/core/messages/request.ts";
 import type { PeerRequest } from "../../../src/core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import type { ReadResult } from "../../../src/ports/operations.ts";
-import { additionOf, documentOf } from "../../../src/simulation/founders.ts";
+import { additionOf, clusterConfigOf } from "../../../src/simulation/founders.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { InProcessNetwork } from "../../../src/testing/in-process-network.ts";
 import type { Arrival, Fate, Message } from "../../../src/testing/in-process-network.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { COORDINATOR } from "./coordinator-program.ts";
-import { Forgotten } from "./forgotten.ts";
+import { Forgotten } from "./garbage-collected.ts";
 import { addressOf, VirtualNode } from "./virtual-node.ts";
-import { wholeBytes } from "./whole-bytes.ts";
+import { fullBytes } from "./full-bytes.ts";
 
 const immediate = setImmediate;
 
@@ -66,7 +66,7 @@ export interface SentRequest {
 export class VirtualCluster {
   readonly time = new VirtualTime({ drain });
   readonly network = new InProcessNetwork();
-  readonly document: ClusterDocument;
+  readonly document: ClusterConfig;
   readonly rng: SeededRng;
   readonly nodes: VirtualNode[];
   /** What any of the nodes has forgotten. */
@@ -88,7 +88,7 @@ export class VirtualCluster {
       seed = 1,
     } = opts;
     const ids = Array.from({ length: nodes }, (_, i) => parseNodeId(`n${i + 1}`));
-    this.document = documentOf(ids, bucket);
+    this.document = clusterConfigOf(ids, bucket);
     this.#options = options;
     this.rng = new SeededRng(seed);
     this.network.fate = (message) => this.#carry(message);
@@ -134,12 +134,12 @@ export class VirtualCluster {
     const id = parseNodeId(`n${number}`);
     const added = Array.from({ length: 1 + later }, (_, i) => parseNodeId(`n${number + i}`));
     const ids = [...this.nodes.map((node) => node.id), ...added];
-    const node = this.#machine(id, documentOf(ids));
+    const node = this.#machine(id, clusterConfigOf(ids));
     this.nodes.push(node);
     return node;
   }
 
-  #machine(id: NodeId, document: ClusterDocument): VirtualNode {
+  #machine(id: NodeId, document: ClusterConfig): VirtualNode {
     const { forgotten, network, rng, time } = this;
     const modules = { document, forgotten, network, rng: rng.fork(id), time };
     return new VirtualNode({ ...QUIET, ...this.#options, id }, modules);
@@ -200,7 +200,7 @@ export class VirtualCluster {
 
   /** Lets time pass until every node that runs holds what it acknowledged. */
   whole(): Promise<void> {
-    return this.time.runUntil(() => this.nodes.every((node) => node.isWhole));
+    return this.time.runUntil(() => this.nodes.every((node) => node.isInSync));
   }
 
   /** Lets time pass until every node knows that the cluster is final, and that all others know it. */
@@ -269,7 +269,7 @@ export class VirtualCluster {
       const list = this.preferenceList(key);
       const [first, ...others] = this.nodes
         .filter(({ id }) => list.includes(id))
-        .map(({ disk }) => wholeBytes(disk, addressOf(key)));
+        .map(({ disk }) => fullBytes(disk, addressOf(key)));
       return !others.every((bytes) => first !== undefined && bytes && equalBytes(bytes, first));
     });
   }

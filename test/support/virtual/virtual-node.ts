@@ -4,8 +4,8 @@ import type { Config } from "../../../src/core/config/config.ts";
 import type { Introduction } from "../../../src/core/releases/features.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
-import type { DocumentChange } from "../../../src/core/layout/document-change.ts";
-import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
+import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import type { LwwRecord } from "../../../src/core/version/lww/lww-record.ts";
@@ -31,11 +31,11 @@ import type {
 import type { Transport } from "../../../src/ports/transport.ts";
 import { Machine } from "../../../src/simulation/machine.ts";
 import type { MachineModules, MachineOptions, Program } from "../../../src/simulation/machine.ts";
-import type { Forgotten } from "./forgotten.ts";
-import { wholeBytes } from "./whole-bytes.ts";
+import type { Forgotten } from "./garbage-collected.ts";
+import { fullBytes } from "./full-bytes.ts";
 
 interface VirtualNodeModules extends MachineModules {
-  readonly document: ClusterDocument;
+  readonly document: ClusterConfig;
   /** Hears of all that its disk drops. */
   readonly forgotten: Forgotten;
 }
@@ -54,7 +54,7 @@ export class VirtualNode extends Machine {
   /** What its next start runs: the present program, or one of a former release. */
   program: Program = Node;
   /** The document that its next start is given, by default the cluster's; for example from another peer list. */
-  toldDocument: ClusterDocument;
+  toldDocument: ClusterConfig;
   /** Plays a node of release 0.1.0, which says nothing of itself to its peers. */
   isSilent = false;
   /** What it says of itself instead of the truth, to play a node of a later release. */
@@ -139,11 +139,11 @@ export class VirtualNode extends Machine {
     return this.node?.isInformed === true;
   }
 
-  get document(): ClusterDocument {
+  get document(): ClusterConfig {
     return this.#running.document;
   }
 
-  change(change: DocumentChange, timeoutMs?: number): Promise<ClusterDocument> {
+  change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {
     return this.#running.change(change, timeoutMs);
   }
 
@@ -241,7 +241,7 @@ export class VirtualNode extends Machine {
 
   #record(key: string): KvRecord | undefined {
     const address = addressOf(key);
-    const bytes = wholeBytes(this.disk, address);
+    const bytes = fullBytes(this.disk, address);
     if (bytes === undefined) return undefined;
     const record = decodeRecord(address, bytes);
     if (record.kind !== "record") throw new Error(`${this.id} holds a damaged record of ${key}`);

@@ -8,7 +8,7 @@ import {
   STRONG_CHECKERS,
 } from "../../../src/checker/check-all.ts";
 import { VIOLATIONS_MAX } from "../../../src/checker/evidence.ts";
-import { expiry } from "../../../src/checker/promises/expiry.ts";
+import { expiry } from "../../../src/checker/guarantees/expiry.ts";
 import type {
   Finding,
   History,
@@ -17,7 +17,7 @@ import type {
   SeenSibling,
 } from "../../../src/checker/history.ts";
 import { indexed } from "../../../src/checker/indexed/indexed-history.ts";
-import { regular } from "../../../src/checker/promises/regular.ts";
+import { regular } from "../../../src/checker/guarantees/regular.ts";
 import { summary } from "../../../src/checker/summary.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { longHistory } from "./support/long-history.ts";

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
-import { convergence } from "../../../src/checker/promises/convergence.ts";
-import { durability } from "../../../src/checker/promises/durability.ts";
+import { convergence } from "../../../src/checker/guarantees/convergence.ts";
+import { durability } from "../../../src/checker/guarantees/durability.ts";
 import type { History, ReplicaRecord, ReplicaState } from "../../../src/checker/history.ts";
-import { outcomeHonesty } from "../../../src/checker/promises/outcome-honesty.ts";
-import { writeOrder } from "../../../src/checker/promises/write-order.ts";
-import { unwritten } from "../../../src/checker/promises/unwritten.ts";
+import { outcomeHonesty } from "../../../src/checker/guarantees/outcome-honesty.ts";
+import { writeOrder } from "../../../src/checker/guarantees/write-order.ts";
+import { unwritten } from "../../../src/checker/guarantees/unwritten.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { history, holding, put, refused } from "./support/operations.ts";
 import { atomicHistory } from "./support/register-histories.ts";

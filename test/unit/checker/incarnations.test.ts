@@ -1,18 +1,18 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { History, Operation } from "../../../src/checker/history.ts";
-import { incarnationsApart } from "../../../src/checker/indexed/incarnations.ts";
+import { splitIncarnations } from "../../../src/checker/indexed/incarnations.ts";
 import { logicalWrites } from "../../../src/checker/indexed/logical-writes.ts";
-import { monotonicReads } from "../../../src/checker/promises/monotonic-reads.ts";
-import { regular } from "../../../src/checker/promises/regular.ts";
-import { unwritten } from "../../../src/checker/promises/unwritten.ts";
+import { monotonicReads } from "../../../src/checker/guarantees/monotonic-reads.ts";
+import { regular } from "../../../src/checker/guarantees/regular.ts";
+import { unwritten } from "../../../src/checker/guarantees/unwritten.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { isMonotonic, isWeaklyRegular } from "./support/brute-force.ts";
 import { get, history, holding, put, refused } from "./support/operations.ts";
 import { withoutStamps } from "./support/register-histories.ts";
 
 function apart(seen: History): History {
-  return incarnationsApart(seen, logicalWrites(seen));
+  return splitIncarnations(seen, logicalWrites(seen));
 }
 
 /** Version, call, outcome of each operation. */
@@ -167,8 +167,8 @@ function explanations({ operations }: History): readonly (readonly Operation[])[
   const isUnstamped = (it: Operation): boolean => it.kind !== "get" && it.stamp === undefined;
   let all: readonly (readonly Operation[])[] = [[]];
   for (const operation of operations) {
-    const stamps = isUnstamped(operation) ? [undefined, 1, 2] : [operation.stamp];
-    const versions = stamps.map((stamp) => `${operation.version}@${stamp ?? "nobody"}`);
+    const timestamps = isUnstamped(operation) ? [undefined, 1, 2] : [operation.stamp];
+    const versions = timestamps.map((stamp) => `${operation.version}@${stamp ?? "nobody"}`);
     all = all.flatMap((chosen) =>
       versions.map((version) => [...chosen, { ...operation, version }]),
     );

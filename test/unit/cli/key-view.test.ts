@@ -6,7 +6,7 @@ import type { KeyExplanation } from "../../../src/client/client.ts";
 import type {
   ExplainedReplica,
   ExplainedVersion,
-} from "../../../src/client/answers/key-explanation.ts";
+} from "../../../src/client/responses/key-explanation.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
 import { keyHash, recordKey } from "../../../src/core/record-key.ts";

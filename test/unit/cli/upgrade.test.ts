@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus, UpgradeStatus } from "../../../src/client/client.ts";
-import { judge } from "../../../src/health/judge.ts";
+import { assessHealth } from "../../../src/health/assess.ts";
 import { upgradeOf } from "../../../src/health/upgrade.ts";
 import { statusOf } from "../../support/processes/cluster-status.ts";
 import { FakeNode } from "../../support/fakes/fake-node.ts";
@@ -39,7 +39,7 @@ function notesOf(...statuses: readonly ClusterStatus[]): readonly string[] {
   const reports = statuses.map((status) => {
     return { endpoint: `http://${status.node}`, state: "ready", status, reason: null } as const;
   });
-  return judge(reports).notes;
+  return assessHealth(reports).notes;
 }
 
 describe("kv status notes of an upgrade", () => {
@@ -54,9 +54,9 @@ describe("kv status notes of an upgrade", () => {
     expect(notesOf(n2, n1)).toEqual([note]);
     // A node of release 0.1.0 knows of no other.
     expect(notesOf(n2, n3)).toEqual([]);
-    expect(judge([{ endpoint: "n1", state: "ready", status: n1, reason: null }]).verdict).toBe(
-      "healthy",
-    );
+    expect(
+      assessHealth([{ endpoint: "n1", state: "ready", status: n1, reason: null }]).verdict,
+    ).toBe("healthy");
   });
 
   test("to start a node that is down before the next one stops", () => {
@@ -115,7 +115,7 @@ describe("kv status notes of an upgrade", () => {
       { endpoint: "http://n1", state: "ready", status: away, reason: null } as const,
       { endpoint: "http://n3", state: "not-ready", status: former, reason: "new" } as const,
     ];
-    const { notes, problems } = judge(reports);
+    const { notes, problems } = assessHealth(reports);
     expect([notes, problems.map(({ what }) => what)]).toEqual([
       [],
       [expect.stringContaining("n1 cannot reach n3")],

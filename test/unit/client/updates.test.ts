@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { Pace } from "../../../src/client/sending/pace.ts";
+import { ContentionBackoff } from "../../../src/client/sending/contention-backoff.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../support/fakes/fake-node.ts";
 import { errorOf } from "./support.ts";
@@ -84,7 +84,7 @@ test("a signal ends an update that waits for its turn", async () => {
 });
 
 test("the gap between updates grows with lost rounds and shrinks with others", () => {
-  const pace = new Pace(() => 0.5);
+  const pace = new ContentionBackoff(() => 0.5);
   expect([pace.begin(0), pace.isFree]).toEqual([0, true]);
   const [first = 0, second = 0] = [1, 2].map((round) => pace.lose({ round, tookMs: 0 }));
   expect([first, second]).toEqual([0, 0]);

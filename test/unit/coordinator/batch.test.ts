@@ -71,9 +71,9 @@ describe("a batch (N=3 R=W=2)", () => {
     const batch = { items: [put("a", "v", "w-a"), put("b", "v", "w-b")], timeoutMs: undefined };
     const first = await cluster.run(cluster.node(1).operations.batch(batch));
     const again = await cluster.run(cluster.node(2).operations.batch(batch));
-    const stamps = (results: readonly BatchResult[]): unknown[] =>
+    const timestamps = (results: readonly BatchResult[]): unknown[] =>
       results.map((it) => it.kind === "write" && it.result.version.stamp);
-    expect(stamps(again)).toEqual(stamps(first));
+    expect(timestamps(again)).toEqual(timestamps(first));
   });
 
   test("ends at its deadline, whatever the number of its items, each with a true outcome", async () => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { ReplicaFacts } from "../../../src/core/explain/explanation.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
-import { msOfStamp } from "../../../src/core/hlc.ts";
+import { msOfTimestamp } from "../../../src/core/hlc.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
 import type { ExplainResult } from "../../../src/ports/operations.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
@@ -182,7 +182,7 @@ describe("explain (N=3 R=W=2)", () => {
       ["expired", ["n2"]],
     ]);
     const [ends] = replicas.map((it) => it.failure === undefined && it.record?.versions[0]);
-    expect(ends && ends.expiresAt).toBe(msOfStamp(version.stamp) + 1_000);
+    expect(ends && ends.expiresAt).toBe(msOfTimestamp(version.stamp) + 1_000);
     await cluster.run(n2.delete(key, { w: 3 }));
     const deleted = await explain(n1);
     expect(readsOf(deleted)?.[2]).toEqual(["deleted n1n2n3"]);

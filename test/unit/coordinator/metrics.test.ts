@@ -137,7 +137,7 @@ describe("what a node shows of its state", () => {
     cluster.cut([n2], [n3]);
     await cluster.run(n3.start());
     await cluster.time.runUntil(() => n1.sees(n3) && n3.sees(n1));
-    expect(n3.isWhole).toBe(false);
+    expect(n3.isInSync).toBe(false);
     n1.showState();
     n3.showState();
     expect(n1.telemetry.gauge("partitions", "degraded")).toBe(all);

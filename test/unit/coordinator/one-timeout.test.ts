@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Coordinator } from "../../../src/coordinator/coordinator.ts";
 import type { CoordinatorModules } from "../../../src/coordinator/coordinator.ts";
-import { News } from "../../../src/coordinator/changes/news.ts";
+import { WaitingSubscribers } from "../../../src/coordinator/changes/waiting-subscribers.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
@@ -53,7 +53,7 @@ test.each(Object.keys(ASK))(
     const coordinator = new Coordinator(OPTIONS, {
       clock,
       document: () => cluster.document,
-      news: new News(),
+      news: new WaitingSubscribers(),
       telemetry: new RecordingTelemetry(),
       caughtUp: (_: string, at: Instant) => {
         until.push(at);

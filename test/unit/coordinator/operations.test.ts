@@ -95,14 +95,16 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
     const writes = Array.from({ length: 30 }, (_, i) =>
       cluster.node((i % 3) + 1).put("k", `value ${i}`),
     );
-    const stamps = (await cluster.run(Promise.all(writes))).map(({ version }) => version.stamp);
+    const timestamps = (await cluster.run(Promise.all(writes))).map(({ version }) => version.stamp);
     await cluster.time.advance(1_000);
     const [one, two, three] = cluster.nodes.map((node) => node.record("k")?.bytes);
     expect(two).toEqual(one);
     expect(three).toEqual(one);
-    const newest = stamps.toSorted((a, b) => b - a)[0];
+    const newest = timestamps.toSorted((a, b) => b - a)[0];
     expect(cluster.node(1).record("k")?.version.stamp).toBe(newest);
-    expect(cluster.stored("k")[0]).toBe(`value ${stamps.findIndex((stamp) => stamp === newest)}`);
+    expect(cluster.stored("k")[0]).toBe(
+      `value ${timestamps.findIndex((stamp) => stamp === newest)}`,
+    );
   });
 
   test("r and w take a number, one, quorum and all", async () => {

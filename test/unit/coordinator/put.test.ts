@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
-import type { Received, ValueBounds } from "../../../src/ports/operations.ts";
+import type { Received, ValueLimits } from "../../../src/ports/operations.ts";
 import { failureOf, valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 
 const BUCKET = parseBucketName("late");
@@ -24,8 +24,8 @@ function neverReceive(): Promise<Received> {
 
 test("the value is received within the bounds of its bucket, and then written", async () => {
   const cluster = await VirtualCluster.open();
-  const seen: ValueBounds[] = [];
-  const receive = async (bounds: ValueBounds): Promise<Received> => {
+  const seen: ValueLimits[] = [];
+  const receive = async (bounds: ValueLimits): Promise<Received> => {
     seen.push(bounds);
     return { content: CONTENT, timeoutMs: bounds.timeoutMs };
   };

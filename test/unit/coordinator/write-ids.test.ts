@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
-import { findRecent } from "../../../src/core/version/recent.ts";
+import { findRecent } from "../../../src/core/version/recent-writes.ts";
 import { writeIdentity } from "../../../src/core/version/write-identity.ts";
 import {
   failureOf,
@@ -121,8 +121,8 @@ describe("a retry of a write whose first attempt is in doubt (N=3 R=W=2)", () =>
     const again = await cluster.run(n1.put(key, "v", { writeId, attempt: 2 }));
     expect(again.version.stamp).toBe(error.data.stamp);
     await cluster.time.advance(100);
-    const stamps = cluster.nodes.map((node) => knownAt(node, key));
-    expect(stamps).toEqual([1, 2, 3].map(() => error.data.stamp));
+    const timestamps = cluster.nodes.map((node) => knownAt(node, key));
+    expect(timestamps).toEqual([1, 2, 3].map(() => error.data.stamp));
   });
 
   test("that the learn quorum does not see is a second attempt, with a stamp of its own", async () => {

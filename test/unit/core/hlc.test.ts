@@ -3,14 +3,14 @@ import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../src/core/assert.ts";
 import {
   Hlc,
-  isStamp,
-  msOfStamp,
-  NO_STAMP,
-  stampAfter,
-  stampOfMs,
-  STAMPS_PER_MS,
+  isTimestamp,
+  msOfTimestamp,
+  NO_TIMESTAMP,
+  timestampAfter,
+  timestampOfMs,
+  TIMESTAMPS_PER_MS,
 } from "../../../src/core/hlc.ts";
-import type { Stamp } from "../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../src/core/hlc.ts";
 import { stamp } from "./support/arbitraries.ts";
 import { forAll } from "./support/for-all.ts";
 
@@ -61,7 +61,7 @@ describe("Hlc", () => {
   });
 
   test("mints above the lease of an earlier run even when the wall went back below it", () => {
-    const lease = fc.integer({ min: 0, max: YEAR_2026_MS }).map(stampOfMs);
+    const lease = fc.integer({ min: 0, max: YEAR_2026_MS }).map(timestampOfMs);
     forAll([lease, wallMs], (notBefore, wall) => {
       const clock = new Hlc(notBefore);
       expect(clock.last).toBe(notBefore);
@@ -73,27 +73,29 @@ describe("Hlc", () => {
     const clock = new Hlc();
     const minted = Array.from({ length: 5_000 }, () => clock.mint(YEAR_2026_MS));
     expect(new Set(minted).size).toBe(5_000);
-    expect(msOfStamp(clock.last)).toBe(YEAR_2026_MS + 2);
+    expect(msOfTimestamp(clock.last)).toBe(YEAR_2026_MS + 2);
     expect(clock.mint(YEAR_2026_MS + 1)).toBeGreaterThan(minted.at(-1) ?? 0);
-    expect(clock.mint(YEAR_2026_MS + 3)).toBe(stampOfMs(YEAR_2026_MS + 3));
+    expect(clock.mint(YEAR_2026_MS + 3)).toBe(timestampOfMs(YEAR_2026_MS + 3));
   });
 
   test("stops when no safe integer is left", () => {
-    const clock = new Hlc((Number.MAX_SAFE_INTEGER - 1) as Stamp);
+    const clock = new Hlc((Number.MAX_SAFE_INTEGER - 1) as HlcTimestamp);
     expect(clock.mint(0)).toBe(Number.MAX_SAFE_INTEGER);
     expect(() => clock.mint(0)).toThrow(AssertionError);
   });
 });
 
-describe("stampAfter", () => {
+describe("timestampAfter", () => {
   const near = fc.integer({ min: 1, max: 3 });
-  const stamps = fc.oneof(near, fc.integer({ min: 1, max: 2 ** 52 })).map((n) => n as Stamp);
+  const timestamps = fc
+    .oneof(near, fc.integer({ min: 1, max: 2 ** 52 }))
+    .map((n) => n as HlcTimestamp);
 
   test("is above the newest that was learnt and not below the own clock", () => {
     forAll(
-      [stamps, stamps],
+      [timestamps, timestamps],
       (own, newest) => {
-        const after = stampAfter({ own, newest });
+        const after = timestampAfter({ own, newest });
         expect(after).toBeGreaterThan(newest);
         expect(after).toBeGreaterThanOrEqual(own);
       },
@@ -103,40 +105,40 @@ describe("stampAfter", () => {
 
   test("is the own stamp or one above the newest, never further", () => {
     forAll(
-      [stamps, stamps],
-      (own, newest) => expect(stampAfter({ own, newest })).toBe(Math.max(own, newest + 1)),
+      [timestamps, timestamps],
+      (own, newest) => expect(timestampAfter({ own, newest })).toBe(Math.max(own, newest + 1)),
       500,
     );
   });
 
   test("of a key that nobody holds is the own stamp", () => {
-    forAll([stamps], (own) => expect(stampAfter({ own, newest: NO_STAMP })).toBe(own));
+    forAll([timestamps], (own) => expect(timestampAfter({ own, newest: NO_TIMESTAMP })).toBe(own));
   });
 
   test("refuses to pass the last safe integer, as minting does", () => {
-    const newest = Number.MAX_SAFE_INTEGER as Stamp;
-    expect(() => stampAfter({ own: 1 as Stamp, newest })).toThrow(AssertionError);
+    const newest = Number.MAX_SAFE_INTEGER as HlcTimestamp;
+    expect(() => timestampAfter({ own: 1 as HlcTimestamp, newest })).toThrow(AssertionError);
   });
 });
 
 describe("stamps and milliseconds", () => {
   test("2,048 stamps a millisecond, the year 2109 included", () => {
-    expect(STAMPS_PER_MS).toBe(2048);
-    expect(isStamp(stampOfMs(Date.UTC(2109, 0, 1)))).toBe(true);
-    expect(stampOfMs(YEAR_2026_MS + 0.9)).toBe(YEAR_2026_MS * 2048);
+    expect(TIMESTAMPS_PER_MS).toBe(2048);
+    expect(isTimestamp(timestampOfMs(Date.UTC(2109, 0, 1)))).toBe(true);
+    expect(timestampOfMs(YEAR_2026_MS + 0.9)).toBe(YEAR_2026_MS * 2048);
   });
 
   test("a stamp tells its millisecond, whatever its counter", () => {
     const ms = fc.integer({ min: 0, max: 2 ** 42 - 1 });
     forAll([ms, fc.integer({ min: 0, max: 2047 })], (of, counter) =>
-      expect(msOfStamp((stampOfMs(of) + counter) as Stamp)).toBe(of),
+      expect(msOfTimestamp((timestampOfMs(of) + counter) as HlcTimestamp)).toBe(of),
     );
   });
 
   test("only whole numbers from 0 to 2^53 - 1 are stamps", () => {
-    forAll([stamp], (it) => expect(isStamp(it)).toBe(true));
+    forAll([stamp], (it) => expect(isTimestamp(it)).toBe(true));
     for (const it of [-1, 0.5, 2 ** 53, Number.NaN, Number.POSITIVE_INFINITY]) {
-      expect(isStamp(it)).toBe(false);
+      expect(isTimestamp(it)).toBe(false);
     }
   });
 });

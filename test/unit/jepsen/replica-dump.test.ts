@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { Level } from "level";
 import { beforeEach, describe, expect, test } from "vitest";
 import { parsePeers } from "../../../src/core/config/config.ts";
-import type { Stamp } from "../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../src/core/hlc.ts";
 import { Layout } from "../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import { ballotAfter, ballotOf, NO_BALLOT } from "../../../src/core/version/strong/ballot.ts";
@@ -57,7 +57,7 @@ describe("what five nodes hold of a key with three replicas", () => {
 
 describe("what three nodes hold of a strong register", () => {
   const { record: held } = writeOf("k", "0.1\n");
-  const accepted = ballotOf({ stamp: 1 as Stamp, actor: ACTOR });
+  const accepted = ballotOf({ stamp: 1 as HlcTimestamp, actor: ACTOR });
   const promised = ballotAfter(accepted);
   const decided = { promised, accepted, held };
 

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
-import type { DocumentChange } from "../../../src/core/layout/document-change.ts";
+import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../src/core/layout/plan.ts";
 import { valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 
 /** A change of a bucket that takes effect on every node that coordinates. */
-function withTtl(ttlSeconds: number): DocumentChange {
+function withTtl(ttlSeconds: number): ConfigChange {
   return { kind: "put", name: DEFAULT_BUCKET, given: { ttlSeconds }, expect: "present" };
 }
 

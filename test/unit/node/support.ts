@@ -1,12 +1,12 @@
-import type { Answer } from "../../../src/core/answer.ts";
+import type { ReplicaResponse } from "../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { Durability } from "../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
-import { NO_STAMP, stampOfMs } from "../../../src/core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../../src/core/hlc.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
 import { FINAL_RELEASE } from "../../../src/core/releases/features.ts";
-import { firstClusterDocument } from "../../../src/core/layout/cluster-document.ts";
-import type { ClusterDocument } from "../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import {
   parseActorId,
@@ -17,7 +17,7 @@ import {
 } from "../../../src/core/ids.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../src/core/record-key.ts";
-import { recentOf } from "../../../src/core/version/recent.ts";
+import { recentOf } from "../../../src/core/version/recent-writes.ts";
 import { encodeRecord } from "../../../src/core/version/lww/lww-record.ts";
 import type { LwwRecord } from "../../../src/core/version/lww/lww-record.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
@@ -26,20 +26,20 @@ import { writeIdentity } from "../../../src/core/version/write-identity.ts";
 import type { WriteIdHash } from "../../../src/core/version/write-identity.ts";
 import type { PeerHandler, ReplicaWrite } from "../../../src/ports/peer-handler.ts";
 import type { StorageWrite } from "../../../src/ports/storage.ts";
-import { APART_BYTES_MIN } from "../../../src/node/store/apart-storage.ts";
-import { CurrentDocument } from "../../../src/node/store/current-document.ts";
+import { SEPARATED_BYTES_MIN } from "../../../src/node/store/value-separation.ts";
+import { CurrentConfig } from "../../../src/node/store/current-config.ts";
 import { Store } from "../../../src/node/store/store.ts";
 import { Replica } from "../../../src/node/replica/replica.ts";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import type { DiskWork } from "../../../src/testing/memory-storage.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
-import { wholeBytes } from "../../support/virtual/whole-bytes.ts";
+import { fullBytes } from "../../support/virtual/full-bytes.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 
 export const ACTOR = parseActorId("00112233445566778899aabb");
-const FINAL: ClusterDocument = {
-  ...firstClusterDocument(parsePeers("n1=h:1")),
+const FINAL: ClusterConfig = {
+  ...firstClusterConfig(parsePeers("n1=h:1")),
   finality: { release: FINAL_RELEASE, identity: "0123456789abcdef" },
 };
 const LONG_MS = 60_000;
@@ -69,7 +69,7 @@ const DEFAULTS = {
   diskFreeBytesMin: 0,
   diskPollMs: DISK_POLL_MS,
   slowOperationMs: SLOW_OPERATION_MS,
-  apartBytesMin: APART_BYTES_MIN,
+  apartBytesMin: SEPARATED_BYTES_MIN,
 };
 
 /** One replica of a node on a memory disk and virtual time, seen through its port. */
@@ -112,7 +112,7 @@ export class ReplicaBench {
       storage,
       apartBytesMin: options.apartBytesMin,
       telemetry,
-      current: new CurrentDocument(FINAL),
+      current: new CurrentConfig(FINAL),
       firstEntries: () => [],
       onStorageError: (error) => void this.storageErrors.push(error),
     });
@@ -121,10 +121,10 @@ export class ReplicaBench {
       ...store.records,
       clock,
       telemetry,
-      clockReading: () => stampOfMs(clock.wallMs()),
+      clockReading: () => timestampOfMs(clock.wallMs()),
       directory: store.directory,
-      horizon: () => NO_STAMP,
-      isWhole: (partition) => !this.missing.has(partition),
+      clusterWatermark: () => NO_TIMESTAMP,
+      isInSync: (partition) => !this.missing.has(partition),
       fence: () => store.floor.fence,
     });
     this.#parts = { store, replica };
@@ -145,8 +145,8 @@ export class ReplicaBench {
   }
 
   /** What a quorum of peers holds. */
-  prove(key: string, record: KvRecord | undefined): Answer<"applied">[] {
-    const answers: Answer<"applied">[] = [];
+  prove(key: string, record: KvRecord | undefined): ReplicaResponse<"applied">[] {
+    const answers: ReplicaResponse<"applied">[] = [];
     const deadline = this.time.now() + LONG_MS;
     void this.store.commits
       .maintain({ kind: "restore", key: addressOf(key), record, deadline })
@@ -170,23 +170,23 @@ export class ReplicaBench {
       withinMs?: number;
       purpose?: ReplicaWrite["purpose"];
     } = {},
-  ): Answer<"applied">[] {
-    const answers: Answer<"applied">[] = [];
+  ): ReplicaResponse<"applied">[] {
+    const answers: ReplicaResponse<"applied">[] = [];
     const write = { key: record.key, record: record.record, durability, purpose };
     this.replica.write(write, this.time.now() + withinMs, (answer) => answers.push(answer));
     return answers;
   }
 
-  read(key: string, withinMs = LONG_MS): Answer<KvRecord | undefined>[] {
-    const answers: Answer<KvRecord | undefined>[] = [];
+  read(key: string, withinMs = LONG_MS): ReplicaResponse<KvRecord | undefined>[] {
+    const answers: ReplicaResponse<KvRecord | undefined>[] = [];
     this.replica.read(addressOf(key), this.time.now() + withinMs, (answer) =>
       answers.push(answer.kind === "ok" ? { kind: "ok", value: answer.value.record } : answer),
     );
     return answers;
   }
 
-  learn(key: string, withinMs = LONG_MS): Answer<number>[] {
-    const answers: Answer<number>[] = [];
+  learn(key: string, withinMs = LONG_MS): ReplicaResponse<number>[] {
+    const answers: ReplicaResponse<number>[] = [];
     const question = { key: addressOf(key), idHash: "0".repeat(16) as WriteIdHash };
     this.replica.learn(question, this.time.now() + withinMs, (answer) =>
       answers.push(answer.kind === "ok" ? { kind: "ok", value: answer.value.newest } : answer),
@@ -194,8 +194,8 @@ export class ReplicaBench {
     return answers;
   }
 
-  digest(key: string): Answer<Digest>[] {
-    const answers: Answer<Digest>[] = [];
+  digest(key: string): ReplicaResponse<Digest>[] {
+    const answers: ReplicaResponse<Digest>[] = [];
     this.replica.digest(addressOf(key), this.time.now() + LONG_MS, (answer) =>
       answers.push(answer.kind === "ok" ? { kind: "ok", value: answer.value.digest } : answer),
     );
@@ -222,7 +222,7 @@ export class ReplicaBench {
 
   /** What the disk holds for the key, past the cache. */
   stored(key: string): string | undefined {
-    const bytes = wholeBytes(this.disk, addressOf(key));
+    const bytes = fullBytes(this.disk, addressOf(key));
     if (bytes === undefined) return undefined;
     const record = decodeRecord(addressOf(key), bytes);
     if (record.kind === "newer") return record.kind;
@@ -269,7 +269,7 @@ export function writeOf(
       ? undefined
       : { value: utf8(value), contentType: undefined, contentEncoding: undefined };
   const version = {
-    stamp: stampOfMs(at),
+    stamp: timestampOfMs(at),
     actor: ACTOR,
     writeId: parseWriteId(writeId),
     content,

@@ -1,11 +1,11 @@
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, parseNodeId } from "../../../src/core/ids.ts";
-import type { DocumentChange } from "../../../src/core/layout/document-change.ts";
+import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import type { Condition } from "../../../src/core/version/strong/condition.ts";
 import { Node } from "../../../src/node/node.ts";
 import type { ServedNode } from "../../../src/node/served-node.ts";
 import type { ReadRequest } from "../../../src/ports/operations.ts";
-import { documentOf } from "../../../src/simulation/founders.ts";
+import { clusterConfigOf } from "../../../src/simulation/founders.ts";
 import { Machine } from "../../../src/simulation/machine.ts";
 import { InProcessNetwork } from "../../../src/testing/in-process-network.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
@@ -23,7 +23,7 @@ interface Write {
 /** A cluster of three nodes, with what a web page needs to play with it. Nodes are numbered from 1. */
 export class Cluster {
   readonly #time: VirtualTime;
-  readonly #document = documentOf(["n1", "n2", "n3"].map(parseNodeId));
+  readonly #document = clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId));
   readonly #machines: readonly Machine[];
 
   /** @param drain as in {@link VirtualTime} */
@@ -43,9 +43,9 @@ export class Cluster {
     await this.#time.runUntil(() => machines.every((machine) => this.#isReady(machine)));
   }
 
-  #isReady({ id, isWhole, node }: Machine): boolean {
+  #isReady({ id, isInSync, node }: Machine): boolean {
     const peers = this.#machines.filter((peer) => peer.isUp && peer.id !== id);
-    return isWhole && peers.every((peer) => node?.member(peer.id).state.kind === "connected");
+    return isInSync && peers.every((peer) => node?.member(peer.id).state.kind === "connected");
   }
 
   #run(machine: Machine): Promise<void> {
@@ -66,7 +66,7 @@ export class Cluster {
 
   /** Adds the bucket of this mode and name. */
   async addBucket(mode: "siblings" | "strong"): Promise<void> {
-    const change: DocumentChange = {
+    const change: ConfigChange = {
       kind: "put",
       name: parseBucketName(mode),
       given: { mode },

@@ -1,4 +1,4 @@
-import { etagOf } from "../../../client/answers/reading.ts";
+import { etagOf } from "../../../client/responses/reading.ts";
 import type { KvClient } from "../../../client/client.ts";
 import { keyBytes } from "../../../client/calls/target.ts";
 import { base64url } from "../../../core/encoding/bytes.ts";

@@ -1,5 +1,5 @@
-import { contentsOf } from "../../../client/answers/reading.ts";
-import type { Reading } from "../../../client/answers/reading.ts";
+import { contentsOf } from "../../../client/responses/reading.ts";
+import type { Reading } from "../../../client/responses/reading.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { TTL_SECONDS_MAX } from "../../../core/version/version.ts";
 import type { RowClient } from "../../rows/row-client.ts";

@@ -109,7 +109,7 @@ async function restore(path: string, flags: RestoreFlags, means: Means): Promise
   const modules = { lister: client, output, shell };
   if (flags.dryRun === true) {
     const deletes = flags.applyDeletes === true ? await previewDeletes(job, modules) : undefined;
-    return await tellPlans({ plans, rows, deletes }, output);
+    return await reportPlans({ plans, rows, deletes }, output);
   }
   checkExisting(plans, flags);
   await output.note(`restoring '${chain.last.path}'`);
@@ -167,7 +167,7 @@ interface Preview {
   readonly deletes: ReadonlyMap<string, number> | undefined;
 }
 
-async function tellPlans({ plans, rows, deletes }: Preview, output: Output): Promise<number> {
+async function reportPlans({ plans, rows, deletes }: Preview, output: Output): Promise<number> {
   const keys = new Map<unknown, number>();
   for await (const entry of rows.entries()) {
     const bucket = entry.fields().get("bucket");

@@ -11,7 +11,7 @@ import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Exits } from "../../exits.ts";
 import type { Shell } from "../../shell.ts";
-import { followPlan } from "../../plan/make.ts";
+import { waitForPlan } from "../../plan/make.ts";
 import { dryResize, previewResize } from "../../plan/resize.ts";
 import { addBucketRestore } from "./bucket-restore.ts";
 
@@ -107,7 +107,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell, exits: E
         const begun = await client.plan(options).catch((error: unknown) => {
           throw withConsequence(error, PLAN_CONTINUES);
         });
-        return await followPlan(client, begun, { flags, output, shell }, deadline);
+        return await waitForPlan(client, begun, { flags, output, shell }, deadline);
       }
       return EXIT.ok;
     }),

@@ -1,7 +1,7 @@
 import { EXIT } from "../../exit-code.ts";
-import { askNode } from "../../key-view/ask.ts";
+import { queryNode } from "../../key-view/query-node.ts";
 import { findings } from "../../../health/key/findings.ts";
-import { lookAtKey } from "../../key-view/look.ts";
+import { inspectKey } from "../../key-view/inspect.ts";
 import { printExplanation, printTitle } from "../../key-view/print.ts";
 import { printProblems } from "../../output/problems.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -23,9 +23,9 @@ export function addKeyInspect(group: KvCommand, shell: Shell, exits: Exits): voi
       "kv key inspect greeting -e 127.0.0.1:7081   # through another node",
       "kv key inspect greeting -o json",
     );
-  lookAtKey(command, { shell, exits }, async (output, look) => {
+  inspectKey(command, { shell, exits }, async (output, look) => {
     const { client, key, options, named, title, repair } = look;
-    const explained = await askNode(client.explain(key, options));
+    const explained = await queryNode(client.explain(key, options));
     if (output.forPrograms) {
       await output.json({ ...named, ...explained });
       return EXIT.ok;

@@ -2,8 +2,8 @@ import { DEFAULT_BUCKET } from "../../../core/buckets/bucket.ts";
 import { parseBucketName, parseKey } from "../../../core/ids.ts";
 import { keyHash, recordKey } from "../../../core/record-key.ts";
 import { EXIT } from "../../exit-code.ts";
-import { askNode } from "../../key-view/ask.ts";
-import { lookAtKey } from "../../key-view/look.ts";
+import { queryNode } from "../../key-view/query-node.ts";
+import { inspectKey } from "../../key-view/inspect.ts";
 import { printPlacement, printTitle } from "../../key-view/print.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Exits } from "../../exits.ts";
@@ -18,8 +18,8 @@ export function addKeyLocate(group: KvCommand, shell: Shell, exits: Exits): void
         "No replica is asked, and the key need not exist.",
     )
     .examples("kv key locate greeting", "kv key locate greeting -o json");
-  lookAtKey(command, { shell, exits }, async (output, { client, key, options, named, title }) => {
-    const placement = await askNode(client.locate(key, options));
+  inspectKey(command, { shell, exits }, async (output, { client, key, options, named, title }) => {
+    const placement = await queryNode(client.locate(key, options));
     const bucket = parseBucketName(options.bucket ?? DEFAULT_BUCKET);
     const inLogs = keyHash(recordKey(bucket, parseKey(key)));
     if (output.forPrograms) {

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KeyExplanation, KvClient } from "../../../client/client.ts";
 import type { CallOptions } from "../../../client/calls/call-options.ts";
-import { reasonText } from "../../../core/answer.ts";
+import { reasonText } from "../../../core/response.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { findings } from "../../../health/key/findings.ts";
 import { changedReplicas, isRepairing, repairOf } from "../../../health/key/repair.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import { askNode } from "../../key-view/ask.ts";
-import { lookAtKey } from "../../key-view/look.ts";
+import { queryNode } from "../../key-view/query-node.ts";
+import { inspectKey } from "../../key-view/inspect.ts";
 import { printTitle } from "../../key-view/print.ts";
 import { printRepair } from "../../key-view/repair.ts";
 import { printProblems } from "../../output/problems.ts";
@@ -28,9 +28,9 @@ export function addKeyRepair(group: KvCommand, shell: Shell, exits: Exits): void
         "what changed. Exit code 9: replicas still differ, or some did not answer.",
     )
     .examples("kv key repair greeting", "kv key repair greeting -o json");
-  lookAtKey(command, { shell, exits }, async (output, look) => {
+  inspectKey(command, { shell, exits }, async (output, look) => {
     const { client, key, options, named, title, repair } = look;
-    const before = await askNode(client.explain(key, options));
+    const before = await queryNode(client.explain(key, options));
     await repairKey(client, { key, before, options });
     const after = await lookAfterwards(client, { key, options });
     const inSync = after.replicas.every((replica) => replica.inSync);
@@ -61,12 +61,16 @@ async function repairKey(
       "`kv key inspect` shows what is wrong with each of them.",
     );
   }
-  if (repair.kind === "propose") await proposeAnew(client, key, options);
+  if (repair.kind === "propose") await reproposeValue(client, key, options);
   if (repair.kind === "read") await client.repair(key, { ...options, r: repair.r });
 }
 
 /** Sends a write whose condition never holds. */
-async function proposeAnew(client: KvClient, key: Uint8Array, options: CallOptions): Promise<void> {
+async function reproposeValue(
+  client: KvClient,
+  key: Uint8Array,
+  options: CallOptions,
+): Promise<void> {
   try {
     await client.put(key, "", { ...options, ifMatch: '"none"' });
   } catch (error) {
@@ -80,7 +84,7 @@ async function lookAfterwards(
   { key, options }: { key: Uint8Array; options: CallOptions },
 ): Promise<KeyExplanation> {
   for (let looks = 1; ; looks += 1) {
-    const after = await askNode(client.explain(key, options));
+    const after = await queryNode(client.explain(key, options));
     if (!isRepairing(after) || looks === LOOKS_MAX) return after;
     await sleep(LOOK_EVERY_MS, undefined, { signal: options.signal });
   }

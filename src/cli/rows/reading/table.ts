@@ -7,7 +7,7 @@ import type { Columns } from "./columns.ts";
 import { ANSI, textOfAny } from "./encoding.ts";
 import type { Entry, Fields } from "./entry.ts";
 import type { Choice, Reading } from "./reading.ts";
-import { through } from "./unpacked.ts";
+import { through } from "./decompress.ts";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 

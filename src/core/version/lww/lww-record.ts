@@ -2,11 +2,11 @@ import { EMPTY_BYTES, latin1Text } from "../../encoding/bytes.ts";
 import { ACTOR_BYTES } from "../../causal/causal-context.ts";
 import { CHECKSUM_BYTES, checksumOf, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, NewerFormatError } from "../../encoding/codec.ts";
-import type { Stamp } from "../../hlc.ts";
+import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../recent.ts";
-import type { Recent } from "../recent.ts";
+import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../recent-writes.ts";
+import type { RecentWrites } from "../recent-writes.ts";
 import { FORMAT } from "../siblings/siblings-record.ts";
 import {
   fieldsBytes,
@@ -40,7 +40,7 @@ import type { Version } from "../version.ts";
 export class LwwRecord {
   readonly kind = "record";
   readonly mode = "lww";
-  readonly stamp: Stamp;
+  readonly stamp: HlcTimestamp;
   readonly bytes: Uint8Array;
   /** Where in `bytes` the count of recent writes stands; 0 in format 1, which has none. */
   readonly recentAt: number;
@@ -48,13 +48,13 @@ export class LwwRecord {
   #digest: string | undefined;
 
   /** Only for the codec below, which has checked that `bytes` are undamaged. */
-  constructor(bytes: Uint8Array, stamp: Stamp, recentAt: number) {
+  constructor(bytes: Uint8Array, stamp: HlcTimestamp, recentAt: number) {
     this.bytes = bytes;
     this.stamp = stamp;
     this.recentAt = recentAt;
   }
 
-  get recent(): Recent {
+  get recent(): RecentWrites {
     if (this.recentAt === 0) return EMPTY_BYTES;
     const start = this.recentAt + 1;
     const count = this.bytes[this.recentAt] ?? 0;
@@ -90,7 +90,7 @@ const FIXED_BYTES = IDENTITY_END + 1 + CHECKSUM_BYTES;
 /** The most bytes that a record adds to its value: fixed fields, three short texts, expiry, recent writes. */
 export const LWW_OVERHEAD_BYTES_MAX = FIXED_BYTES + 3 * 256 + 8 + RECENT_MAX * RECENT_ENTRY_BYTES;
 
-export function encodeRecord(key: RecordKey, version: Version, recent: Recent): LwwRecord {
+export function encodeRecord(key: RecordKey, version: Version, recent: RecentWrites): LwwRecord {
   const { content } = version;
   const writer = new ByteWriter(
     FIXED_BYTES + fieldsBytes(version) + recent.length + (content?.value.length ?? 0),
@@ -110,7 +110,7 @@ export function encodeRecord(key: RecordKey, version: Version, recent: Recent): 
 }
 
 /** The same version with other recent writes. The result does not keep the old bytes in memory. */
-export function withRecent(key: RecordKey, record: LwwRecord, recent: Recent): LwwRecord {
+export function withRecent(key: RecordKey, record: LwwRecord, recent: RecentWrites): LwwRecord {
   const { bytes, stamp, recentAt } = record;
   if (recentAt === 0) return encodeRecord(key, record.version, recent);
   const valueAt = recentAt + 1 + record.recent.length;
@@ -134,7 +134,7 @@ export function decodeLww(bytes: Uint8Array, reader: ByteReader): LwwRecord {
   if ((flags & ~(hasRecent ? FLAGS_KNOWN : FLAGS_WITHOUT_EXPIRY)) !== 0) {
     throw new NewerFormatError("unknown flags of a record");
   }
-  const stamp = reader.u64() as Stamp;
+  const stamp = reader.u64() as HlcTimestamp;
   reader.skip(ACTOR_BYTES);
   skipFields(reader, flags);
   const recentAt = hasRecent ? reader.at : 0;
@@ -158,7 +158,7 @@ function lwwDigest(record: LwwRecord): string {
 function decodeVersion(bytes: Uint8Array): Version {
   const reader = new ByteReader(bytes, FLAGS_OFFSET, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
-  const stamp = reader.u64() as Stamp;
+  const stamp = reader.u64() as HlcTimestamp;
   const actor = reader.hex(ACTOR_BYTES) as ActorId;
   const { expiresAt, writeId, contentType, contentEncoding } = readFields(reader, flags);
   if (bytes[0] !== FORMAT_WITHOUT_RECENT) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);

@@ -1,6 +1,6 @@
 import { compareBytes, equalBytes } from "../../encoding/bytes.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { mergeRecent } from "../recent.ts";
+import { mergeRecent } from "../recent-writes.ts";
 import { withRecent } from "./lww-record.ts";
 import type { LwwRecord } from "./lww-record.ts";
 import type { Content } from "../version.ts";

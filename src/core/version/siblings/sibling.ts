@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, NewerFormatError } from "../../encoding/codec.ts";
-import type { Stamp } from "../../hlc.ts";
+import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import {
   fieldsBytes,
@@ -28,11 +28,11 @@ const FIXED_BYTES = 1 + STAMP_BYTES + 4;
  */
 export class Sibling {
   readonly actor: ActorId;
-  readonly stamp: Stamp;
+  readonly stamp: HlcTimestamp;
   readonly bytes: Uint8Array;
   #version: Version | undefined;
 
-  private constructor(actor: ActorId, stamp: Stamp, bytes: Uint8Array) {
+  private constructor(actor: ActorId, stamp: HlcTimestamp, bytes: Uint8Array) {
     this.actor = actor;
     this.stamp = stamp;
     this.bytes = bytes;
@@ -47,7 +47,7 @@ export class Sibling {
     const start = reader.at;
     const flags = reader.u8();
     if ((flags & ~FLAGS_KNOWN) !== 0) throw new NewerFormatError("unknown flags of a sibling");
-    const stamp = reader.u64() as Stamp;
+    const stamp = reader.u64() as HlcTimestamp;
     skipFields(reader, flags);
     if (!(flags & FLAG_TOMBSTONE)) reader.skip(reader.u32());
     return new Sibling(actor, stamp, bytes.subarray(start, reader.at));
@@ -58,7 +58,7 @@ export class Sibling {
   }
 
   /** Whether it has no value for a reader at this reading of the clock, told without decoding the version. */
-  isDeadAt(clock: Stamp): boolean {
+  isDeadAt(clock: HlcTimestamp): boolean {
     const flags = this.bytes[0] ?? 0;
     if (flags & FLAG_TOMBSTONE) return true;
     if (!(flags & FLAG_EXPIRY)) return false;
@@ -97,7 +97,7 @@ function encode(version: Version): Uint8Array {
 function decode(actor: ActorId, bytes: Uint8Array): Version {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();
-  const stamp = reader.u64() as Stamp;
+  const stamp = reader.u64() as HlcTimestamp;
   const { expiresAt, writeId, contentType, contentEncoding } = readFields(reader, flags);
   if (flags & FLAG_TOMBSTONE) return { stamp, actor, writeId, content: undefined, expiresAt };
   const value = reader.bytes(reader.u32());

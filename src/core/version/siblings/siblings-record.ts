@@ -4,12 +4,12 @@ import { latin1Text } from "../../encoding/bytes.ts";
 import { CHECKSUM_BYTES, checksumOf, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../encoding/codec.ts";
 import { hash64 } from "../../encoding/hash.ts";
-import { NO_STAMP } from "../../hlc.ts";
-import type { Stamp } from "../../hlc.ts";
+import { NO_TIMESTAMP } from "../../hlc.ts";
+import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { RECENT_ENTRY_BYTES } from "../recent.ts";
-import type { Recent } from "../recent.ts";
+import { RECENT_ENTRY_BYTES } from "../recent-writes.ts";
+import type { RecentWrites } from "../recent-writes.ts";
 import { Sibling } from "./sibling.ts";
 import type { Version } from "../version.ts";
 
@@ -20,7 +20,7 @@ export const MODE_SIBLINGS = 2;
 export interface ActorEntry {
   readonly actor: ActorId;
   /** This actor's versions up to this stamp are superseded, whether or not they were ever held here. */
-  readonly discarded: Stamp;
+  readonly discarded: HlcTimestamp;
   /** The versions above `discarded`, stamps ascending. */
   readonly siblings: readonly Sibling[];
 }
@@ -38,22 +38,22 @@ export class SiblingsRecord {
   readonly kind = "record";
   readonly mode = "siblings";
   readonly bytes: Uint8Array;
-  readonly recent: Recent;
+  readonly recent: RecentWrites;
   readonly entries: readonly ActorEntry[];
 
   /** Only for the codec below: `bytes` must be the encoding of the other two. */
-  constructor(bytes: Uint8Array, recent: Recent, entries: readonly ActorEntry[]) {
+  constructor(bytes: Uint8Array, recent: RecentWrites, entries: readonly ActorEntry[]) {
     this.bytes = bytes;
     this.recent = recent;
     this.entries = entries;
   }
 
   /** The greatest stamp that the record knows of, whether its version is live or discarded. */
-  get stamp(): Stamp {
-    return this.entries.reduce<Stamp>((max, entry) => {
+  get stamp(): HlcTimestamp {
+    return this.entries.reduce<HlcTimestamp>((max, entry) => {
       const newest = newestOf(entry);
       return newest > max ? newest : max;
-    }, NO_STAMP);
+    }, NO_TIMESTAMP);
   }
 
   /** What a reader of the record has seen: all versions that it holds, and all that they superseded. */
@@ -71,7 +71,7 @@ export class SiblingsRecord {
 }
 
 /** The newest of this actor's versions that is held or discarded. */
-export function newestOf({ discarded, siblings }: ActorEntry): Stamp {
+export function newestOf({ discarded, siblings }: ActorEntry): HlcTimestamp {
   return siblings.at(-1)?.stamp ?? discarded;
 }
 
@@ -79,10 +79,10 @@ export function newestOf({ discarded, siblings }: ActorEntry): Stamp {
 export function encodeSiblings(
   key: RecordKey,
   entries: readonly ActorEntry[],
-  recent: Recent,
+  recent: RecentWrites,
 ): SiblingsRecord {
   const ordered = entries
-    .filter((entry) => newestOf(entry) > NO_STAMP)
+    .filter((entry) => newestOf(entry) > NO_TIMESTAMP)
     .toSorted((a, b) => (a.actor < b.actor ? -1 : 1));
   const writer = new ByteWriter(
     5 + recent.length + CHECKSUM_BYTES + ordered.reduce((sum, it) => sum + sizeOf(it), 0),
@@ -143,7 +143,7 @@ function bodyOf(bytes: Uint8Array): ByteReader {
 
 function decodeEntry(bytes: Uint8Array, reader: ByteReader): ActorEntry {
   const actor = reader.hex(ACTOR_BYTES) as ActorId;
-  const discarded = reader.u64() as Stamp;
+  const discarded = reader.u64() as HlcTimestamp;
   const siblings: Sibling[] = [];
   let before = discarded;
   for (let left = reader.u16(); left > 0; left--) {

@@ -1,13 +1,13 @@
 import { assert } from "../../assert.ts";
 import { compareBytes } from "../../encoding/bytes.ts";
 import type { CausalContext } from "../../causal/causal-context.ts";
-import { NO_STAMP } from "../../hlc.ts";
-import type { Stamp } from "../../hlc.ts";
+import { NO_TIMESTAMP } from "../../hlc.ts";
+import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { withoutDead } from "./dead-siblings.ts";
-import { mergeRecent } from "../recent.ts";
-import type { Recent } from "../recent.ts";
+import { mergeRecent } from "../recent-writes.ts";
+import type { RecentWrites } from "../recent-writes.ts";
 import { Sibling } from "./sibling.ts";
 import { encodeSiblings, newestOf } from "./siblings-record.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
@@ -71,7 +71,7 @@ export function supersede(
     context,
     recent,
     clock,
-  }: { version: Version; context: CausalContext; recent: Recent; clock: Stamp },
+  }: { version: Version; context: CausalContext; recent: RecentWrites; clock: HlcTimestamp },
 ): SiblingsRecord {
   const known = withoutDead(afterContext(before, context), (sibling) => sibling.isDeadAt(clock));
   const own = known.find(({ actor }) => actor === version.actor);
@@ -84,7 +84,7 @@ export function supersede(
   if (version.content === undefined && leavesValues) return encodeSiblings(key, known, remembered);
   const entry: ActorEntry = {
     actor: version.actor,
-    discarded: own?.discarded ?? NO_STAMP,
+    discarded: own?.discarded ?? NO_TIMESTAMP,
     siblings: [...(own?.siblings ?? []), Sibling.of(version)],
   };
   return encodeSiblings(key, [...known.filter((other) => other !== own), entry], remembered);
@@ -93,7 +93,7 @@ export function supersede(
 /** The values that would be left beside a write with this context, at this reading of the clock. */
 export function survivors(
   before: SiblingsRecord | undefined,
-  { context, clock }: { readonly context: CausalContext; readonly clock: Stamp },
+  { context, clock }: { readonly context: CausalContext; readonly clock: HlcTimestamp },
 ): readonly Sibling[] {
   return afterContext(before, context)
     .flatMap((entry) => entry.siblings)
@@ -122,18 +122,18 @@ function mergeEntries(
 
 function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
   const discarded = a.discarded > b.discarded ? a.discarded : b.discarded;
-  const byStamp = new Map<Stamp, Sibling>();
+  const byTimestamp = new Map<HlcTimestamp, Sibling>();
   for (const sibling of [...a.siblings, ...b.siblings]) {
     if (sibling.stamp <= discarded) continue;
-    const other = byStamp.get(sibling.stamp);
+    const other = byTimestamp.get(sibling.stamp);
     // Two contents under one dot mean a bug elsewhere; replicas converge all the same.
     if (other === undefined || compareBytes(sibling.bytes, other.bytes) > 0) {
-      byStamp.set(sibling.stamp, sibling);
+      byTimestamp.set(sibling.stamp, sibling);
     }
   }
   return {
     actor: a.actor,
     discarded,
-    siblings: [...byStamp.values()].toSorted((x, y) => x.stamp - y.stamp),
+    siblings: [...byTimestamp.values()].toSorted((x, y) => x.stamp - y.stamp),
   };
 }

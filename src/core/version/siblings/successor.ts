@@ -2,12 +2,12 @@ import { joinContexts } from "../../causal/causal-context.ts";
 import type { CausalContext } from "../../causal/causal-context.ts";
 import { CONTEXT_ACTORS_MAX } from "../../causal/context-tokens.ts";
 import { KvError } from "../../errors.ts";
-import { NO_STAMP } from "../../hlc.ts";
-import type { Stamp } from "../../hlc.ts";
+import { NO_TIMESTAMP } from "../../hlc.ts";
+import type { HlcTimestamp } from "../../hlc.ts";
 import type { WriteId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { dotText } from "../dot.ts";
-import type { Recent } from "../recent.ts";
+import type { RecentWrites } from "../recent-writes.ts";
 import { supersede, survivors } from "./siblings.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
 import type { Version } from "../version.ts";
@@ -28,12 +28,12 @@ export const MERGED_SIBLINGS_BYTES_MAX = REPLICAS_MOST * SIBLINGS_BYTES_MAX;
 
 /** The newest stamp that is known of the key, from whatever source: a new version is stamped above it. */
 export function newestKnown(
-  learned: Stamp,
+  learned: HlcTimestamp,
   before: SiblingsRecord | undefined,
   context: CausalContext,
-): Stamp {
+): HlcTimestamp {
   let newest = learned;
-  for (const stamp of [before?.stamp ?? NO_STAMP, ...context.values()]) {
+  for (const stamp of [before?.stamp ?? NO_TIMESTAMP, ...context.values()]) {
     if (stamp > newest) newest = stamp;
   }
   return newest;
@@ -52,7 +52,7 @@ export function checkSiblings(
     readonly context: CausalContext;
     readonly siblingsMax: number;
     readonly writeId: WriteId;
-    readonly clock: Stamp;
+    readonly clock: HlcTimestamp;
   },
 ): void {
   const { siblingsMax, writeId } = write;
@@ -75,7 +75,7 @@ export function checkSiblings(
 export function successor(
   key: RecordKey,
   before: SiblingsRecord | undefined,
-  write: { version: Version; context: CausalContext; recent: Recent; clock: Stamp },
+  write: { version: Version; context: CausalContext; recent: RecentWrites; clock: HlcTimestamp },
 ): SiblingsRecord {
   const record = supersede(key, before, write);
   const { writeId, content } = write.version;
@@ -122,8 +122,8 @@ export function seenBy(
   const entryIn = (of: SiblingsRecord | undefined): ActorEntry | undefined =>
     of?.entries.find((entry) => entry.actor === actor);
   const [only, ...others] = entryIn(record)?.siblings ?? [];
-  const superseded = entryIn(before)?.discarded ?? NO_STAMP;
+  const superseded = entryIn(before)?.discarded ?? NO_TIMESTAMP;
   const isAlone = only?.stamp === stamp && others.length === 0;
-  const knowsOlder = superseded <= (context.get(actor) ?? NO_STAMP);
+  const knowsOlder = superseded <= (context.get(actor) ?? NO_TIMESTAMP);
   return isAlone && knowsOlder ? joinContexts(context, new Map([[actor, stamp]])) : context;
 }

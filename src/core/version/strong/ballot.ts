@@ -1,7 +1,7 @@
 import { hex, latin1, latin1Text } from "../../encoding/bytes.ts";
 import { ACTOR_BYTES } from "../../causal/causal-context.ts";
 import { ByteReader, ByteWriter } from "../../encoding/codec.ts";
-import type { Stamp } from "../../hlc.ts";
+import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
 
@@ -24,14 +24,14 @@ export function ballotOf({ stamp, actor }: Dot): Ballot {
 
 export function dotOfBallot(ballot: Ballot): Dot {
   const bytes = latin1(ballot);
-  const stamp = new ByteReader(bytes).u64() as Stamp;
+  const stamp = new ByteReader(bytes).u64() as HlcTimestamp;
   return { stamp, actor: hex(bytes.subarray(8)) as ActorId };
 }
 
 /** The same proposer's next ballot. */
 export function ballotAfter(ballot: Ballot): Ballot {
   const { stamp, actor } = dotOfBallot(ballot);
-  return ballotOf({ stamp: (stamp + 1) as Stamp, actor });
+  return ballotOf({ stamp: (stamp + 1) as HlcTimestamp, actor });
 }
 
 export function writeBallot(writer: ByteWriter, ballot: Ballot): void {

@@ -1,6 +1,6 @@
-import { etagOf, stampOfEtag } from "../etag.ts";
-import { remembersSince } from "../recent.ts";
-import type { Recent } from "../recent.ts";
+import { etagOf, timestampOfEtag } from "../etag.ts";
+import { remembersSince } from "../recent-writes.ts";
+import type { RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
 
 /** What must hold of a key for a write to take place, in one step with the write (RFC 9110, section 13.1). */
@@ -22,7 +22,8 @@ export const REPAIR: Condition = { ifMatch: ['"none"'] };
  * needs no disk space to be refused.
  */
 export function isRepair({ ifMatch = [] }: Condition = {}): boolean {
-  const isImpossible = (etag: string): boolean => etag !== "*" && stampOfEtag(etag) === undefined;
+  const isImpossible = (etag: string): boolean =>
+    etag !== "*" && timestampOfEtag(etag) === undefined;
   return ifMatch.length > 0 && ifMatch.every(isImpossible);
 }
 
@@ -44,10 +45,10 @@ export function isMet(condition: Condition | undefined, present: Version | undef
  * never took place and never will. Such a write can only follow a version that its condition names. A version
  * never returns, and all writes since the named ones are known.
  */
-export function isRuledOut(condition: Condition | undefined, recent: Recent): boolean {
+export function isRuledOut(condition: Condition | undefined, recent: RecentWrites): boolean {
   return (
     condition?.ifMatch?.every((etag) => {
-      const stamp = stampOfEtag(etag);
+      const stamp = timestampOfEtag(etag);
       return stamp !== undefined && remembersSince(recent, stamp);
     }) === true
   );

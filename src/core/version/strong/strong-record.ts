@@ -1,14 +1,14 @@
 import { EMPTY_BYTES } from "../../encoding/bytes.ts";
 import { CHECKSUM_BYTES, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, DecodeError, NewerFormatError } from "../../encoding/codec.ts";
-import { NO_STAMP } from "../../hlc.ts";
-import type { Stamp } from "../../hlc.ts";
+import { NO_TIMESTAMP } from "../../hlc.ts";
+import type { HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { ballotAfter, BALLOT_BYTES, NO_BALLOT, readBallot, writeBallot } from "./ballot.ts";
 import type { Ballot } from "./ballot.ts";
 import { decodeLww, MODE_LWW } from "../lww/lww-record.ts";
 import type { LwwRecord } from "../lww/lww-record.ts";
-import type { Recent } from "../recent.ts";
+import type { RecentWrites } from "../recent-writes.ts";
 import { FORMAT } from "../siblings/siblings-record.ts";
 import type { Version } from "../version.ts";
 
@@ -43,11 +43,11 @@ export class StrongRecord {
     this.held = state.held;
   }
 
-  get stamp(): Stamp {
-    return this.held?.stamp ?? NO_STAMP;
+  get stamp(): HlcTimestamp {
+    return this.held?.stamp ?? NO_TIMESTAMP;
   }
 
-  get recent(): Recent {
+  get recent(): RecentWrites {
     return this.held?.recent ?? EMPTY_BYTES;
   }
 

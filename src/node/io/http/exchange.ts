@@ -9,14 +9,14 @@ import type { User } from "../../../core/access/users.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { UNCOUNTED_BYTES_MAX } from "./request/client-bytes.ts";
 import type { ClientBytes } from "./request/client-bytes.ts";
-import type { Answer } from "./answer/answer.ts";
-import type { HttpDates } from "./answer/http-dates.ts";
-import { PROBLEM_TYPE, problemBody, problemHeaders } from "./answer/problem.ts";
+import type { HttpResponder } from "./response/response.ts";
+import type { HttpDates } from "./response/http-dates.ts";
+import { PROBLEM_TYPE, problemBody, problemHeaders } from "./response/problem.ts";
 import { Timing, traceparentOf } from "./request/trace.ts";
-import { AnswerStream } from "./answer/answer-stream.ts";
+import { ResponseStream } from "./response/response-stream.ts";
 import { closeLingering } from "./lingering-close.ts";
 import type { RequestHead } from "./request/request-head.ts";
-import { WholeRequest } from "./direct/whole-request.ts";
+import { BufferedRequest } from "./direct/buffered-request.ts";
 
 const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
 /**
@@ -44,25 +44,25 @@ export class Exchange {
   hasBegun = false;
   /** Undefined: the request came in one piece. */
   readonly #incoming: IncomingMessage | undefined;
-  readonly #response: Answer;
+  readonly #response: HttpResponder;
   readonly #lastOnConnection: () => boolean;
   readonly #clientBytes: ClientBytes;
   readonly #dates: HttpDates;
   readonly #forPage: readonly string[];
   #bodyBytes = 0;
-  #leaveRoom: (() => void) | undefined;
+  #releaseBudget: (() => void) | undefined;
   #waitedMs = 0;
   #refused = false;
   #closes: boolean;
-  #needsRoom = true;
+  #needsBudget = true;
   /** The request has no body, or all of it was taken. */
   #bodyTaken: boolean;
-  #stream: AnswerStream | undefined;
+  #stream: ResponseStream | undefined;
   #isStreamEnded = false;
 
   constructor(opts: {
-    request: IncomingMessage | WholeRequest;
-    response: Answer;
+    request: IncomingMessage | BufferedRequest;
+    response: HttpResponder;
     requestId: string;
     /** True while the node drains: the client should come back elsewhere. */
     lastOnConnection: () => boolean;
@@ -73,7 +73,7 @@ export class Exchange {
   }) {
     const { request } = opts;
     this.request = request;
-    this.#incoming = request instanceof WholeRequest ? undefined : request;
+    this.#incoming = request instanceof BufferedRequest ? undefined : request;
     this.#bodyTaken = this.#incoming === undefined;
     // After a request that offers an upgrade, node:http drops the bytes that arrived with it and reports no parse error
     // in the next request. The client would wait for a response that never comes.
@@ -89,12 +89,12 @@ export class Exchange {
 
   /** `sent-early`: the answer was sent before the whole request had arrived. */
   get response(): "awaits-body" | "under-way" | "sent-early" | "sent" {
-    if (this.#response.headersSent) return this.#isWhole ? "sent" : "sent-early";
-    return this.#isWhole ? "under-way" : "awaits-body";
+    if (this.#response.headersSent) return this.#isRequestComplete ? "sent" : "sent-early";
+    return this.#isRequestComplete ? "under-way" : "awaits-body";
   }
 
   /** `request.complete` becomes true only a moment after node:http has handed over the last byte. */
-  get #isWhole(): boolean {
+  get #isRequestComplete(): boolean {
     return this.#bodyTaken || this.incoming.complete;
   }
 
@@ -140,7 +140,7 @@ export class Exchange {
    * Tells a client that sent `Expect: 100-continue` to send the body now. An HTTP/1.0 client would
    * take 100 for the answer.
    */
-  askForBody(): void {
+  requestBody(): void {
     const { headers, httpVersion } = this.request;
     if (headers.expect !== undefined && httpVersion !== "1.0") this.#ofNodeHttp.writeContinue();
   }
@@ -157,7 +157,7 @@ export class Exchange {
   /** @returns undefined unless all `length` bytes of the body are in. */
   takeBody(length: number): Uint8Array | undefined {
     const { request } = this;
-    if (request instanceof WholeRequest) return request.takeBody();
+    if (request instanceof BufferedRequest) return request.takeBody();
     if (length === 0 || this.incoming.readableLength !== length) return undefined;
     this.#bodyTaken = true;
     const body: Uint8Array = this.incoming.read();
@@ -168,9 +168,9 @@ export class Exchange {
    * Resolves when a large body may be read.
    * @throws KvError `overloaded`: there was no room in time
    */
-  async enterRoom(body: Parameters<ClientBytes["enter"]>[1]): Promise<void> {
+  async acquireBudget(body: Parameters<ClientBytes["enter"]>[1]): Promise<void> {
     const begun = performance.now();
-    this.#leaveRoom = await this.#clientBytes.enter(this.incoming, body);
+    this.#releaseBudget = await this.#clientBytes.enter(this.incoming, body);
     this.#waitedMs = Math.round(performance.now() - begun);
   }
 
@@ -195,11 +195,11 @@ export class Exchange {
   releaseBody(): void {
     this.#clientBytes.releaseBody(this.#bodyBytes);
     this.#bodyBytes = 0;
-    this.#leaveRoom?.();
+    this.#releaseBudget?.();
   }
 
   /** @throws KvError `overloaded`: there is no room for a large answer, and nothing was done yet. */
-  checkRoom(): void {
+  checkCapacity(): void {
     const refusal = this.#clientBytes.refusal("not-applied");
     if (refusal !== undefined) throw refusal;
   }
@@ -208,8 +208,8 @@ export class Exchange {
    * Answers even when clients fill the node's memory. Monitoring needs its answers then above all, and
    * so does a client that is refused.
    */
-  answerWithoutRoom(): void {
-    this.#needsRoom = false;
+  respondOverBudget(): void {
+    this.#needsBudget = false;
   }
 
   /** The answer waits for those to earlier requests on its connection. Many small answers may wait like this. */
@@ -218,13 +218,13 @@ export class Exchange {
   }
 
   /** Counts the part of the answer that did not leave at once, until the client takes it. */
-  #holdAnswer(): void {
+  #holdResponse(): void {
     const bytes = this.#response.writableLength;
     if (bytes <= UNCOUNTED_BYTES_MAX && !this.#isQueued) return;
     const { socket } = this.request;
     if (socket.destroyed) return;
-    this.#clientBytes.holdAnswer(socket, bytes);
-    this.onceLeft(() => this.#clientBytes.releaseAnswer(socket, bytes));
+    this.#clientBytes.holdResponse(socket, bytes);
+    this.onceLeft(() => this.#clientBytes.releaseResponse(socket, bytes));
   }
 
   /** Ends the connection after this answer: what follows this request is not a valid request. */
@@ -237,20 +237,20 @@ export class Exchange {
     // The request was refused already, as malformed or late, and the handler does not know that.
     if (this.#refused) return;
     const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
-    if (counts && this.#needsRoom && this.request.method === "GET") this.checkRoom();
-    if (!this.#isWhole) this.#discardBody();
+    if (counts && this.#needsBudget && this.request.method === "GET") this.checkCapacity();
+    if (!this.#isRequestComplete) this.#discardBody();
     this.#writeHead(status, headers, body);
     if (body === undefined || this.request.method === "HEAD") this.#response.end();
     else this.#end(body);
   }
 
   /** Begins an answer whose end is not known yet. @param headers as of {@link answer} */
-  openStream(headers: string[]): AnswerStream {
+  openStream(headers: string[]): ResponseStream {
     if (!this.#refused) {
       this.#writeHead(200, [...headers, ...FOR_BROWSERS]);
       this.#ofNodeHttp.flushHeaders();
     }
-    this.#stream = new AnswerStream(this.#ofNodeHttp, {
+    this.#stream = new ResponseStream(this.#ofNodeHttp, {
       socket: this.request.socket,
       clientBytes: this.#clientBytes,
     });
@@ -296,14 +296,14 @@ export class Exchange {
   #end(body: Uint8Array | string): void {
     if (typeof body === "string" || body.length > SINGLE_WRITE_BYTES_MAX) {
       this.#response.end(body);
-      this.#holdAnswer();
+      this.#holdResponse();
       return;
     }
     this.#response.cork();
     this.#response.write(latin1Text(body), "latin1");
     this.#response.uncork();
     this.#response.end();
-    if (this.#isQueued) this.#holdAnswer();
+    if (this.#isQueued) this.#holdResponse();
   }
 
   /** Answers in place of the handler, which still waits for the rest of the request. */
@@ -327,7 +327,7 @@ export class Exchange {
       log.error({ err: error, requestId, traceparent }, "bug");
     }
     if (this.#response.headersSent) this.#response.destroy();
-    else if (this.#isWhole) this.#problem(known);
+    else if (this.#isRequestComplete) this.#problem(known);
     else {
       // By then a body that came along with its head has been read, and the connection can stay open.
       setImmediate(() => {
@@ -337,12 +337,12 @@ export class Exchange {
   }
 
   #problem(raised: KvError): void {
-    this.answerWithoutRoom();
+    this.respondOverBudget();
     const error = this.#isRepeated ? inDoubt(raised) : raised;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
     const body = problemBody(error, this.requestId);
     // The rest of this request is not served, so nothing more can come on this connection.
-    if (!this.#isWhole) this.#closes = true;
+    if (!this.#isRequestComplete) this.#closes = true;
     this.answer(error.status, headers, body);
   }
 

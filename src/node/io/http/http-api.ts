@@ -9,21 +9,21 @@ import { KvError } from "../../../core/errors.ts";
 import type { DevNodes } from "../../../ports/dev-nodes.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
 import type { Operations } from "../../../ports/operations.ts";
-import { objectionTo } from "../certificates.ts";
+import { certificateRejection } from "../certificates.ts";
 import type { Certificates } from "../certificates.ts";
 import { listen } from "../listen.ts";
 import type { SystemTelemetry } from "../telemetry.ts";
 import { ClientBytes } from "./request/client-bytes.ts";
-import { Cors } from "./answer/cors.ts";
+import { Cors } from "./response/cors.ts";
 import type { Console } from "./console/console.ts";
 import { readDirectly } from "./direct/direct-connection.ts";
-import type { WholeRequest } from "./direct/whole-request.ts";
-import type { Answer } from "./answer/answer.ts";
+import type { BufferedRequest } from "./direct/buffered-request.ts";
+import type { HttpResponder } from "./response/response.ts";
 import { Exchange } from "./exchange.ts";
 import { Handshakes } from "./handshakes.ts";
-import { HttpDates } from "./answer/http-dates.ts";
+import { HttpDates } from "./response/http-dates.ts";
 import type { KnownUsers } from "./known-users.ts";
-import { Pages } from "./request/pages.ts";
+import { OriginGuard } from "./request/origin-guard.ts";
 import { requestIdOf } from "./request/parameters.ts";
 import { routeOf, ROUTES } from "./routes/routes.ts";
 import type { Route, RouteModules } from "./routes/routes.ts";
@@ -79,7 +79,7 @@ export class HttpApi {
   readonly #handshakes: Handshakes | undefined;
   readonly #clientBytes: ClientBytes;
   readonly #cors: Cors;
-  readonly #pages: Pages;
+  readonly #pages: OriginGuard;
   readonly #unparsed = new Unparsed({ headerBytesMax: HEADER_BYTES_MAX });
   /** Each with its newest request, whose answer leaves after all others. */
   readonly #connections = new Map<Duplex, Exchange | undefined>();
@@ -97,13 +97,13 @@ export class HttpApi {
     this.#clientBytes = new ClientBytes(options, modules);
     this.#cors = new Cors(options);
     const { certificates, users, view } = modules;
-    this.#pages = new Pages(options, {
+    this.#pages = new OriginGuard(options, {
       cors: this.#cors,
       isOpen: users === undefined && (certificates === undefined || this.#plainToo),
       isMember: (host) => view.document.layout.members.some(({ address }) => address.host === host),
     });
     this.#server = this.#createServer(modules.certificates);
-    const serve = (request: IncomingMessage | WholeRequest, response: Answer): void =>
+    const serve = (request: IncomingMessage | BufferedRequest, response: HttpResponder): void =>
       this.#serve(request, response);
     this.#server.on("request", serve);
     this.#server.on("checkContinue", serve);
@@ -164,7 +164,8 @@ export class HttpApi {
       this.#clientBytes.connectionClosed(socket);
       this.#showConnections();
     });
-    const objection = this.#options.tlsClients === "verified" ? objectionTo(socket) : undefined;
+    const objection =
+      this.#options.tlsClients === "verified" ? certificateRejection(socket) : undefined;
     if (objection !== undefined) this.#strangers.set(socket, objection);
   }
 
@@ -245,7 +246,7 @@ export class HttpApi {
     this.#modules.telemetry.metrics.clientConnections.with().set(this.#connections.size);
   }
 
-  #serve(request: IncomingMessage | WholeRequest, response: Answer): void {
+  #serve(request: IncomingMessage | BufferedRequest, response: HttpResponder): void {
     // After the socket was destroyed, the parser still goes on with the bytes that it has read.
     if (request.socket.destroyed || !this.#takesAnother(request.socket, response)) return;
     if (!request.socket.writable) return this.#discard(request);
@@ -272,7 +273,7 @@ export class HttpApi {
   }
 
   /** A request that arrives during a lingering close is not served. An unread body would block its client. */
-  #discard(request: IncomingMessage | WholeRequest): void {
+  #discard(request: IncomingMessage | BufferedRequest): void {
     if (request instanceof IncomingMessage) request.resume();
   }
 
@@ -297,7 +298,7 @@ export class HttpApi {
   /**
    * Bounds the requests that a client sends before earlier ones are answered: they cost memory for as long as it likes.
    */
-  #takesAnother(socket: Duplex, response: Answer): boolean {
+  #takesAnother(socket: Duplex, response: HttpResponder): boolean {
     // No earlier request of this connection still waits for its answer.
     if (response.socket !== null) return true;
     const waiting = (this.#waiting.get(socket) ?? 0) + 1;

@@ -8,7 +8,7 @@ import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { certificateNameOf } from "../certificates.ts";
-import { FollowedFiles } from "../files/followed-files.ts";
+import { WatchedFiles } from "../files/watched-files.ts";
 import type { RequestHead } from "./request/request-head.ts";
 
 interface KnownUsersModules {
@@ -22,7 +22,7 @@ const BEARER = /^bearer +([\w.~+/-]+=*)$/i;
 
 /** The users that a node serves. They come from one file, whose changes take effect while the node runs. */
 export class KnownUsers {
-  readonly #followed: FollowedFiles<string>;
+  readonly #followed: WatchedFiles<string>;
   readonly #certified = new WeakMap<Socket, string>();
   readonly #secret: ClusterSecret;
   #byName: Users = new Map();
@@ -39,7 +39,7 @@ export class KnownUsers {
       take: (renewed: string) => this.#take(renewed),
     };
     this.#take(text);
-    this.#followed = new FollowedFiles(source, text, modules);
+    this.#followed = new WatchedFiles(source, text, modules);
   }
 
   /** @throws KvError `option-invalid` */

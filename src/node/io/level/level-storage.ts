@@ -159,7 +159,7 @@ export class LevelStorage implements Storage {
   }
 
   reopen(): Promise<void> {
-    this.#reopening ??= this.#openAnew().finally(() => {
+    this.#reopening ??= this.#reopen().finally(() => {
       this.#reopening = undefined;
     });
     return this.#reopening;
@@ -170,9 +170,9 @@ export class LevelStorage implements Storage {
     await this.#db.close();
   }
 
-  async #openAnew(): Promise<void> {
+  async #reopen(): Promise<void> {
     try {
-      await this.#checkRoom();
+      await this.#checkCapacity();
       await this.#db.close();
       await this.#db.open();
     } catch (error) {
@@ -184,7 +184,7 @@ export class LevelStorage implements Storage {
    * Writes a file to see whether there is room, because a quota may withhold free space. Once LevelDB
    * is closed, it is too late to find out.
    */
-  async #checkRoom(): Promise<void> {
+  async #checkCapacity(): Promise<void> {
     const probe = `${this.#path}.room`;
     try {
       await writeFile(probe, new Uint8Array(ROOM_BYTES), { flush: true });

@@ -54,7 +54,7 @@ export interface DialModules {
 }
 
 /** A peer that has proved itself, on an open connection. */
-export interface Answerer {
+export interface Responder {
   readonly socket: Socket;
   /** Names its process. */
   readonly run: string;
@@ -74,7 +74,7 @@ export async function dial(
   peer: NodeId,
   at: Address,
   given: DialOptions & DialModules & Attempt,
-): Promise<Answerer> {
+): Promise<Responder> {
   const { certificates, tlsOptional } = given;
   const plain = (): Client => new Client(`http://${addressText(at)}`, { pipelining: 1 });
   if (certificates === undefined) return reach(plain(), peer, given);
@@ -92,7 +92,7 @@ async function reach(
   client: Client,
   peer: NodeId,
   given: DialOptions & DialModules & Attempt,
-): Promise<Answerer> {
+): Promise<Responder> {
   try {
     return await shakeHands(client, peer, given);
   } catch (error) {
@@ -105,7 +105,7 @@ async function shakeHands(
   client: Client,
   peer: NodeId,
   given: DialOptions & DialModules & Attempt,
-): Promise<Answerer> {
+): Promise<Responder> {
   const { failures, identity, introduction, ownAddress, refusalOfPeer, run, signal } = given;
   const nonce = randomBytes(NONCE_BYTES).toString("hex");
   const { id: from, clusterId, epoch } = identity;

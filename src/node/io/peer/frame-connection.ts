@@ -36,7 +36,7 @@ export class FrameConnection {
   readonly #handler: FrameHandler;
   #writer = new ByteWriter();
   /** Writers for reuse, whose bytes the operating system has taken. */
-  readonly #spareWriters: ByteWriter[] = [];
+  readonly #hedgeWriters: ByteWriter[] = [];
   /** In order; none of them has begun to leave. */
   #large: LargeFrame[] = [];
   #largeBytes = 0;
@@ -161,13 +161,13 @@ export class FrameConnection {
 
   #write(): void {
     const writer = this.#writer;
-    this.#writer = this.#spareWriters.pop() ?? new ByteWriter();
+    this.#writer = this.#hedgeWriters.pop() ?? new ByteWriter();
     this.#socket.write(writer.written(), () => {
       this.#resume();
       if (writer.length > SPARE_WRITER_BYTES_MAX) return;
-      if (this.#spareWriters.length >= SPARE_WRITERS_MAX) return;
+      if (this.#hedgeWriters.length >= SPARE_WRITERS_MAX) return;
       writer.clear();
-      this.#spareWriters.push(writer);
+      this.#hedgeWriters.push(writer);
     });
   }
 

@@ -2,7 +2,7 @@ import type { Socket } from "node:net";
 import type { Address } from "../../../core/address.ts";
 import type { Introduction } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
-import { InFlight } from "../../../core/bounds/in-flight.ts";
+import { InFlight } from "../../../core/limits/in-flight.ts";
 import { SILENT_RELEASE } from "../../../core/releases/release.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
 import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
@@ -13,7 +13,7 @@ import { hasErrno } from "../files/has-errno.ts";
 import { dial } from "./dial.ts";
 import type { DialModules, DialOptions } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
-import { isSame, Whereabouts } from "./whereabouts.ts";
+import { isSame, AddressBook } from "./address-book.ts";
 
 const RECONNECT_DELAY_FACTOR_MAX = 10;
 /** Nobody listens at the port, or no host has the name, as when a pod has been deleted. */
@@ -67,7 +67,7 @@ export class PeerLink {
   #dialling: AbortController | undefined;
   /** Dials that failed. */
   #failures = 0;
-  readonly #whereabouts: Whereabouts;
+  readonly #addressBook: AddressBook;
   /** Where the peer was reached last. */
   #reachedAt: Address | undefined;
   /** Why the peer has been unreachable since the last connection. Each reason is logged once. */
@@ -77,20 +77,20 @@ export class PeerLink {
   constructor(options: PeerLinkOptions, modules: PeerLinkModules) {
     this.#options = options;
     this.#modules = modules;
-    this.#whereabouts = new Whereabouts(options.peer.addresses);
+    this.#addressBook = new AddressBook(options.peer.addresses);
     this.#redialDelayMs = options.peerReconnectDelayMs;
     this.#connectedGauge().set(0);
   }
 
   get state(): PeerState {
-    const { said } = this.#whereabouts;
+    const { said } = this.#addressBook;
     if (this.#state.kind !== "connected" || said === undefined) return this.#state;
     return isSame(said, this.#reachedAt) ? { kind: "connected", address: said } : this.#state;
   }
 
   /** Where the peer says that it is. */
   get saidAddress(): Address | undefined {
-    return this.#whereabouts.said;
+    return this.#addressBook.said;
   }
 
   /** The name of the process that is connected at the peer's address. */
@@ -139,22 +139,22 @@ export class PeerLink {
 
   /** The peer is up, and reachable at this address by its own account. */
   heard(address: Address | undefined): void {
-    this.#whereabouts.hear(address);
+    this.#addressBook.hear(address);
     this.#redialDelayMs = this.#options.peerReconnectDelayMs;
     this.dial();
   }
 
   /** Another member says that the peer is at this address. */
   heardFromOthers(address: Address): void {
-    if (this.#whereabouts.hearFromOthers(address)) this.dial();
+    if (this.#addressBook.hearFromOthers(address)) this.dial();
   }
 
   /**
    * The members' addresses may have changed. Who neither is at the new one nor says so may be a former process of the peer.
    */
   relocate(addresses: readonly Address[]): void {
-    if (!this.#whereabouts.list(addresses)) return;
-    const { next, said } = this.#whereabouts;
+    if (!this.#addressBook.list(addresses)) return;
+    const { next, said } = this.#addressBook;
     if (this.#connection === undefined) this.dial();
     else if (!isSame(next, this.#reachedAt) && !isSame(next, said)) {
       this.#connection.destroy("the peer has a new address");
@@ -190,7 +190,7 @@ export class PeerLink {
     const timer = clock.after(peerConnectTimeoutMs, () =>
       dialling.abort(new Error(`no handshake within ${peerConnectTimeoutMs} ms`)),
     );
-    const at = this.#whereabouts.next;
+    const at = this.#addressBook.next;
     try {
       const attempt = { failures: this.#failures, signal: dialling.signal };
       const answerer = await dial(peer.id, at, { ...this.#options, ...this.#modules, ...attempt });
@@ -199,7 +199,7 @@ export class PeerLink {
         return;
       }
       this.#redialDelayMs = peerReconnectDelayMs;
-      this.#whereabouts.found(at);
+      this.#addressBook.found(at);
       this.#reachedAt = at;
       this.#options.identity.secret.found(peer.id, answerer.secret);
       this.#peerRun = answerer.run;
@@ -209,9 +209,9 @@ export class PeerLink {
     } catch (error) {
       this.#failures += 1;
       telemetry.metrics.peerConnections.with(peer.id, "failed").add();
-      const isDeserted = GONE.some((code) => hasErrno(error, code));
-      this.#whereabouts.missed(at, { isDeserted });
-      this.#unreachable(reasonOf(error), { hasEnded: this.#whereabouts.hasEnded });
+      const isUnreachable = GONE.some((code) => hasErrno(error, code));
+      this.#addressBook.missed(at, { isUnreachable });
+      this.#unreachable(reasonOf(error), { hasEnded: this.#addressBook.hasEnded });
     } finally {
       timer.cancel();
       this.#dialling = undefined;

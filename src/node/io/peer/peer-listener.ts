@@ -7,13 +7,13 @@ import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
 import type { Introduction } from "../../../core/releases/features.ts";
 import { isNodeId, parseNodeId } from "../../../core/ids.ts";
-import { claimsAsMember, isToldToStranger } from "../../../core/membership/refused-peer.ts";
+import { claimsAsMember, isToldToStranger } from "../../../core/membership/peer-rejection.ts";
 import type { NodeId } from "../../../core/ids.ts";
-import { NOT_IN_FLIGHT } from "../../../core/bounds/in-flight.ts";
+import { NOT_IN_FLIGHT } from "../../../core/limits/in-flight.ts";
 import type { Clock, Instant } from "../../../ports/clock.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { RequestHandler, TransportEvents } from "../../../ports/transport.ts";
-import { objectionTo } from "../certificates.ts";
+import { certificateRejection } from "../certificates.ts";
 import type { Certificates } from "../certificates.ts";
 import { closeServer, listen } from "../listen.ts";
 import { FrameConnection } from "./frame-connection.ts";
@@ -48,7 +48,7 @@ const LATE_CHECK_MS = 500;
  */
 const REFUSED_LOG_MS = 1_000;
 /** For how long a refusal is told after the last attempt; whoever is refused dials again well within it. */
-const REFUSAL_TOLD_MS = 10_000;
+const REFUSAL_REPORTED_MS = 10_000;
 /** How often a peer hears that its long frame is arriving: well within its `peerSilenceMs`. */
 const SIGN_OF_LIFE_MS = 100;
 /**
@@ -176,7 +176,8 @@ export class PeerListener {
   /** Why a process that goes by the peer's name is refused at the moment, for what it says of itself. */
   refusalOf(peer: NodeId): string | undefined {
     const last = this.#refusals.get(peer);
-    const isPresent = last !== undefined && this.#modules.clock.now() < last.at + REFUSAL_TOLD_MS;
+    const isPresent =
+      last !== undefined && this.#modules.clock.now() < last.at + REFUSAL_REPORTED_MS;
     return isPresent ? last.refusal : undefined;
   }
 
@@ -195,7 +196,7 @@ export class PeerListener {
     if (misdirected !== undefined) return misdirected;
     const from = request.headers["kv-peer-from"];
     const member = this.#members.find(({ id }) => id === from);
-    if (member === undefined) return this.#refusalOfStranger(request);
+    if (member === undefined) return this.#refusalOfUnknownPeer(request);
     const { id, addresses } = member;
     const isPlain = !(request.socket instanceof TLSSocket);
     // Without TLS only who may do without it has come this far.
@@ -203,7 +204,7 @@ export class PeerListener {
       // A member that has moved has a certificate for its new address, which only the member itself knows yet.
       const said = addressIn(request.headers[ADDRESS_HEADER]);
       const places = said === undefined ? addresses : [...addresses, said];
-      const objections = places.map((address) => objectionTo(request.socket, address));
+      const objections = places.map((address) => certificateRejection(request.socket, address));
       if (!objections.includes(undefined)) return objections[0];
     }
     const run = this.#modules.runAt(id);
@@ -223,12 +224,12 @@ export class PeerListener {
    * Why a node that is no member is refused: it may not have heard yet that it was removed. One that coordinates only is
    * let in, wherever it is: no member dials it.
    */
-  #refusalOfStranger({ headers, socket }: IncomingMessage): string | undefined {
+  #refusalOfUnknownPeer({ headers, socket }: IncomingMessage): string | undefined {
     if (this.#members.length === 0) return LEFT;
     const from = String(headers["kv-peer-from"]);
     const said = introductionIn(headers);
     if (isNodeId(from) && isCoordinator(said)) {
-      const objection = socket instanceof TLSSocket ? objectionTo(socket) : undefined;
+      const objection = socket instanceof TLSSocket ? certificateRejection(socket) : undefined;
       return objection ?? this.#modules.refusalOfPeer?.(from, said);
     }
     if (!isNodeId(from)) return strangerOf(from);

@@ -5,7 +5,7 @@ import type { Address } from "../../../core/address.ts";
 import type { Introduction } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { Member } from "../../../core/layout/layout.ts";
-import { partsOfRefusal } from "../../../core/membership/refused-peer.ts";
+import { partsOfRefusal } from "../../../core/membership/peer-rejection.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";

@@ -1,6 +1,6 @@
 import "./cluster.css";
 import { useEffect } from "preact/hooks";
-import { token } from "../../parts/ask.ts";
+import { token } from "../../parts/request.ts";
 import { linkTo, place } from "../frame/place.ts";
 import { Buckets } from "./buckets/buckets.tsx";
 import { newest } from "./known.ts";

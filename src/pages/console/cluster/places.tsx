@@ -3,7 +3,7 @@ import { newest } from "./known.ts";
 import { Members } from "./members/members.tsx";
 import { drafted } from "./plan/drafted.ts";
 import { PlanEditor } from "./plan/editor.tsx";
-import { UnderWay } from "./plan/under-way.tsx";
+import { InProgress } from "./plan/in-progress.tsx";
 import { isOperator } from "./plan/current.ts";
 import { RingCard } from "./ring/ring-card.tsx";
 
@@ -15,7 +15,7 @@ export function Places() {
   return (
     <div class="places">
       <div class="change">
-        <UnderWay />
+        <InProgress />
       </div>
       <RingCard />
       <div class="stack side">

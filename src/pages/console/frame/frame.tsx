@@ -1,12 +1,12 @@
 import "./frame.css";
 import { useLayoutEffect } from "preact/hooks";
 import type { ComponentType } from "preact";
-import { NoAnswer, Refusal, token } from "../../parts/ask.ts";
+import { NoResponse, Refusal, token } from "../../parts/request.ts";
 import { ErrorNotice } from "../../parts/notice.tsx";
 import { verdict } from "../health/verdict/current.ts";
 import { Mark } from "../health/verdict/mark.tsx";
 import type { Verdict } from "../health/verdict/verdict.ts";
-import type { Nodes } from "../node/nodes-answer.ts";
+import type { Nodes } from "../node/nodes-response.ts";
 import { nodes, nodesError } from "../node/nodes.ts";
 import { LogIn, LogOut } from "./log-in.tsx";
 import { linkTo, place } from "./place.ts";
@@ -71,8 +71,8 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
         </div>
       </header>
       <main class="stack" id="content" tabIndex={-1} hidden={isAsked}>
-        {error instanceof NoAnswer && <ServingNodeAway />}
-        {error !== undefined && !(error instanceof NoAnswer) && <ErrorNotice error={error} />}
+        {error instanceof NoResponse && <ServingNodeAway />}
+        {error !== undefined && !(error instanceof NoResponse) && <ErrorNotice error={error} />}
         {known !== undefined && <view.Content />}
         {known === undefined && error === undefined && (
           <p class="waiting" role="status">

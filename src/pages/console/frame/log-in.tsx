@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { logIn, token } from "../../parts/ask.ts";
+import { logIn, token } from "../../parts/request.ts";
 import { Card } from "../../parts/card.tsx";
 import { Notice } from "../../parts/notice.tsx";
 import { refreshNodes } from "../node/nodes.ts";

@@ -1,4 +1,4 @@
-import type { Nodes } from "./nodes-answer.ts";
+import type { Nodes } from "./nodes-response.ts";
 
 /** All nodes have the same buckets, of which there may be thousands. So only the node that answers tells them. */
 export function withCommonBuckets(answer: Nodes): Nodes {

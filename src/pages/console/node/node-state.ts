@@ -1,7 +1,7 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
 import { majority } from "../../../core/buckets/bucket.ts";
-import { LATE_PEER } from "../../../core/membership/suspicion.ts";
-import type { DevNode, NodeReport } from "./nodes-answer.ts";
+import { LATE_PEER } from "../../../core/membership/failure-detector.ts";
+import type { DevNode, NodeReport } from "./nodes-response.ts";
 
 /** What a node does, in a word or two. */
 export interface NodeState {

@@ -1,9 +1,9 @@
 import { batch, signal } from "@preact/signals";
-import { askJson } from "../../parts/ask.ts";
+import { requestJson } from "../../parts/request.ts";
 import { withCommonBuckets } from "./common-buckets.ts";
-import type { Nodes } from "./nodes-answer.ts";
+import type { Nodes } from "./nodes-response.ts";
 
-export type * from "./nodes-answer.ts";
+export type * from "./nodes-response.ts";
 
 const POLL_MS = 2_000;
 /** A node that is paused takes questions and never answers. One that awaits others does so for less than this. */
@@ -29,7 +29,7 @@ export async function refreshNodes(): Promise<void> {
   };
   try {
     const signal = AbortSignal.timeout(ANSWER_MS_MAX);
-    const answer = await askJson<Nodes>("v1/nodes", { signal });
+    const answer = await requestJson<Nodes>("v1/nodes", { signal });
     if (!isNews()) return;
     batch(() => {
       nodes.value = withCommonBuckets(answer);
@@ -41,7 +41,7 @@ export async function refreshNodes(): Promise<void> {
 }
 
 /** Keeps {@link nodes} up to date while somebody looks. Call it once. */
-export function followNodes(): void {
+export function pollNodes(): void {
   const next = async (): Promise<void> => {
     if (document.visibilityState === "visible") await refreshNodes();
     setTimeout(() => void next(), POLL_MS);

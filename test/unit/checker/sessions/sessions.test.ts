@@ -3,8 +3,8 @@ import { describe, expect, test } from "vitest";
 import { asIfStrict } from "../../../../src/checker/collections/as-if-strict.ts";
 import { checkAll } from "../../../../src/checker/check-all.ts";
 import { Evidence } from "../../../../src/checker/evidence.ts";
-import { checkFollowers } from "../../../../src/checker/searches/followers.ts";
-import type { Known } from "../../../../src/checker/searches/followers.ts";
+import { checkDependentWrites } from "../../../../src/checker/searches/dependent-writes.ts";
+import type { Known } from "../../../../src/checker/searches/dependent-writes.ts";
 import type { Checker, History, Operation } from "../../../../src/checker/history.ts";
 import { KeyHistory } from "../../../../src/checker/indexed/key-history.ts";
 import { monotonicWrites } from "../../../../src/checker/sessions/monotonic-writes.ts";
@@ -238,6 +238,6 @@ test("one process may have been acknowledged more writes than a call takes argum
     reach: 2,
   });
   const evidence = new Evidence("followers");
-  checkFollowers(key, { known, wrote: [key.version("b")] }, evidence);
+  checkDependentWrites(key, { known, wrote: [key.version("b")] }, evidence);
   expect(evidence.finding()).toMatchObject({ verdict: "true", examined: 1 });
 });

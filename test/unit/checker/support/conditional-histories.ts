@@ -78,13 +78,13 @@ function execute(script: readonly Step[]): readonly Operation[] {
       held = { ...held, isPresent: false, isOver: true };
     }
     const { version, expiresAt } = held;
-    const answeredAt = effectAt(step) + step.after;
+    const respondedAt = effectAt(step) + step.after;
     const isAnswered = step.fate === "answered" || (step.kind === "get" && step.fate === "late");
     const common = { ...USUAL, client: stamp, kind: step.kind, call: step.call } as const;
     if (step.kind === "get") {
       operations.push({
         ...common,
-        end: isAnswered ? answeredAt : undefined,
+        end: isAnswered ? respondedAt : undefined,
         outcome: isAnswered ? "ok" : "unknown",
         version: isAnswered ? version : undefined,
         stamp: isAnswered ? held.stamp : undefined,
@@ -121,16 +121,16 @@ function execute(script: readonly Step[]): readonly Operation[] {
       };
     }
     if (step.fate === "refused") {
-      operations.push({ ...written, end: answeredAt, outcome: "not-applied" });
+      operations.push({ ...written, end: respondedAt, outcome: "not-applied" });
     } else if (step.fate !== "answered") {
       operations.push({ ...written, end: undefined, outcome: "unknown" });
     } else if (applied) {
       const told = { stamp, expiresAt: held.expiresAt };
-      operations.push({ ...written, ...told, end: answeredAt, outcome: "ok" });
+      operations.push({ ...written, ...told, end: respondedAt, outcome: "ok" });
     } else {
       // A further attempt cannot say that nothing will come of the write.
       const outcome = step.before % 3 === 0 ? "unknown" : "not-applied";
-      operations.push({ ...written, end: answeredAt, outcome, found: present });
+      operations.push({ ...written, end: respondedAt, outcome, found: present });
     }
   }
   return operations.toSorted((a, b) => a.call - b.call);

@@ -141,23 +141,29 @@ export function withoutStamps(history: History): History {
 
 /** As if told by a store that stamps as it likes: each version keeps one stamp, any. */
 export function shuffledStamps(sizes: Sizes): fc.Arbitrary<History> {
-  const stamps = Array.from({ length: sizes.operationsMax }, (_, i) => i);
+  const timestamps = Array.from({ length: sizes.operationsMax }, (_, i) => i);
   return fc
     .tuple(
       fc.oneof(atomicHistory(sizes), withOneReadChanged(sizes)),
-      fc.shuffledSubarray(stamps, { minLength: stamps.length, maxLength: stamps.length }),
+      fc.shuffledSubarray(timestamps, {
+        minLength: timestamps.length,
+        maxLength: timestamps.length,
+      }),
     )
     .map(([{ operations, replicas }, shuffled]) => {
-      const stampOf = (version: string | undefined): number | undefined =>
+      const timestampOf = (version: string | undefined): number | undefined =>
         version === undefined ? undefined : shuffled[Number(version.slice(1))];
       return {
         operations: operations.map((it) =>
-          it.outcome === "ok" ? { ...it, stamp: stampOf(it.version) } : it,
+          it.outcome === "ok" ? { ...it, stamp: timestampOf(it.version) } : it,
         ),
         replicas: replicas.map(({ node, records }) => ({
           node,
           records: new Map(
-            Array.from(records, ([key, it]) => [key, { ...it, stamp: stampOf(it.version) ?? 0 }]),
+            Array.from(records, ([key, it]) => [
+              key,
+              { ...it, stamp: timestampOf(it.version) ?? 0 },
+            ]),
           ),
         })),
       };

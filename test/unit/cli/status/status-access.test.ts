@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { judge } from "../../../../src/health/judge.ts";
+import { assessHealth } from "../../../../src/health/assess.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 
@@ -7,7 +7,7 @@ type Access = ClusterStatus["access"];
 
 /** What is wrong with nodes n1, n2 and so on that let in clients like this, and what is to be done. */
 function problemsOf(...accesses: readonly Access[]) {
-  const { problems, verdict } = judge(
+  const { problems, verdict } = assessHealth(
     accesses.map((access, index) => {
       const node = `n${index + 1}`;
       const status = statusOf(node, access === undefined ? {} : { access });

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { judge } from "../../../../src/health/judge.ts";
+import { assessHealth } from "../../../../src/health/assess.ts";
 import type { EndpointReport } from "../../../../src/health/report.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
@@ -17,7 +17,7 @@ const SILENT: EndpointReport = {
 };
 
 test("a node that does not answer another one is a problem before its peers miss it", () => {
-  const { verdict, problems } = judge([heard("n1"), heard("n2"), SILENT]);
+  const { verdict, problems } = assessHealth([heard("n1"), heard("n2"), SILENT]);
   expect(verdict).toBe("unhealthy");
   expect(problems.map(({ what }) => what)).toEqual(["n3 does not answer the other nodes: timeout"]);
   expect(problems[0]?.advice).not.toContain("-e");
@@ -27,7 +27,7 @@ test("a node that neither answers nor is reached by its peers is one problem", (
   const members = statusOf("n1").members.map((member) =>
     member.id === "n3" ? { ...member, state: "unreachable", reason: "refused" } : member,
   );
-  const { problems } = judge([heard("n1", { members }), heard("n2"), SILENT]);
+  const { problems } = assessHealth([heard("n1", { members }), heard("n2"), SILENT]);
   expect(problems.map(({ what }) => what)).toEqual([
     "n1 cannot reach n3 at 10.0.0.3:7180: refused",
   ]);
@@ -35,7 +35,7 @@ test("a node that neither answers nor is reached by its peers is one problem", (
 
 test("a node that tells of itself under its own name is named once", () => {
   const draining = { ...heard("n2", { state: "draining" }), state: "not-ready" } as const;
-  expect(judge([heard("n1"), draining]).problems[0]?.what).toBe(
+  expect(assessHealth([heard("n1"), draining]).problems[0]?.what).toBe(
     "n2 is draining: it finishes the requests under way and takes no new ones",
   );
 });
@@ -52,7 +52,7 @@ test("of thirty nodes that miss one, a few are named", () => {
     }));
     return heard(node, { members });
   });
-  expect(judge(reports).problems[0]?.what).toContain(
+  expect(assessHealth(reports).problems[0]?.what).toContain(
     "n1, n2, n3, n4, n5, n6, n7, n8, 21 more cannot reach n30",
   );
 });

@@ -3,12 +3,12 @@ import { describe, expect, test } from "vitest";
 import { absentOf, effectsOf } from "../../../../src/health/effects.ts";
 import type { Absent } from "../../../../src/health/effects.ts";
 import { layoutOf as placementOf } from "../../../../src/health/placement.ts";
-import { judge } from "../../../../src/health/judge.ts";
+import { assessHealth } from "../../../../src/health/assess.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { parseAddress } from "../../../../src/core/address.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
-import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/suspicion.ts";
+import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/failure-detector.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 import { FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
@@ -114,7 +114,7 @@ describe("what clients notice", () => {
     expect(effect).toMatchObject({ unreadable: both.length, unwritable: both.length, lost: 0 });
     expect(both.length).toBeGreaterThan(0);
     expect(both.length).toBeLessThan(PARTITIONS);
-    const { problems } = judge([report(clusterOf(5, { down: ["n4", "n5"] }))]);
+    const { problems } = assessHealth([report(clusterOf(5, { down: ["n4", "n5"] }))]);
     expect(problems[0]?.what).toBe(
       `bucket 'default' (N=3 R=2 W=2): not readable in ${both.length} of 256 partitions, not writable in ${both.length} of 256 partitions`,
     );
@@ -169,7 +169,7 @@ describe("what clients notice", () => {
       bucket("careful", { r: 3, w: 1 }),
       bucket("kept", { r: 1, w: 3 }),
     ];
-    const { problems } = judge([report(clusterOf(3, { down: ["n3"], buckets }))]);
+    const { problems } = assessHealth([report(clusterOf(3, { down: ["n3"], buckets }))]);
     const told = problems.map(({ what }) => what).filter((what) => what.startsWith("bucket"));
     expect(told).toEqual([
       "bucket 'careful' (N=3 R=3 W=1): not readable in any partition, not writable in any partition",
@@ -179,7 +179,7 @@ describe("what clients notice", () => {
 
   test("buckets with the same trouble are one problem, so that its reason stays in sight", () => {
     const buckets = [bucket("default"), bucket("locks", { mode: "strong" }), bucket("carts")];
-    const { problems } = judge([report(clusterOf(3, { down: ["n2", "n3"], buckets }))]);
+    const { problems } = assessHealth([report(clusterOf(3, { down: ["n2", "n3"], buckets }))]);
     const told = problems.filter(({ what }) => what.startsWith("bucket"));
     const trouble = "(N=3 R=2 W=2): not readable in any partition, not writable in any partition";
     expect(told.map(({ what }) => what)).toEqual([
@@ -191,19 +191,19 @@ describe("what clients notice", () => {
 
   test("two of three down: nobody is told to read a strong bucket from one replica", () => {
     const buckets = [bucket("default"), bucket("locks", { mode: "strong" })];
-    const { problems } = judge([report(clusterOf(3, { down: ["n2", "n3"], buckets }))]);
+    const { problems } = assessHealth([report(clusterOf(3, { down: ["n2", "n3"], buckets }))]);
     const advice = problems.filter(({ what }) => what.startsWith("bucket")).map((it) => it.advice);
     expect(advice.map((text) => text.includes("-r one"))).toEqual([true, false]);
   });
 
   test("a node on a full disk takes no writes, one that resynchronises answers no reads", () => {
     const kept = { buckets: [bucket("kept", { r: 1, w: 3 })] };
-    const full = judge([report(clusterOf(3, { ...kept, state: "read-only" }))]).problems;
+    const full = assessHealth([report(clusterOf(3, { ...kept, state: "read-only" }))]).problems;
     expect(full[0]?.what).toBe("bucket 'kept' (N=3 R=1 W=3): not writable in any partition");
     expect(full[0]?.advice).toContain("n1 cannot take writes");
     const careful = { buckets: [bucket("careful", { r: 3, w: 3 })] };
     const resync = { cause: "lost", partitions: 256, awaited: [] };
-    const healing = judge([report(clusterOf(3, { ...careful, resync }))]).problems;
+    const healing = assessHealth([report(clusterOf(3, { ...careful, resync }))]).problems;
     expect(healing[0]?.what).toContain("not readable in any");
     expect(healing[0]?.advice).toContain("-b careful -r one");
   });
@@ -240,7 +240,9 @@ describe("what clients notice", () => {
     ["late for two minutes", LATE_PEER, 120_000, false],
   ] as const)("a member that is %s: whether that is a note: %j", (one) => {
     const [, reason, suspectMs, isNote] = one;
-    const { verdict, problems, notes } = judge([report(suspecting(["n3"], { reason, suspectMs }))]);
+    const { verdict, problems, notes } = assessHealth([
+      report(suspecting(["n3"], { reason, suspectMs })),
+    ]);
     const what = `n1 suspects n3 and asks it last: ${reason}`;
     const note = `${what}. It has been so for less than a minute.`;
     expect([verdict, notes, problems.map((problem) => problem.what)]).toEqual(
@@ -250,7 +252,7 @@ describe("what clients notice", () => {
 
   test("of two silent members of three clients notice at once, of two late ones they do not", () => {
     const verdictOn = (reason: string) =>
-      judge([report(suspecting(["n2", "n3"], { reason, suspectMs: 900 }))]).verdict;
+      assessHealth([report(suspecting(["n2", "n3"], { reason, suspectMs: 900 }))]).verdict;
     expect([verdictOn(SILENT_PEER), verdictOn(LATE_PEER)]).toEqual(["unhealthy", "healthy"]);
   });
 
@@ -258,7 +260,7 @@ describe("what clients notice", () => {
     const notesOn = (members: number, n: number, fields: Partial<ClusterStatus> = {}) => {
       const buckets = [bucket("cache", { n, r: 1, w: 1 })];
       const status = clusterOf(members, { version: "0.3.0", buckets, ...fields });
-      const { notes, verdict } = judge([report(status)]);
+      const { notes, verdict } = assessHealth([report(status)]);
       expect(verdict).toBe("healthy");
       return notes.join();
     };
@@ -300,8 +302,8 @@ describe("what clients notice", () => {
 
   test("an older node does not say for how long: a member that answers kv was busy for a moment", () => {
     const old = report(suspecting(["n3"], { reason: LATE_PEER }));
-    expect(judge([old]).verdict).toBe("unhealthy");
-    expect(judge([old, report(clusterOf(3, { node: "n3" }))]).verdict).toBe("healthy");
+    expect(assessHealth([old]).verdict).toBe("unhealthy");
+    expect(assessHealth([old, report(clusterOf(3, { node: "n3" }))]).verdict).toBe("healthy");
   });
 
   test("nodes that place keys otherwise than this kv: nothing is claimed", () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { judge } from "../../../../src/health/judge.ts";
+import { assessHealth } from "../../../../src/health/assess.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 
@@ -22,14 +22,14 @@ describe("who is told to give up data", () => {
     resync: { cause, partitions: 256, awaited: [{ node, what }] },
   });
   const adviceOn = (...reports: ReturnType<typeof report>[]) =>
-    judge(reports)
+    assessHealth(reports)
       .problems.map(({ advice }) => advice)
       .join("\n");
 
   test("nobody in a new cluster whose members are not all up: these are to be started", () => {
     const young = { state: "starting", ...awaiting("new", "n3", WORD) };
     const n1 = report("n1", { ...young, members: lonely("n1", "refused") }, "not-ready");
-    const { problems, verdict } = judge([n1]);
+    const { problems, verdict } = assessHealth([n1]);
     expect(verdict).toBe("unhealthy");
     expect(problems[0]?.advice).toMatch(/^Start n3: each node of a new cluster waits/);
     expect(adviceOn(n1)).not.toContain("--accept-data-loss");
@@ -72,7 +72,7 @@ describe("a node that is to join and is not added yet", () => {
     });
 
   test("is to be added, also when it alone is asked", () => {
-    const { problems, summary, verdict } = judge([unadded(refusal)]);
+    const { problems, summary, verdict } = assessHealth([unadded(refusal)]);
     expect(problems).toEqual([
       {
         node: "n4",
@@ -84,7 +84,7 @@ describe("a node that is to join and is not added yet", () => {
   });
 
   test("is told apart from one that reaches nobody", () => {
-    const { problems } = judge([unadded("connect ECONNREFUSED")]);
+    const { problems } = assessHealth([unadded("connect ECONNREFUSED")]);
     expect(problems.map(({ what }) => what).join()).not.toContain("is not a member");
   });
 });
@@ -92,7 +92,7 @@ describe("a node that is to join and is not added yet", () => {
 test("in a cluster of one, a salvage waits for nobody, and what is lost is said", () => {
   const alone = statusOf("n1").members.slice(0, 1);
   const buckets = [{ name: "default", n: 1 }] as never;
-  const { problems } = judge([report("n1", { damaged: true, members: alone, buckets })]);
+  const { problems } = assessHealth([report("n1", { damaged: true, members: alone, buckets })]);
   const advice = problems.at(-1)?.advice;
   expect(advice).toMatch(/^Restart n1 with --salvage true, this once. Of 'default' no other node/);
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
-import { judge } from "../../../../src/health/judge.ts";
+import { assessHealth } from "../../../../src/health/assess.ts";
 import type { EndpointReport } from "../../../../src/health/report.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 
@@ -47,7 +47,7 @@ test.each([
       cutOff: "",
     });
     for (const reports of [[c1], [report("n1"), report("n2"), c1]]) {
-      const { problems } = judge(reports);
+      const { problems } = assessHealth(reports);
       expect(problems).toEqual([
         expect.objectContaining({ node: "c1", advice: expect.stringContaining(cause) as unknown }),
       ]);
@@ -59,7 +59,7 @@ test.each([
 test("a coordinator-only node with stale addresses is given the present list", () => {
   const members = unreachable("c1", { peerAddress: "gone:1", reason: "ECONNREFUSED" });
   const c1 = report("c1", { role: "coordinator", state: "starting", members });
-  expect(judge([report("n1"), c1]).problems.map(({ advice }) => advice)).toEqual([
+  expect(assessHealth([report("n1"), c1]).problems.map(({ advice }) => advice)).toEqual([
     expect.stringContaining("--peers n1=10.0.0.1:7180,n2=10.0.0.2:7180,n3=10.0.0.3:7180"),
   ]);
 });
@@ -70,15 +70,17 @@ test("a member with the old secret is told so, and nobody is told to replace it"
     member.id === "n3" ? { ...member, state: "unreachable", ...seen } : member,
   );
   const n3 = report("n3", { members: unreachable("n3", seen), cutOff: "it reaches 1 of 3" });
-  const advice = judge([report("n1", { members }), n3]).problems.map((problem) => problem.advice);
+  const advice = assessHealth([report("n1", { members }), n3]).problems.map(
+    (problem) => problem.advice,
+  );
   expect(advice.join()).toContain("restart n3 with the cluster's current secret");
   expect(advice.join()).not.toMatch(/network|empty directory/);
 });
 
 test("the refusal field decides whether a new node is refused, whatever the reason says", () => {
   const verdictOn = (seen: Partial<Member>) =>
-    judge([report("n3", { state: "starting", members: unreachable("n3", seen) })]).problems[0]
-      ?.what;
+    assessHealth([report("n3", { state: "starting", members: unreachable("n3", seen) })])
+      .problems[0]?.what;
   expect(verdictOn({ reason: "reworded", refusal: "peer-list" })).toContain("is not a member");
   expect(verdictOn({ reason: PEER_LIST, refusal: null })).not.toContain("is not a member");
 });
@@ -88,7 +90,11 @@ test("a node of another cluster of the same name is one problem, and is to keep 
     .members.slice(0, 1)
     .map((member) => ({ ...member, id: "n4" }));
   const n4 = report("n4", { ...finalWith("b"), members, epochHash: "0", documentVersion: 9 });
-  const { problems } = judge([n4, report("n1", finalWith("a")), report("n2", finalWith("a"))]);
+  const { problems } = assessHealth([
+    n4,
+    report("n1", finalWith("a")),
+    report("n2", finalWith("a")),
+  ]);
   expect(problems).toEqual([
     {
       node: "n4",

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
-import { judge } from "../../../../src/health/judge.ts";
+import { assessHealth } from "../../../../src/health/assess.ts";
 import type { EndpointReport } from "../../../../src/health/report.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { refusalOfPeer } from "../../../../src/core/membership/refused-peer.ts";
+import { refusalOfPeer } from "../../../../src/core/membership/peer-rejection.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 import { FakeNode, problem } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
@@ -17,7 +17,7 @@ function report(node: string, fields: Partial<ClusterStatus> = {}): EndpointRepo
 
 describe("the verdict", () => {
   test("all ready, all connected, all of one mind: healthy", () => {
-    expect(judge([report("n1"), report("n2"), report("n3")])).toEqual({
+    expect(assessHealth([report("n1"), report("n2"), report("n3")])).toEqual({
       verdict: "healthy",
       summary: "cluster c1, 3 of 3 endpoints ready, 3 of 3 members asked",
       problems: [],
@@ -31,7 +31,7 @@ describe("the verdict", () => {
     const coordinators = ["c1-0a1b2c"];
     const c1 = report("c1-0a1b2c", { role: "coordinator" });
     expect(
-      judge([report("n1", { coordinators }), report("n2", { coordinators }), c1]),
+      assessHealth([report("n1", { coordinators }), report("n2", { coordinators }), c1]),
     ).toMatchObject({
       verdict: "healthy",
       summary: expect.stringContaining("2 of 3 members asked, 1 node without data") as unknown,
@@ -45,7 +45,7 @@ describe("the verdict", () => {
     ];
     const joining = (stage: string) => ({ transfer: { stage, from: three, to: four } });
     const told = (...reports: EndpointReport[]) => {
-      const { transfer, verdict } = judge(reports);
+      const { transfer, verdict } = assessHealth(reports);
       return [verdict, transfer];
     };
     expect(told(report("n1", joining("planned")))).toEqual([
@@ -70,7 +70,7 @@ describe("the verdict", () => {
 
   test("a node that has left is told to be stopped, and what it knows does not count", () => {
     const left = { ...report("n3", { state: "left", documentVersion: 3, epoch: 3 }) };
-    const { problems, summary } = judge([report("n1"), { ...left, state: "not-ready" }]);
+    const { problems, summary } = assessHealth([report("n1"), { ...left, state: "not-ready" }]);
     expect(problems).toHaveLength(1);
     expect(problems[0]?.what).toBe("http://n3 takes no requests: n3 has left the cluster");
     expect(problems[0]?.advice).toContain("Stop its process");
@@ -86,7 +86,7 @@ describe("the verdict", () => {
       [n4, report("n1")],
       [report("n1"), report("n2"), n4],
     ]) {
-      const { problems, summary } = judge(reports);
+      const { problems, summary } = assessHealth(reports);
       expect(problems).toEqual([
         {
           node: "n4",
@@ -115,15 +115,15 @@ describe("the verdict", () => {
       advice:
         "Keep its data directory, in case it holds keys of another cluster. Stop it, then start it with a new --data directory and --peers n2=n2:1,n3=n3:1,n4=n4:1",
     });
-    expect(judge([n2, n3, n4]).problems).toEqual([advice("n2"), advice("n3")]);
+    expect(assessHealth([n2, n3, n4]).problems).toEqual([advice("n2"), advice("n3")]);
     // One that it knows will tell it.
-    const told = judge([n2, report("n3", changed), n4]);
+    const told = assessHealth([n2, report("n3", changed), n4]);
     expect(told.problems.map(({ what }) => what)).not.toContain(advice("n2").what);
   });
 
   test("nodes before and after a change of the members: one problem, which may pass by itself", () => {
     const changed = { epoch: 2, epochHash: "00000000", documentVersion: 2 };
-    const { problems } = judge([report("n1"), report("n2", changed)]);
+    const { problems } = assessHealth([report("n1"), report("n2", changed)]);
     expect(problems.map(({ what }) => what)).toEqual([
       "the nodes have different cluster documents: version 1 on n1; version 2 on n2",
     ]);
@@ -134,14 +134,14 @@ describe("the verdict", () => {
     const members = statusOf("n1").members.map((member) =>
       member.id === "n3" ? { ...member, state: "unreachable", reason: "timeout" } : member,
     );
-    const { verdict, problems } = judge([report("n1", { members }), report("n2")]);
+    const { verdict, problems } = assessHealth([report("n1", { members }), report("n2")]);
     expect(verdict).toBe("unhealthy");
     expect(problems.map(({ what }) => what)).toEqual([
       "n1 cannot reach n3 at 10.0.0.3:7180: timeout",
     ]);
     // n2 reaches it, so it is not to be replaced.
     expect(problems[0]?.advice).toMatch(/^n3 is running: check .* peer list\.$/);
-    expect(judge([report("n1", { members })]).problems[0]?.advice).toContain(
+    expect(assessHealth([report("n1", { members })]).problems[0]?.advice).toContain(
       "start another node under its id with an empty directory.",
     );
   });
@@ -159,7 +159,7 @@ describe("the verdict", () => {
       awaited,
     };
     const known = { members, transfer, arriving: 3 };
-    const health = judge([
+    const health = assessHealth([
       report("n1", { ...known, arrivingMs: 20_000 }),
       report("n2", { transfer, arriving: 40, arrivingMs: 200_000 }),
     ]);
@@ -172,7 +172,7 @@ describe("the verdict", () => {
   test("the time that is left is unknown unless every member that copies knows its own", () => {
     const transfer = { stage: "moving", from: ["n1", "n2", "n3"], to: ["n1", "n2"] };
     const told = (...arrivingMs: readonly (number | null)[]) =>
-      judge(
+      assessHealth(
         arrivingMs.map((ms, at) => report(`n${at + 1}`, { transfer, arriving: 1, arrivingMs: ms })),
       ).transfer;
     expect(told(1_000, null, 1_000)).toMatch(
@@ -190,7 +190,7 @@ describe("the verdict", () => {
         member.id === other ? { ...member, state: "unreachable", reason: why } : member,
       ),
     });
-    const { problems } = judge([
+    const { problems } = assessHealth([
       report("n1", blind("n1", "n3", `${reason}`)),
       report("n3", blind("n3", "n1", `refused: ${reason}`)),
     ]);
@@ -207,7 +207,7 @@ describe("the verdict", () => {
     const members = statusOf("n1").members.map((member) =>
       member.id === "n3" ? { ...member, state: "unreachable" } : member,
     );
-    const { problems } = judge([report("n1", { members, transfer })]);
+    const { problems } = assessHealth([report("n1", { members, transfer })]);
     expect(problems[0]?.advice).toContain("`kv member rm n3 --yes`");
   });
 
@@ -217,7 +217,7 @@ describe("the verdict", () => {
         member.id === "n3" ? { ...member, state: "unreachable", reason } : member,
       ),
     });
-    const { problems } = judge([
+    const { problems } = assessHealth([
       report("n1", blind("n1", "timeout")),
       report("n2", blind("n2", "refused")),
     ]);
@@ -235,7 +235,9 @@ describe("the verdict", () => {
     [{}, "is not taking requests: why", "read its log"],
   ] as const)("a node with %j that is not ready: what it does and what to do", (one) => {
     const [fields, what, advice] = one;
-    const { problems } = judge([{ ...report("n1", fields), state: "not-ready", reason: "why" }]);
+    const { problems } = assessHealth([
+      { ...report("n1", fields), state: "not-ready", reason: "why" },
+    ]);
     expect(problems).toHaveLength(1);
     expect(problems[0]?.what).toContain(what);
     expect(problems[0]?.advice).toContain(advice);
@@ -243,15 +245,18 @@ describe("the verdict", () => {
 
   test("a proxy among the endpoints is told apart from a node that is down", () => {
     const proxy = { endpoint: "http://lb", state: "no-node", status: null, reason: "404" } as const;
-    const { verdict, problems } = judge([report("n1"), proxy]);
+    const { verdict, problems } = assessHealth([report("n1"), proxy]);
     expect(verdict).toBe("unhealthy");
     expect(problems[0]?.what).toBe("http://lb answers, but is not a node: 404");
     expect(problems[0]?.advice).toContain("Pass the client ports of the nodes behind it");
-    expect(judge([proxy]).verdict).toBe("unreachable");
+    expect(assessHealth([proxy]).verdict).toBe("unreachable");
   });
 
   test("a node whose disk is nearly full is a problem, though it is ready", () => {
-    const { verdict, problems } = judge([report("n1", { state: "read-only" }), report("n2")]);
+    const { verdict, problems } = assessHealth([
+      report("n1", { state: "read-only" }),
+      report("n2"),
+    ]);
     expect(verdict).toBe("unhealthy");
     expect(problems.map(({ what }) => what)).toEqual([
       "the disk of n1 is nearly full: the node stores nothing for clients",
@@ -265,7 +270,7 @@ describe("the verdict", () => {
         member.id === "n3" ? { ...member, state: "unreachable", reason: "timeout" } : member,
       );
     const cutOff = "it reaches 1 of 3 members";
-    const { problems } = judge([
+    const { problems } = assessHealth([
       report("n1", { members: missed("n1") }),
       report("n2", { members: missed("n2") }),
       { ...report("n3", { members: blind, cutOff }), state: "not-ready", reason: cutOff },
@@ -281,7 +286,7 @@ describe("the verdict", () => {
       statusOf("n1").members.map((member) =>
         member.id === id ? { ...member, ...fields } : member,
       );
-    const { problems } = judge([
+    const { problems } = assessHealth([
       report("n1", { members: at("n3", { state: "unreachable", reason: "refused" }) }),
       report("n2"),
       report("n3", { members: at("n3", { peerAddress: "10.0.0.9:7180" }) }),
@@ -294,13 +299,13 @@ describe("the verdict", () => {
 
   test("a disk without inodes is not said to lack space", () => {
     const full = report("n1", { state: "read-only", diskLacks: "files" });
-    const { problems } = judge([full, report("n2")]);
+    const { problems } = assessHealth([full, report("n2")]);
     expect(problems[0]?.what).toContain("the disk of n1 can take no more files");
     expect(problems[0]?.advice).toContain("inodes");
   });
 
   test("a database that cannot be read everywhere is a problem before another node is lost", () => {
-    const { verdict, problems } = judge([report("n1", { damaged: true }), report("n2")]);
+    const { verdict, problems } = assessHealth([report("n1", { damaged: true }), report("n2")]);
     expect(verdict).toBe("unhealthy");
     expect(problems.map(({ what }) => what)).toEqual([
       "n1 cannot read part of its database: no other node can copy those partitions from it",
@@ -312,7 +317,7 @@ describe("the verdict", () => {
     const members = statusOf("n1").members.map((member) =>
       member.id === "n3" ? { ...member, state: "suspect", reason: "it is silent" } : member,
     );
-    const { verdict, problems } = judge([report("n1", { members }), report("n2")]);
+    const { verdict, problems } = assessHealth([report("n1", { members }), report("n2")]);
     expect(verdict).toBe("unhealthy");
     expect(problems.map(({ what }) => what)).toEqual([
       "n1 suspects n3 and asks it last: it is silent",
@@ -322,11 +327,11 @@ describe("the verdict", () => {
 
   test("a node that resynchronises says why, what it waits for and how to go on without", () => {
     const resync = { cause: "lost", partitions: 256, awaited: [] };
-    const [healing] = judge([report("n1", { resync })]).problems;
+    const [healing] = assessHealth([report("n1", { resync })]).problems;
     expect(healing?.what).toMatch(/^n1 answers no reads in 256 partitions: .* or salvaged$/);
     expect(healing?.advice).toBe("It recovers by itself.");
     const awaited = [{ node: "n3", what: "a copy of its partitions: unreachable" }];
-    const [stuck] = judge([report("n1", { resync: { ...resync, awaited } })]).problems;
+    const [stuck] = assessHealth([report("n1", { resync: { ...resync, awaited } })]).problems;
     expect(stuck?.what).toMatch(/is waiting for n3 \(a copy of its partitions: unreachable\)$/);
     expect(stuck?.advice).toMatch(/stop n1, then start it once with --accept-data-loss true/);
   });
@@ -334,7 +339,7 @@ describe("the verdict", () => {
   test("of two nodes that lost their data neither is said to come back by itself", () => {
     const resync = { cause: "lost", partitions: 256, awaited: [] };
     const advices = (...reports: EndpointReport[]) =>
-      judge(reports).problems.map(({ advice }) => advice);
+      assessHealth(reports).problems.map(({ advice }) => advice);
     expect(advices(report("n1"), report("n2", { resync }), report("n3", { resync }))).toEqual([
       expect.stringContaining("may need a copy from n3, which has lost data too"),
       expect.stringContaining("may need a copy from n2, which has lost data too"),
@@ -352,7 +357,7 @@ describe("the verdict", () => {
       resync: { cause: "lost", partitions: 256, awaited: [{ node, what: "a copy" }] },
     });
     const reports = [report("n1"), report("n2", awaiting("n3")), report("n3", awaiting("n2"))];
-    expect(judge(reports).problems.map(({ advice }) => advice)).toEqual([
+    expect(assessHealth(reports).problems.map(({ advice }) => advice)).toEqual([
       expect.stringContaining("stop n2, then start it once with --accept-data-loss true"),
       "n3 and n2 wait for each other: follow the advice for n2, on that node alone, and n3 recovers by itself.",
     ]);
@@ -364,7 +369,7 @@ describe("the verdict", () => {
         member.id === "n3" ? { ...member, clockOffsetMs } : member,
       );
     const whatOf = (clockOffsetMs: number) =>
-      judge([report("n1", { members: membersWith(clockOffsetMs) })]).problems.map(
+      assessHealth([report("n1", { members: membersWith(clockOffsetMs) })]).problems.map(
         ({ what }) => what,
       );
     expect(whatOf(-501)).toEqual(["the clock of n3 is 501 ms behind that of n1"]);
@@ -374,7 +379,7 @@ describe("the verdict", () => {
 
   test("a node whose own clock is wrong: what it does not do, how to go on, and nothing twice", () => {
     const members = statusOf("n1").members.map((member) => ({ ...member, clockOffsetMs: 60_000 }));
-    const { problems } = judge([
+    const { problems } = assessHealth([
       {
         ...report("n1", { members, clockProblem: "n2 is 60000 ms ahead" }),
         state: "not-ready",
@@ -398,7 +403,7 @@ describe("the verdict", () => {
     [{ epochHash: "00000000" }, "different epochs: 1/89abcdef on n1, n3; 1/00000000 on n2"],
     [{ documentVersion: 2 }, "different cluster documents: version 1 on n1, n3; version 2 on n2"],
   ] as const)("a disagreement about %j is a problem", ([fields, what]) => {
-    const { verdict, problems } = judge([report("n1"), report("n2", fields), report("n3")]);
+    const { verdict, problems } = assessHealth([report("n1"), report("n2", fields), report("n3")]);
     expect(verdict).toBe("unhealthy");
     expect(problems.map((problem_) => problem_.what)).toEqual([`the nodes have ${what}`]);
   });

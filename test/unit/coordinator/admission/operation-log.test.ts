@@ -33,8 +33,8 @@ describe("a line for an operation (N=3 R=W=2, slow from 500 ms on)", () => {
     const { cluster, n1, n2, n3, key } = await opened();
     // Writes wait on both others, as if their disks were slow; the third answers later still.
     cluster.fate = ({ from, leg }) => {
-      const isAnswer = leg === "answer" && n1.id !== from;
-      if (!isAnswer || cluster.requests.at(-1)?.kind !== "write") return [LATENCY_MS];
+      const isResponse = leg === "answer" && n1.id !== from;
+      if (!isResponse || cluster.requests.at(-1)?.kind !== "write") return [LATENCY_MS];
       return [from === n2.id ? SLOW_MS : SLOW_MS + 100];
     };
     const traced = { requestId: "r-1", traceparent: "00-a-b-01" };

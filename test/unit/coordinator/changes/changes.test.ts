@@ -3,7 +3,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
-import { withoutValue } from "../../../../src/core/version/outline.ts";
+import { withoutValue } from "../../../../src/core/version/record-metadata.ts";
 import type { ChangesResult } from "../../../../src/ports/operations.ts";
 import { Copy } from "../../../support/virtual/copy.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
-import { Spares } from "../../../../src/coordinator/rounds/spares.ts";
+import { Hedging } from "../../../../src/coordinator/rounds/hedging.ts";
 import { replicate } from "../../../../src/coordinator/rounds/replicate.ts";
-import type { Answer } from "../../../../src/core/answer.ts";
+import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseActorId, parseNodeId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import { recentOf } from "../../../../src/core/version/recent.ts";
+import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { NEVER } from "../../../../src/ports/buggify.ts";
 import type { PeerHandler } from "../../../../src/ports/peer-handler.ts";
@@ -28,19 +28,19 @@ test("what this node mints is written to its own disk, whatever becomes of the o
   const key = addressOf("k");
   const content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };
   const identity = writeIdentity({ writeId: parseWriteId("w"), content, ttlSeconds: undefined });
-  const stamp = stampOfMs(1_700_000_000_000);
+  const stamp = timestampOfMs(1_700_000_000_000);
   const actor = parseActorId("7".repeat(24));
   const version = { stamp, actor, writeId: identity.writeId, content, expiresAt: undefined };
   const asked: NodeId[] = [];
   const replicaOf = (node: NodeId): PeerHandler =>
     ({
-      write: (_write, _deadline, onAnswer) => {
+      write: (_write, _deadline, onResponse) => {
         asked.push(node);
-        onAnswer(node === SELF ? { kind: "ok", value: "applied" } : LOST);
+        onResponse(node === SELF ? { kind: "ok", value: "applied" } : LOST);
       },
     }) as Pick<PeerHandler, "write"> as PeerHandler;
   const replicas = new Map(IDS.map((node) => [node, replicaOf(node)]));
-  let own: Promise<Answer<"applied">> | undefined;
+  let own: Promise<ReplicaResponse<"applied">> | undefined;
   const written = replicate(
     {
       key,
@@ -67,7 +67,7 @@ test("what this node mints is written to its own disk, whatever becomes of the o
     {
       buggify: NEVER,
       clock,
-      spares: new Spares({ spareDelayMs: 50, spareDelayMinMs: 5 }),
+      hedging: new Hedging({ spareDelayMs: 50, spareDelayMinMs: 5 }),
       replicas: {
         self: SELF,
         of: (node) => replicas.get(node) ?? replicaOf(node),

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
 import { dropExpired } from "../../../../src/coordinator/siblings/repair.ts";
 import { EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NO_STAMP, stampOfMs } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
 import {
   parseActorId,
   parseBucketName,
@@ -22,15 +22,24 @@ test("a disk that never answers holds up the comparison of keys no longer than t
   const key = recordKey(parseBucketName("carts"), parseKey(utf8("k")));
   const actor = parseActorId("1".repeat(24));
   const content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };
-  const version = { stamp: stampOfMs(1), actor, writeId: parseWriteId("w"), content, expiresAt: 2 };
+  const version = {
+    stamp: timestampOfMs(1),
+    actor,
+    writeId: parseWriteId("w"),
+    content,
+    expiresAt: 2,
+  };
   const siblings = [Sibling.of(version)];
-  const record = encodeSiblings(key, [{ actor, discarded: NO_STAMP, siblings }], EMPTY_BYTES);
+  const record = encodeSiblings(key, [{ actor, discarded: NO_TIMESTAMP, siblings }], EMPTY_BYTES);
   let asked = 0;
   const silent = { write: () => void (asked += 1) } as unknown as ReturnType<Replicas["of"]>;
   const replicas = { of: () => silent } as unknown as Replicas;
   const deadline = new Deadline(time.clock(), 100);
   const plan = { key, preferenceList: [parseNodeId("n1")], deadline };
-  const dropped = dropExpired(plan, record, { horizon: () => stampOfMs(1_000), replicas });
+  const dropped = dropExpired(plan, record, {
+    clusterWatermark: () => timestampOfMs(1_000),
+    replicas,
+  });
   await time.settled(dropped, { withinMs: 200 });
   expect(asked).toBe(1);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { CONTEXT_ACTORS_MAX } from "../../../../src/core/causal/context-tokens.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId } from "../../../../src/core/ids.ts";
 import { encodeSiblings } from "../../../../src/core/version/siblings/siblings-record.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -14,7 +14,7 @@ test.each([
   const cluster = await VirtualCluster.open({ bucket: { mode: "siblings" } });
   const entries = Array.from({ length: count }, (_, i) => ({
     actor: parseActorId((i + 1).toString(16).padStart(24, "0")),
-    discarded: 1 as Stamp,
+    discarded: 1 as HlcTimestamp,
     siblings: [],
   }));
   const { bytes } = encodeSiblings(addressOf("k"), entries, EMPTY_BYTES);

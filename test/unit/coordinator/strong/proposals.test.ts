@@ -1,15 +1,15 @@
 import { describe, expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
 import type { ForwardPlan } from "../../../../src/coordinator/rounds/forward.ts";
-import { Spares } from "../../../../src/coordinator/rounds/spares.ts";
+import { Hedging } from "../../../../src/coordinator/rounds/hedging.ts";
 import type { Decided } from "../../../../src/coordinator/strong/proposal.ts";
 import { Proposer } from "../../../../src/coordinator/strong/proposer.ts";
-import type { Failure, OnAnswer } from "../../../../src/core/answer.ts";
+import type { Failure, OnResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
-import { NO_STAMP, stampOfMs, STAMPS_PER_MS } from "../../../../src/core/hlc.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs, TIMESTAMPS_PER_MS } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseKey, parseNodeId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
 import type { AcceptRequest, PromiseRequest } from "../../../../src/core/messages/request.ts";
@@ -25,7 +25,7 @@ import {
   RECENT_MAX,
   RECENT_MS,
   recentOf,
-} from "../../../../src/core/version/recent.ts";
+} from "../../../../src/core/version/recent-writes.ts";
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
 import type { StrongRecord } from "../../../../src/core/version/strong/strong-record.ts";
 import { accept, promise } from "../../../../src/core/version/strong/strong.ts";
@@ -46,7 +46,7 @@ const IDS = ["n1", "n2", "n3"].map(parseNodeId);
 const ACTOR = parseActorId("7".repeat(24));
 const BELOW = parseActorId("0".repeat(24));
 const ABOVE = parseActorId("f".repeat(24));
-const NOW = stampOfMs(1_700_000_000_000);
+const NOW = timestampOfMs(1_700_000_000_000);
 const TIMEOUT_MS = 4_000;
 const LOST: Failure = { kind: "unknown", reason: "connection-lost" };
 
@@ -70,21 +70,21 @@ class PaperReplica implements PeerHandler {
     this.#onAsked = onAsked;
   }
 
-  promise({ key, ballot }: PromiseRequest, _deadline: number, onAnswer: OnAnswer<Vote>): void {
+  promise({ key, ballot }: PromiseRequest, _deadline: number, onResponse: OnResponse<Vote>): void {
     this.#onAsked();
-    this.#vote(() => promise(key, this.register, ballot), onAnswer);
+    this.#vote(() => promise(key, this.register, ballot), onResponse);
   }
 
-  accept({ record }: AcceptRequest, _deadline: number, onAnswer: OnAnswer<Vote>): void {
+  accept({ record }: AcceptRequest, _deadline: number, onResponse: OnResponse<Vote>): void {
     this.#onAsked();
-    this.#vote(() => accept(this.register, record), onAnswer);
+    this.#vote(() => accept(this.register, record), onResponse);
   }
 
-  #vote(judge: () => StrongRecord | undefined, onAnswer: OnAnswer<Vote>): void {
+  #vote(judge: () => StrongRecord | undefined, onResponse: OnResponse<Vote>): void {
     const fate = this.fates.shift();
     if (fate === "silence") return;
     const answer = fate ?? ({ kind: "ok", value: this.#judged(judge()) } as const);
-    this.#clock.after(LATENCY_MS, () => onAnswer(answer));
+    this.#clock.after(LATENCY_MS, () => onResponse(answer));
   }
 
   #judged(granted: StrongRecord | undefined): Vote {
@@ -112,16 +112,16 @@ class Stage implements Replicas {
   readonly #proposer = new Proposer({
     buggify: NEVER,
     clock: this.#clock,
-    spares: new Spares({ spareDelayMs: 50, spareDelayMinMs: 5 }),
+    hedging: new Hedging({ spareDelayMs: 50, spareDelayMinMs: 5 }),
     replicas: this,
     rng: new SeededRng(1),
-    stamps: {
+    timestamps: {
       actor: ACTOR,
       reading: () => NOW,
       latest: () => NOW,
       prepare: () => {},
       mint: () => this.#mint(),
-      mintPromptly: () => ({ actor: ACTOR, stamp: NOW }),
+      assignPromptly: () => ({ actor: ACTOR, stamp: NOW }),
     },
     telemetry: new RecordingTelemetry(),
   });
@@ -129,8 +129,8 @@ class Stage implements Replicas {
   /** What others do just before the next phases, in their order. */
   readonly before: (() => void)[] = [];
   /** The next stamps that this node mints; further ones count on. */
-  readonly stamps: (Stamp | StorageError)[] = [];
-  #minted: Stamp = NOW;
+  readonly timestamps: (HlcTimestamp | StorageError)[] = [];
+  #minted: HlcTimestamp = NOW;
   documentVersion = 1;
 
   constructor() {
@@ -172,7 +172,7 @@ class Stage implements Replicas {
   }
 
   /** Others have asked these replicas for a promise above all so far. */
-  promised(stamp: Stamp, numbers: readonly number[], actor = ABOVE): void {
+  promised(stamp: HlcTimestamp, numbers: readonly number[], actor = ABOVE): void {
     const ballot = ballotOf({ stamp, actor });
     for (const number of numbers) {
       const replica = this.replica(number);
@@ -206,21 +206,21 @@ class Stage implements Replicas {
     return this.time.settled(this.#proposer.propose(plan));
   }
 
-  #mint(): Stamp | Promise<Stamp> {
+  #mint(): HlcTimestamp | Promise<HlcTimestamp> {
     // A clock goes on by more than one stamp a write.
-    const next = this.stamps.shift() ?? ((this.#minted + 2) as Stamp);
+    const next = this.timestamps.shift() ?? ((this.#minted + 2) as HlcTimestamp);
     if (next instanceof StorageError) return Promise.reject(next);
     this.#minted = next;
     return next;
   }
 }
 
-function at(stamp: number): Stamp {
-  return (NOW + stamp) as Stamp;
+function at(stamp: number): HlcTimestamp {
+  return (NOW + stamp) as HlcTimestamp;
 }
 
 /** What a register holds after these writes, the last one first. */
-function heldAfter(...writes: readonly (readonly [id: string, stamp: Stamp])[]): LwwRecord {
+function heldAfter(...writes: readonly (readonly [id: string, stamp: HlcTimestamp])[]): LwwRecord {
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
   const about = { content, ttlSeconds: undefined };
   const recent = writes
@@ -232,7 +232,7 @@ function heldAfter(...writes: readonly (readonly [id: string, stamp: Stamp])[]):
       );
     })
     .reduce(mergeRecent);
-  const [id, stamp] = writes[0] ?? ["", NO_STAMP];
+  const [id, stamp] = writes[0] ?? ["", NO_TIMESTAMP];
   const version = { stamp, actor: ABOVE, writeId: parseWriteId(id), content, expiresAt: undefined };
   return encodeRecord(KEY, version, recent);
 }
@@ -264,7 +264,7 @@ describe("a proposer", () => {
     for (const number of [2, 3]) stage.replica(number).fates.push(undefined, LOST);
     expect(await failureOf(stage.put("lost"))).toBe("write-unavailable, not-applied");
     // Then its clock reads the very stamp of that promise: of this proposal the own replica takes nothing.
-    stage.stamps.push(at(100));
+    stage.timestamps.push(at(100));
     const first = await stage.put("first");
     if (first.kind !== "written") throw new Error("there was no condition");
     const second = await stage.put("second", { ifMatch: [etagOf(first.version)] });
@@ -294,7 +294,7 @@ describe("a proposer", () => {
 
   test("needs its own disk before it asks for promises, and then no more: others would outbid it meanwhile", async () => {
     const stage = new Stage();
-    stage.stamps.push(at(2), new StorageError("io", "injected"));
+    stage.timestamps.push(at(2), new StorageError("io", "injected"));
     expect((await stage.put("first")).kind).toBe("written");
   });
 
@@ -311,14 +311,14 @@ describe("a write that one replica accepted before others came first", () => {
   test("is in doubt when this node's disk fails then", async () => {
     const stage = new Stage();
     acceptedByOne(stage);
-    stage.stamps.push(at(2), new StorageError("io", "injected"));
+    stage.timestamps.push(at(2), new StorageError("io", "injected"));
     expect(await failureOf(stage.put("w"))).toBe(IN_DOUBT);
   });
 
   test("is not done again after a write that was stamped so far ahead that it is forgotten", async () => {
     const stage = new Stage();
     acceptedByOne(stage);
-    const ahead = at((RECENT_MS + 1_000) * STAMPS_PER_MS);
+    const ahead = at((RECENT_MS + 1_000) * TIMESTAMPS_PER_MS);
     stage.before.push(() => stage.decided(heldAfter(["other", ahead], ["w", at(2)])));
     expect(await failureOf(stage.put("w"))).toBe(IN_DOUBT);
   });
@@ -326,7 +326,7 @@ describe("a write that one replica accepted before others came first", () => {
   test("is not done again when it was proposed twice and the first time counted", async () => {
     const stage = new Stage();
     acceptedByOne(stage);
-    stage.stamps.push(at(2), at(500));
+    stage.timestamps.push(at(2), at(500));
     // The second time it is another replica that accepts it, and then writes follow upon the first.
     stage.replica(1).fates.push(undefined, undefined, LOST, LOST);
     stage.before.push(

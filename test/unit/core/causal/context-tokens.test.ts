@@ -9,7 +9,7 @@ import {
 } from "../../../../src/core/causal/causal-context.ts";
 import type { CausalContext } from "../../../../src/core/causal/causal-context.ts";
 import { CONTEXT_ACTORS_MAX, ContextTokens } from "../../../../src/core/causal/context-tokens.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import type { ActorId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
@@ -29,7 +29,7 @@ const context: fc.Arbitrary<CausalContext> = fc
   .array(fc.tuple(fc.nat(5).map(actorOf), stamp), { maxLength: 5 })
   .map((entries) => new Map(entries));
 
-function sorted(of: CausalContext): readonly (readonly [ActorId, Stamp])[] {
+function sorted(of: CausalContext): readonly (readonly [ActorId, HlcTimestamp])[] {
   return [...of].toSorted(([a], [b]) => (a < b ? -1 : 1));
 }
 
@@ -55,7 +55,7 @@ describe("the token of a causal context", () => {
   });
 
   test("is refused for another key, another bucket and another cluster", () => {
-    const token = tokens.tokenOf(KEY, new Map([[actorOf(1), 5 as Stamp]]));
+    const token = tokens.tokenOf(KEY, new Map([[actorOf(1), 5 as HlcTimestamp]]));
     const otherKey = recordKey(BUCKET, parseKey(utf8("k2")));
     const otherBucket = recordKey(parseBucketName("set"), parseKey(utf8("sk")));
     for (const other of [otherKey, otherBucket]) {
@@ -65,7 +65,7 @@ describe("the token of a causal context", () => {
   });
 
   test("is accepted under the former secret during a rotation, and signed under the new one", () => {
-    const seen = new Map([[actorOf(1), 5 as Stamp]]);
+    const seen = new Map([[actorOf(1), 5 as HlcTimestamp]]);
     const rotating = new ContextTokens(["new", "secret"]);
     expect(sorted(rotating.parse(KEY, tokens.tokenOf(KEY, seen)))).toEqual(sorted(seen));
     const signed = rotating.tokenOf(KEY, seen);
@@ -73,7 +73,7 @@ describe("the token of a causal context", () => {
   });
 
   test("with any bit flipped is refused", () => {
-    const token = fromBase64url(tokens.tokenOf(KEY, new Map([[actorOf(1), 5 as Stamp]])));
+    const token = fromBase64url(tokens.tokenOf(KEY, new Map([[actorOf(1), 5 as HlcTimestamp]])));
     if (token === undefined) throw new Error("a token is base64url");
     for (const bit of bitsOf(token)) {
       expect(() => tokens.parse(KEY, base64url(withBitFlipped(token, bit)))).toThrow(REFUSAL);
@@ -89,8 +89,11 @@ describe("the token of a causal context", () => {
   });
 
   test("of as many actors as are allowed stays within 4 KiB", () => {
-    const all = Array.from({ length: CONTEXT_ACTORS_MAX }, (_, i) => [actorOf(i + 1), 1 as Stamp]);
-    const token = tokens.tokenOf(KEY, new Map(all as [ActorId, Stamp][]));
+    const all = Array.from({ length: CONTEXT_ACTORS_MAX }, (_, i) => [
+      actorOf(i + 1),
+      1 as HlcTimestamp,
+    ]);
+    const token = tokens.tokenOf(KEY, new Map(all as [ActorId, HlcTimestamp][]));
     expect(token.length).toBeLessThanOrEqual(4 * 1_024);
     expect(tokens.parse(KEY, token).size).toBe(CONTEXT_ACTORS_MAX);
     expect(tokens.parse(KEY, tokens.tokenOf(KEY, NOTHING_SEEN)).size).toBe(0);

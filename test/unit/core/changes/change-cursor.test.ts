@@ -4,7 +4,7 @@ import { cursorText, parseCursor } from "../../../../src/core/changes/change-cur
 import type { ChangeCursor, CursorScope } from "../../../../src/core/changes/change-cursor.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, parseNodeId } from "../../../../src/core/ids.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import type { LogPosition } from "../../../../src/core/messages/changes.ts";
 import { longestChangesRequest } from "../../../support/longest-changes-request.ts";
 import { key, stamp } from "../support/arbitraries.ts";
@@ -17,7 +17,11 @@ const IDENTITY = "0123456789abcdef";
 const DIRECTORY = "1".repeat(16);
 const TOO_OLD = expect.objectContaining({ code: "cursor-too-old" });
 const POSITION: LogPosition = { directory: DIRECTORY, number: 7 };
-const SIMPLE: ChangeCursor = { since: 1, fence: 1 as Stamp, members: new Map([[N1, POSITION]]) };
+const SIMPLE: ChangeCursor = {
+  since: 1,
+  fence: 1 as HlcTimestamp,
+  members: new Map([[N1, POSITION]]),
+};
 
 function scopeOf(release: string, document: CursorScope["document"] = {}): CursorScope {
   const finality = { release, identity: IDENTITY };

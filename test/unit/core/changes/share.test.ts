@@ -2,21 +2,21 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { sharesOf, without } from "../../../../src/core/changes/share.ts";
 import { latin1Text, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NO_STAMP } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
-import type { LogAnswer } from "../../../../src/core/messages/changes.ts";
+import type { LogResponse } from "../../../../src/core/messages/changes.ts";
 import { forAll } from "../support/for-all.ts";
 
 /** What one member tells: some of twenty keys, each once, with gaps between the numbers. */
-const answer: fc.Arbitrary<LogAnswer> = fc
+const answer: fc.Arbitrary<LogResponse> = fc
   .record({
     keys: fc.uniqueArray(fc.nat({ max: 19 })),
     gap: fc.integer({ min: 1, max: 9 }),
     ended: fc.boolean(),
   })
   .map(({ keys, gap, ended }) => ({
-    clock: NO_STAMP,
-    horizon: NO_STAMP,
+    clock: NO_TIMESTAMP,
+    clusterWatermark: NO_TIMESTAMP,
     directory: "d",
     through: gap * (keys.length + 1),
     ended,

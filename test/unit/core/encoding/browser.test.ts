@@ -59,7 +59,7 @@ test("a browser compares, joins and copies bytes as Node does", () => {
   const outcomes = (module: typeof bytesOfNode, a: Uint8Array, b: Uint8Array): unknown => [
     Math.sign(module.compareBytes(a, b)),
     module.equalBytes(a, b),
-    [module.concatBytes([a, b]), module.copyBytes(a), module.copyApart(b)].map(hexOf),
+    [module.concatBytes([a, b]), module.copyBytes(a), module.copyUnpooled(b)].map(hexOf),
   ];
   const few = fc.uint8Array({ max: 2, maxLength: 3 });
   forAll([fc.oneof(few, anyBytes), fc.oneof(few, anyBytes)], (a, b) =>

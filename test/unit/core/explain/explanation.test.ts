@@ -1,22 +1,22 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Answer } from "../../../../src/core/answer.ts";
+import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { NOTHING_SEEN } from "../../../../src/core/causal/causal-context.ts";
 import type { CausalContext } from "../../../../src/core/causal/causal-context.ts";
 import { explain } from "../../../../src/core/explain/explanation.ts";
-import type { Answers, Explanation } from "../../../../src/core/explain/explanation.ts";
+import type { Responses, Explanation } from "../../../../src/core/explain/explanation.ts";
 import { FORECAST_REPLICAS_MAX } from "../../../../src/core/explain/read-forecast.ts";
-import { NO_STAMP, stampOfMs } from "../../../../src/core/hlc.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import type { ReadAnswer } from "../../../../src/core/messages/answer.ts";
+import type { ReadResponse } from "../../../../src/core/messages/response.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { dotText } from "../../../../src/core/version/dot.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
-import { recentOf } from "../../../../src/core/version/recent.ts";
+import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { digestOf } from "../../../../src/core/version/record.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import { supersede } from "../../../../src/core/version/siblings/siblings.ts";
@@ -25,7 +25,7 @@ import type { Version } from "../../../../src/core/version/version.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { minted, nodeIds, subsets } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
-import { answerOf } from "../support/rounds.ts";
+import { responseOf } from "../support/rounds.ts";
 
 const KEY = recordKey(parseBucketName("default"), parseKey(utf8("k")));
 
@@ -33,7 +33,7 @@ const KEY = recordKey(parseBucketName("default"), parseKey(utf8("k")));
 function write(nth: number, fields: Partial<Version> = {}): Version {
   const deleted = nth % 2 === 1;
   return {
-    stamp: stampOfMs(nth),
+    stamp: timestampOfMs(nth),
     actor: parseActorId((nth % 3 === 0 ? "a" : "b").repeat(24)),
     writeId: parseWriteId(`w${nth}`),
     content: deleted
@@ -51,19 +51,22 @@ function holding(...versions: readonly Version[]): KvRecord | undefined {
     .reduce<KvRecord | undefined>((all, record) => merge(KEY, all, record), undefined);
 }
 
-const clock = fc.nat(12).map(stampOfMs);
+const clock = fc.nat(12).map(timestampOfMs);
 const held = fc
   .uniqueArray(fc.nat(8), { maxLength: 4 })
   .map((nths) => holding(...nths.map((nth) => write(nth))));
 const answersOf = fc
-  .array(answerOf<ReadAnswer>(fc.record({ record: held, clock })), { minLength: 1, maxLength: 5 })
+  .array(responseOf<ReadResponse>(fc.record({ record: held, clock })), {
+    minLength: 1,
+    maxLength: 5,
+  })
   .map((all) => new Map(nodeIds(all.length).map((node, i) => [node, all[i] ?? SILENT] as const)));
-const SILENT: Answer<ReadAnswer> = { kind: "unknown", reason: "deadline" };
+const SILENT: ReplicaResponse<ReadResponse> = { kind: "unknown", reason: "deadline" };
 
 function answering(
-  at: Stamp,
+  at: HlcTimestamp,
   ...records: readonly (KvRecord | undefined)[]
-): ReadonlyMap<NodeId, Answer<ReadAnswer>> {
+): ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>> {
   return new Map(
     nodeIds(records.length).map((node, i) => [
       node,
@@ -79,16 +82,20 @@ function newestOf(records: readonly (KvRecord | undefined)[]): Version | undefin
     .toSorted((a, b) => b.stamp - a.stamp)[0];
 }
 
-interface Asked extends Answers {
-  readonly answers: ReadonlyMap<NodeId, Answer<ReadAnswer>>;
+interface Asked extends Responses {
+  readonly answers: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>;
 }
 
 function asked(
-  answers: ReadonlyMap<NodeId, Answer<ReadAnswer>>,
-  fields: { readonly w?: number; readonly background?: boolean; readonly clock?: Stamp } = {},
+  answers: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>,
+  fields: {
+    readonly w?: number;
+    readonly background?: boolean;
+    readonly clock?: HlcTimestamp;
+  } = {},
 ): Asked {
   const n = answers.size;
-  const { w = 1, background = false, clock: own = stampOfMs(5) } = fields;
+  const { w = 1, background = false, clock: own = timestampOfMs(5) } = fields;
   const readRepair = background ? "background" : "blocking";
   const properties = { ...defaultBucketProperties(n), n, w: Math.min(w, n), readRepair } as const;
   return { key: KEY, properties, clock: own, answers };
@@ -112,7 +119,7 @@ function naiveReads({ answers, properties, clock: own }: Asked): readonly string
     const differ = new Set(set.map(({ record }) => digestOf(record))).size > 1;
     const holders = Math.max(w, n - set.length + 1, set.length);
     const now = Math.max(own, ...set.map((it) => it.clock));
-    const over = newest?.expiresAt !== undefined && stampOfMs(newest.expiresAt) <= now;
+    const over = newest?.expiresAt !== undefined && timestampOfMs(newest.expiresAt) <= now;
     const seen =
       newest === undefined
         ? "absent"
@@ -145,8 +152,8 @@ function linesOf({ reads }: Explanation): readonly string[] | undefined {
 describe("what reads would return", () => {
   test("is for every R and every set of R replicas what counting it out comes to", () => {
     const inputs: [
-      fc.Arbitrary<Map<NodeId, Answer<ReadAnswer>>>,
-      fc.Arbitrary<Stamp>,
+      fc.Arbitrary<Map<NodeId, ReplicaResponse<ReadResponse>>>,
+      fc.Arbitrary<HlcTimestamp>,
       fc.Arbitrary<number>,
       fc.Arbitrary<boolean>,
     ] = [answersOf, clock, fc.integer({ min: 1, max: 5 }), fc.boolean()];
@@ -172,7 +179,7 @@ describe("what reads would return", () => {
   });
 
   test(`is left out above ${FORECAST_REPLICAS_MAX} replicas that answer, where its sets are too many`, () => {
-    const many = (n: number) => answering(stampOfMs(1), ...nodeIds(n).map(() => undefined));
+    const many = (n: number) => answering(timestampOfMs(1), ...nodeIds(n).map(() => undefined));
     expect(explain(asked(many(FORECAST_REPLICAS_MAX))).reads).toHaveLength(FORECAST_REPLICAS_MAX);
     expect(explain(asked(many(FORECAST_REPLICAS_MAX + 1))).reads).toBeUndefined();
   });
@@ -191,7 +198,7 @@ describe("siblings", () => {
       version,
       context,
       recent: recentOf(version.stamp, identity),
-      clock: NO_STAMP,
+      clock: NO_TIMESTAMP,
     });
   }
 
@@ -205,8 +212,8 @@ describe("siblings", () => {
     explain({
       key: KEY,
       properties: { ...SIBLINGS, n: records.length },
-      clock: stampOfMs(5),
-      answers: answering(stampOfMs(5), ...records),
+      clock: timestampOfMs(5),
+      answers: answering(timestampOfMs(5), ...records),
     });
 
   test.each([
@@ -271,12 +278,12 @@ describe("what replicas hold", () => {
 
   test("is told but for the value: sizes, write id, end by each clock, remembered writes", () => {
     const record = holding(write(2), write(4));
-    const input = asked(answering(stampOfMs(6), record), { clock: stampOfMs(7) });
+    const input = asked(answering(timestampOfMs(6), record), { clock: timestampOfMs(7) });
     expect(explain(input).replicas).toEqual([
       {
         node: "n1",
         failure: undefined,
-        clock: stampOfMs(6),
+        clock: timestampOfMs(6),
         relation: "equal",
         inSync: true,
         record: {
@@ -286,7 +293,7 @@ describe("what replicas hold", () => {
           versions: [
             {
               actor: "b".repeat(24),
-              stamp: stampOfMs(4),
+              stamp: timestampOfMs(4),
               writeId: "w4",
               content: { bytes: 7, contentType: "text/plain", contentEncoding: undefined },
               expiresAt: 7,
@@ -300,7 +307,7 @@ describe("what replicas hold", () => {
 
   test("of one version differs where one replica remembers fewer writes: equal, not in sync, repaired", () => {
     const both = [holding(write(2), write(6)), holding(write(6))];
-    const { replicas, reads } = explain(asked(answering(stampOfMs(1), ...both)));
+    const { replicas, reads } = explain(asked(answering(timestampOfMs(1), ...both)));
     expect(replicas.map((it) => it.failure === undefined && [it.relation, it.inSync])).toEqual([
       ["equal", true],
       ["equal", false],

@@ -3,20 +3,20 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import { BUCKETS_MAX } from "../../../../src/core/layout/bucket-change.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import {
-  changedDocument,
+  changedConfig,
   changeJson,
   parseChange,
-} from "../../../../src/core/layout/document-change.ts";
-import { documentJson, parseDocument } from "../../../../src/core/layout/document-json.ts";
+} from "../../../../src/core/layout/config-change.ts";
+import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 
-const FIRST = firstClusterDocument(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
+const FIRST = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 const NAME = parseBucketName("carts");
 const CREATE = { kind: "put", name: NAME, given: { w: 3 }, expect: "absent" } as const;
-const CREATED = changedDocument(FIRST, CREATE);
+const CREATED = changedConfig(FIRST, CREATE);
 const code = (wanted: string) => expect.objectContaining({ code: wanted });
 
 test("a new bucket is one version on under the same epoch: no request becomes stale", () => {
@@ -27,20 +27,18 @@ test("a new bucket is one version on under the same epoch: no request becomes st
 });
 
 test("a change that is repeated makes no further version", () => {
-  expect(changedDocument(CREATED, CREATE)).toBe(CREATED);
-  expect(changedDocument(CREATED, { ...CREATE, expect: "any" })).toBe(CREATED);
+  expect(changedConfig(CREATED, CREATE)).toBe(CREATED);
+  expect(changedConfig(CREATED, { ...CREATE, expect: "any" })).toBe(CREATED);
 });
 
 test("to create what exists otherwise, and to change what does not exist, is refused", () => {
-  expect(() => changedDocument(CREATED, { ...CREATE, given: {} })).toThrow(code("bucket-exists"));
+  expect(() => changedConfig(CREATED, { ...CREATE, given: {} })).toThrow(code("bucket-exists"));
   const present = { ...CREATE, expect: "present" } as const;
-  expect(() => changedDocument(FIRST, present)).toThrow(code("bucket-not-found"));
-  expect(changedDocument(CREATED, { ...present, given: { r: 1 } }).buckets.get(NAME)).toMatchObject(
-    {
-      r: 1,
-      w: 3,
-    },
-  );
+  expect(() => changedConfig(FIRST, present)).toThrow(code("bucket-not-found"));
+  expect(changedConfig(CREATED, { ...present, given: { r: 1 } }).buckets.get(NAME)).toMatchObject({
+    r: 1,
+    w: 3,
+  });
 });
 
 test(`there are at most ${BUCKETS_MAX} buckets, not counting removed ones; those that exist can still be changed`, () => {
@@ -52,37 +50,37 @@ test(`there are at most ${BUCKETS_MAX} buckets, not counting removed ones; those
   }
   const document = { ...CREATED, buckets };
   const more = { ...CREATE, name: parseBucketName("more") };
-  expect(() => changedDocument(document, more)).toThrow(code("too-many-buckets"));
-  const removed = changedDocument(document, { kind: "remove", name: parseBucketName("b9") });
-  expect(changedDocument(removed, more).buckets.size).toBe(BUCKETS_MAX);
-  expect(changedDocument(document, { ...CREATE, given: { r: 1 }, expect: "any" }).version).toBe(
+  expect(() => changedConfig(document, more)).toThrow(code("too-many-buckets"));
+  const removed = changedConfig(document, { kind: "remove", name: parseBucketName("b9") });
+  expect(changedConfig(removed, more).buckets.size).toBe(BUCKETS_MAX);
+  expect(changedConfig(document, { ...CREATE, given: { r: 1 }, expect: "any" }).version).toBe(
     document.version + 1,
   );
 });
 
 test("a removed bucket is gone and its name is not used again; to remove it again is no change", () => {
   const remove = { kind: "remove", name: NAME } as const;
-  const removed = changedDocument(CREATED, remove);
+  const removed = changedConfig(CREATED, remove);
   expect([removed.version, removed.buckets.has(NAME)]).toEqual([CREATED.version + 1, false]);
-  expect(changedDocument(removed, remove)).toBe(removed);
+  expect(changedConfig(removed, remove)).toBe(removed);
   for (const expected of ["any", "absent", "present"] as const) {
     const again = { ...CREATE, expect: expected };
-    expect(() => changedDocument(removed, again)).toThrow(code("bucket-removed"));
+    expect(() => changedConfig(removed, again)).toThrow(code("bucket-removed"));
   }
 });
 
 test("the name of a removed bucket can be used again once it is forgotten", () => {
-  const removed = changedDocument(CREATED, { kind: "remove", name: NAME });
+  const removed = changedConfig(CREATED, { kind: "remove", name: NAME });
   const forget = { kind: "forget-names", names: [NAME] } as const;
-  const free = changedDocument(removed, forget);
+  const free = changedConfig(removed, forget);
   expect([free.version, free.removed.size]).toEqual([removed.version + 1, 0]);
-  expect(changedDocument(free, forget)).toBe(free);
-  expect(changedDocument(free, CREATE).buckets.has(NAME)).toBe(true);
+  expect(changedConfig(free, forget)).toBe(free);
+  expect(changedConfig(free, CREATE).buckets.has(NAME)).toBe(true);
 });
 
 test("changes can be followed once the upgrade is final, and anew each time they are turned on", () => {
-  const turn = (document: ClusterDocument, changes: "on" | "off") =>
-    changedDocument(document, { ...CREATE, given: { changes }, expect: "present" });
+  const turn = (document: ClusterConfig, changes: "on" | "off") =>
+    changedConfig(document, { ...CREATE, given: { changes }, expect: "present" });
   expect(() => turn(CREATED, "on")).toThrow(
     expect.objectContaining({
       code: "upgrade-incomplete",
@@ -90,7 +88,7 @@ test("changes can be followed once the upgrade is final, and anew each time they
     }),
   );
   const identity = "0".repeat(16);
-  const final = changedDocument(CREATED, { kind: "finalise", release: "0.4.0", identity });
+  const final = changedConfig(CREATED, { kind: "finalise", release: "0.4.0", identity });
   const on = turn(final, "on");
   expect(on.buckets.get(NAME)).toMatchObject({ changes: "on", changesSince: on.version });
   const off = turn(on, "off");
@@ -99,11 +97,11 @@ test("changes can be followed once the upgrade is final, and anew each time they
 });
 
 test("what never was cannot be removed, and the bucket 'default' always exists", () => {
-  expect(() => changedDocument(FIRST, { kind: "remove", name: NAME })).toThrow(
+  expect(() => changedConfig(FIRST, { kind: "remove", name: NAME })).toThrow(
     code("bucket-not-found"),
   );
   const name = parseBucketName("default");
-  expect(() => changedDocument(FIRST, { kind: "remove", name })).toThrow(
+  expect(() => changedConfig(FIRST, { kind: "remove", name })).toThrow(
     code("bucket-property-invalid"),
   );
 });
@@ -111,9 +109,9 @@ test("what never was cannot be removed, and the bucket 'default' always exists",
 test("documents and changes come back from JSON as they were", () => {
   const given = { mode: "siblings", ttlSeconds: 5, siblingsMax: 3, blindWrites: "refuse" } as const;
   const other = { ...CREATE, name: parseBucketName("sets"), given };
-  const removed = changedDocument(changedDocument(CREATED, other), { kind: "remove", name: NAME });
-  const json: unknown = JSON.parse(JSON.stringify(documentJson(removed)));
-  expect(parseDocument(json, FIRST.layout)).toEqual(removed);
+  const removed = changedConfig(changedConfig(CREATED, other), { kind: "remove", name: NAME });
+  const json: unknown = JSON.parse(JSON.stringify(clusterConfigJson(removed)));
+  expect(parseClusterConfig(json, FIRST.layout)).toEqual(removed);
   const changes = [
     other,
     { ...CREATE, given: { ttlSeconds: undefined } },
@@ -132,7 +130,7 @@ test.each([
   { version: 0, buckets: {}, removed: [] },
   { version: 1, buckets: [], removed: [] },
 ])("%j is no document", (json) => {
-  expect(parseDocument(json, FIRST.layout)).toBeUndefined();
+  expect(parseClusterConfig(json, FIRST.layout)).toBeUndefined();
 });
 
 test.each([null, {}, { kind: "put", name: "b" }, { kind: "drop", name: "b" }, { kind: "remove" }])(
@@ -146,11 +144,11 @@ test("while a plan lowers N below the members that stay, all but R and W can be 
   const voters = new Map(FIRST.layout.members.map(({ id }) => [id, id.slice(1).repeat(16)]));
   const sizes = new Map([[DEFAULT_BUCKET, { n: 2 }]]);
   const plan = { ...NO_PLAN, leave: [parseNodeId("n3")], sizes };
-  const shrinking = changedDocument({ ...FIRST, voters }, plan);
+  const shrinking = changedConfig({ ...FIRST, voters }, plan);
   const put = { kind: "put", name: DEFAULT_BUCKET, expect: "present" } as const;
-  const changed = changedDocument(shrinking, { ...put, given: { valueBytesMax: 100 } });
+  const changed = changedConfig(shrinking, { ...put, given: { valueBytesMax: 100 } });
   expect(changed.buckets.get(DEFAULT_BUCKET)).toMatchObject({ valueBytesMax: 100, next: { n: 2 } });
-  expect(() => changedDocument(shrinking, { ...put, given: { r: 1 } })).toThrow(
+  expect(() => changedConfig(shrinking, { ...put, given: { r: 1 } })).toThrow(
     "r: n of 'default' is going from 3 to 2; change r when that plan has ended",
   );
 });

@@ -1,21 +1,21 @@
 import { expect, test } from "vitest";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import { changedDocument } from "../../../../src/core/layout/document-change.ts";
-import { documentJson, parseDocument } from "../../../../src/core/layout/document-json.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
 import type { Member } from "../../../../src/core/layout/layout.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
-import { participants } from "../../../../src/core/plans/awaited.ts";
+import { participants } from "../../../../src/core/plans/blockers.ts";
 
 const BUCKET = newBucket({}, 3);
 const PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
 
-function clusterOf(count: number, zones: readonly string[] = []): ClusterDocument {
+function clusterOf(count: number, zones: readonly string[] = []): ClusterConfig {
   const members = Array.from({ length: count }, (_, i) => memberOf(i + 1, zones[i % zones.length]));
   const voters = new Map(members.map(({ id }) => [id, "0123456789abcdef"]));
-  return { ...firstClusterDocument(members), voters };
+  return { ...firstClusterConfig(members), voters };
 }
 
 function memberOf(number: number, zone?: string): Member {
@@ -27,15 +27,15 @@ function memberOf(number: number, zone?: string): Member {
   };
 }
 
-function completed(planned: ClusterDocument): ClusterDocument {
+function completed(planned: ClusterConfig): ClusterConfig {
   let document = planned;
   while (document.layout.transfer !== undefined) {
-    document = changedDocument(document, { kind: "advance", epoch: document.layout.epoch.number });
+    document = changedConfig(document, { kind: "advance", epoch: document.layout.epoch.number });
   }
   return document;
 }
 
-function loadsOf({ layout }: ClusterDocument): ReadonlyMap<string, number> {
+function loadsOf({ layout }: ClusterConfig): ReadonlyMap<string, number> {
   const loads = new Map<string, number>();
   for (const id of PARTITIONS.flatMap((partition) => layout.replicaSet(partition, BUCKET).list)) {
     loads.set(id, (loads.get(id) ?? 0) + 1);
@@ -54,12 +54,12 @@ test.each([
   (count, zones) => {
     const before = clusterOf(count, zones);
     const add = { kind: "add-member", member: memberOf(count + 1, zones[0]) } as const;
-    expect(participants(changedDocument(before, add))).toContain(AWAY[0]);
-    const planned = changedDocument(before, add, AWAY);
+    expect(participants(changedConfig(before, add))).toContain(AWAY[0]);
+    const planned = changedConfig(before, add, AWAY);
     expect(participants(planned)).not.toContain(AWAY[0]);
     const after = completed(planned);
     // The others take nearly their shares all the same, and no partition has two replicas in one zone.
-    const [loads, usual] = [after, completed(changedDocument(before, add))].map(loadsOf);
+    const [loads, usual] = [after, completed(changedConfig(before, add))].map(loadsOf);
     for (const [id, load] of loads ?? []) {
       expect(Math.abs(load - (usual?.get(id) ?? 0))).toBeLessThan(12);
     }
@@ -69,8 +69,11 @@ test.each([
       expect(spread).toBe(zones.length === 0 ? 1 : 3);
     }
     for (const document of [planned, after]) {
-      const read = parseDocument(JSON.parse(JSON.stringify(documentJson(document))), before.layout);
-      expect(read && documentJson(read)).toEqual(documentJson(document));
+      const read = parseClusterConfig(
+        JSON.parse(JSON.stringify(clusterConfigJson(document))),
+        before.layout,
+      );
+      expect(read && clusterConfigJson(read)).toEqual(clusterConfigJson(document));
     }
   },
 );

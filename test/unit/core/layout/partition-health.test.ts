@@ -2,10 +2,10 @@ import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { partitionHealth } from "../../../../src/core/layout/partition-health.ts";
 
-const FIVE = firstClusterDocument(
+const FIVE = firstClusterConfig(
   parsePeers(["n1", "n2", "n3", "n4", "n5"].map((id) => `${id}=${id}:1`).join(",")),
 );
 const ALL = FIVE.layout.partitionCount;

@@ -6,8 +6,8 @@ import type { NodeId } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import type { Member } from "../../../../src/core/layout/layout.ts";
 import type { Bucket, ReplicaSizes } from "../../../../src/core/layout/replica-set.ts";
-import { sizesAfter } from "../../../../src/core/layout/sizes-after.ts";
-import { learnQuorumLeast, learnQuorumSize } from "../../../../src/core/buckets/learn-size.ts";
+import { sizesAfter } from "../../../../src/core/layout/quorum-resize.ts";
+import { queryQuorumMin, queryQuorumSize } from "../../../../src/core/buckets/query-quorum-size.ts";
 import { writeBackQuorumSize } from "../../../../src/core/quorum/read-quorum.ts";
 
 const NAME = parseBucketName("b");
@@ -17,7 +17,7 @@ const PARTITIONS = [0, 1, 2, 3, 4, 5, 6, 7];
 const KINDS: readonly ((sizes: ReplicaSizes) => number)[] = [
   ({ r }) => r,
   ({ w }) => w,
-  learnQuorumSize,
+  queryQuorumSize,
   writeBackQuorumSize,
   ({ n }) => n,
 ];
@@ -62,7 +62,7 @@ test("every quorum of a moving partition holds one of the former and one of the 
         const set = layout.replicaSet(partition, moving);
         const former = present.preferenceList(partition, bucket.n);
         const left = former.filter((node) => !dead.includes(node));
-        const hasQuorum = left.length >= Math.max(bucket.r, bucket.w, learnQuorumLeast(bucket));
+        const hasQuorum = left.length >= Math.max(bucket.r, bucket.w, queryQuorumMin(bucket));
         for (const kind of KINDS) {
           const size = kind(set) + set.extra;
           expect(size).toBeLessThanOrEqual(set.list.length);
@@ -82,7 +82,7 @@ test("every quorum of a moving partition holds one of the former and one of the 
         expect(leftAmong(set.r)).toBeGreaterThanOrEqual(bucket.r);
         expect(leftAmong(set.w)).toBeGreaterThanOrEqual(bucket.w);
         const holders = bucket.w - (former.length - left.length);
-        expect(leftAmong(learnQuorumSize(set)) + holders).toBeGreaterThan(left.length);
+        expect(leftAmong(queryQuorumSize(set)) + holders).toBeGreaterThan(left.length);
       }
     }),
     { seed: 31, numRuns: 200 },

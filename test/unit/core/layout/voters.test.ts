@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import { changedDocument } from "../../../../src/core/layout/document-change.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { checkVotesWithout, nextToRetire } from "../../../../src/core/layout/voters.ts";
-import { documentOf } from "../../../../src/simulation/founders.ts";
+import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 
 const IDS = ["n1", "n2", "n3", "n4", "n5"].map(parseNodeId);
 const [N1, N2, N3, N4] = IDS as [NodeId, NodeId, NodeId, NodeId];
@@ -18,14 +18,14 @@ function retired(
 ): readonly NodeId[] {
   const ids = IDS.slice(0, members);
   const voters = new Map(ids.map((id) => [id, id.slice(1).repeat(16)]));
-  const before: ClusterDocument = { ...documentOf(ids, { n: 1, r: 1, w: 1 }), voters };
-  let document = changedDocument(before, { ...NO_PLAN, leave });
+  const before: ClusterConfig = { ...clusterConfigOf(ids, { n: 1, r: 1, w: 1 }), voters };
+  let document = changedConfig(before, { ...NO_PLAN, leave });
   const order: NodeId[] = [];
   for (;;) {
     const id = nextToRetire(document, (member) => !away.includes(member));
     if (id === undefined) return order;
     order.push(id);
-    document = changedDocument(document, { kind: "retire", id });
+    document = changedConfig(document, { kind: "retire", id });
   }
 }
 
@@ -39,7 +39,7 @@ test("members that leave keep their votes while those that stay cannot decide wi
 });
 
 test("a member is not taken for dead while its vote is needed", () => {
-  const { layout } = documentOf(IDS.slice(0, 3));
+  const { layout } = clusterConfigOf(IDS.slice(0, 3));
   const two = new Map(["n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
   const three = new Map(["n1", "n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
   expect(() => checkVotesWithout([parseNodeId("n3")], { layout, voters: two })).toThrow(
@@ -52,9 +52,9 @@ test("a member is not taken for dead while its vote is needed", () => {
 test("no living member loses its vote so that a dead one would be needed", () => {
   const ids = [N1, N2, N3];
   const voters = new Map(ids.map((id) => [id, id.slice(1).repeat(16)]));
-  const before: ClusterDocument = { ...documentOf(ids, { n: 1, r: 1, w: 1 }), voters };
+  const before: ClusterConfig = { ...clusterConfigOf(ids, { n: 1, r: 1, w: 1 }), voters };
   const plan = { ...NO_PLAN, leave: [N2], dead: [N3], acceptsLoss: true };
-  const document = changedDocument(before, plan);
+  const document = changedConfig(before, plan);
   // The dead one may seem to be there for a moment, and the other one away.
   expect(nextToRetire(document, (id) => id !== N2)).toBe(N3);
   const lostDisk = { id: N1, directory: "f".repeat(16), address: undefined };
@@ -62,16 +62,19 @@ test("no living member loses its vote so that a dead one would be needed", () =>
     { kind: "retire", id: N2 },
     { kind: "introduce", ...lostDisk },
   ] as const) {
-    expect(() => changedDocument(document, change)).toThrow("without n3 too few members");
+    expect(() => changedConfig(document, change)).toThrow("without n3 too few members");
   }
-  const without = changedDocument(document, { kind: "retire", id: N3 });
-  expect(changedDocument(without, { kind: "retire", id: N2 }).voters?.size).toBe(1);
+  const without = changedConfig(document, { kind: "retire", id: N3 });
+  expect(changedConfig(without, { kind: "retire", id: N2 }).voters?.size).toBe(1);
 });
 
 test("removing 2 of 3 members as dead is refused with the way out, not with advice to wait", () => {
   const ids = IDS.slice(0, 3);
-  const document = { ...documentOf(ids), voters: new Map(ids.map((id) => [id, "0".repeat(16)])) };
-  expect(() => changedDocument(document, { ...NO_PLAN, dead: [N2, N3] })).toThrow(
+  const document = {
+    ...clusterConfigOf(ids),
+    voters: new Map(ids.map((id) => [id, "0".repeat(16)])),
+  };
+  expect(() => changedConfig(document, { ...NO_PLAN, dead: [N2, N3] })).toThrow(
     /^removing n2, n3 needs a majority of the 3 members, and only 1 would be left.*empty data directory/,
   );
 });

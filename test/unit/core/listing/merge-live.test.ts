@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, hex } from "../../../../src/core/encoding/bytes.ts";
-import { NO_STAMP, stampOfMs } from "../../../../src/core/hlc.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import type { Key } from "../../../../src/core/ids.ts";
 import { mergeLive, clearDoubts } from "../../../../src/core/listing/merge-live.ts";
@@ -11,8 +11,8 @@ import type { OrderedPage, PageEntry } from "../../../../src/core/listing/merge-
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
-import { outlineOf } from "../../../../src/core/version/outline.ts";
-import { recentOf } from "../../../../src/core/version/recent.ts";
+import { metadataOf } from "../../../../src/core/version/record-metadata.ts";
+import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import { supersede } from "../../../../src/core/version/siblings/siblings.ts";
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
@@ -34,8 +34,8 @@ function sibling(key: Key, version: Version): KvRecord {
   const recent = recentOf(version.stamp, writeIdentity({ ...version, ttlSeconds: undefined }));
   // Some writers have seen what the first actor wrote.
   const seen = version.writeId === "b" && version.actor !== FIRST_ACTOR;
-  const context = new Map(seen ? [[FIRST_ACTOR, 2 as Stamp]] : []);
-  const write = { version, context, recent, clock: NO_STAMP };
+  const context = new Map(seen ? [[FIRST_ACTOR, 2 as HlcTimestamp]] : []);
+  const write = { version, context, recent, clock: NO_TIMESTAMP };
   return supersede(recordKey(BUCKET, key), undefined, write);
 }
 
@@ -77,7 +77,7 @@ function holdingOf(recordOf: RecordOf, all: readonly (readonly Version[])[]): Ho
       key,
       (all[i] ?? []).map((version) => recordOf(key, version)),
     );
-    return value === undefined ? [] : [{ key, value: outlineOf(recordKey(BUCKET, key), value) }];
+    return value === undefined ? [] : [{ key, value: metadataOf(recordKey(BUCKET, key), value) }];
   });
 }
 
@@ -97,7 +97,7 @@ function pagesOf(
 }
 
 /** Readings of clocks: of the versions' expiries, 1 and 2 ms, some are over at some of them. */
-const reading = fc.constantFrom(0, 1, 2).map(stampOfMs);
+const reading = fc.constantFrom(0, 1, 2).map(timestampOfMs);
 const reaches = fc.array(fc.nat(2 * KEYS.length), { minLength: 3, maxLength: 3 });
 
 describe("live keys that replicas tell", () => {

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import { clocksAgainst } from "../../../../src/core/membership/clock-verdict.ts";
+import { clocksAgainst } from "../../../../src/core/membership/clock-skew.ts";
 import { PeerClock } from "../../../../src/core/membership/peer-clock.ts";
 import type { ClockOffset } from "../../../../src/core/membership/peer-clock.ts";
 import { nodeIds } from "../support/arbitraries.ts";
@@ -26,7 +26,7 @@ describe("PeerClock", () => {
         const clock = new PeerClock();
         for (const { at, thereMs, backMs } of flights) {
           const wallMs = Math.floor(WALL_MS + at + thereMs + trueMs);
-          clock.add({ sentAt: at, answeredAt: at + thereMs + backMs, wallMs });
+          clock.add({ sentAt: at, respondedAt: at + thereMs + backMs, wallMs });
         }
         const offset = clock.offset(own(2_000_000));
         if (offset === undefined) throw new Error("it was measured");
@@ -38,17 +38,17 @@ describe("PeerClock", () => {
   test("nothing measured, nothing known; a long flight measures with a large error, until there is a shorter one", () => {
     const clock = new PeerClock();
     expect(clock.offset(own(0))).toBeUndefined();
-    clock.add({ sentAt: 0, answeredAt: 1_000, wallMs: WALL_MS + 90_500 });
+    clock.add({ sentAt: 0, respondedAt: 1_000, wallMs: WALL_MS + 90_500 });
     expect(clock.offset(own(0))).toEqual({ offsetMs: 90_000, errorMs: 501 });
-    clock.add({ sentAt: 0, answeredAt: 250, wallMs: WALL_MS + 90_100 });
-    clock.add({ sentAt: 0, answeredAt: 1_000, wallMs: WALL_MS + 90_500 });
+    clock.add({ sentAt: 0, respondedAt: 250, wallMs: WALL_MS + 90_100 });
+    clock.add({ sentAt: 0, respondedAt: 1_000, wallMs: WALL_MS + 90_500 });
     expect(clock.offset(own(0))).toEqual({ offsetMs: 89_975, errorMs: 126 });
   });
 
   test("four held-up answers of five change nothing", () => {
     const clock = new PeerClock();
     for (const backMs of [90, 200, 0, 240, 3_000]) {
-      clock.add({ sentAt: 0, answeredAt: 2 + backMs, wallMs: WALL_MS + 61_001 });
+      clock.add({ sentAt: 0, respondedAt: 2 + backMs, wallMs: WALL_MS + 61_001 });
     }
     expect(clock.offset(own(0))).toEqual({ offsetMs: 61_000, errorMs: 2 });
   });
@@ -56,14 +56,14 @@ describe("PeerClock", () => {
   test("of more than five the oldest are forgotten: a clock that was set right is right", () => {
     const clock = new PeerClock();
     for (let at = 0; at < 5; at++)
-      clock.add({ sentAt: at, answeredAt: at, wallMs: WALL_MS + 90_000 });
-    for (let at = 5; at < 8; at++) clock.add({ sentAt: at, answeredAt: at, wallMs: WALL_MS + at });
+      clock.add({ sentAt: at, respondedAt: at, wallMs: WALL_MS + 90_000 });
+    for (let at = 5; at < 8; at++) clock.add({ sentAt: at, respondedAt: at, wallMs: WALL_MS + at });
     expect(clock.offset(own(8))?.offsetMs).toBe(0);
   });
 
   test("a jump of the own wall clock shows at once, and so does its correction", () => {
     const clock = new PeerClock();
-    clock.add({ sentAt: 10, answeredAt: 12, wallMs: WALL_MS + 11 });
+    clock.add({ sentAt: 10, respondedAt: 12, wallMs: WALL_MS + 11 });
     expect(clock.offset(own(20))?.offsetMs).toBe(0);
     expect(clock.offset(own(21, 60_000))?.offsetMs).toBe(-60_000);
     expect(clock.offset(own(22, 0))?.offsetMs).toBe(0);

@@ -3,19 +3,19 @@ import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
 import {
-  decodeHeartbeatAnswer,
-  encodeHeartbeatAnswer,
+  decodeHeartbeatResponse,
+  encodeHeartbeatResponse,
 } from "../../../../src/core/messages/heartbeat.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import {
-  decodeListAnswer,
-  decodeScanAnswer,
-  encodeListAnswer,
-  encodeScanAnswer,
-} from "../../../../src/core/messages/answer.ts";
+  decodeListResponse,
+  decodeScanResponse,
+  encodeListResponse,
+  encodeScanResponse,
+} from "../../../../src/core/messages/response.ts";
 import { listEntryBytes } from "../../../../src/core/messages/list.ts";
-import type { ListAnswer } from "../../../../src/core/messages/list.ts";
+import type { ListResponse } from "../../../../src/core/messages/list.ts";
 import { scanEntryBytes } from "../../../../src/core/messages/scan.ts";
 import type { ScanPage } from "../../../../src/core/messages/scan.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
@@ -30,7 +30,7 @@ function encoded(encode: (writer: ByteWriter) => void): Uint8Array {
 }
 
 describe("what nodes tell each other of themselves", () => {
-  const stamp = fc.maxSafeNat().map((it) => it as Stamp);
+  const stamp = fc.maxSafeNat().map((it) => it as HlcTimestamp);
   const answer = fc.record({
     directory: fc.record({
       directoryId: fc.constantFrom("0123456789abcdef", "fedcba9876543210"),
@@ -50,10 +50,10 @@ describe("what nodes tell each other of themselves", () => {
 
   test("an answer to a heartbeat arrives as it was sent, and cut short not at all", () => {
     forAll([answer], (sent) => {
-      const payload = encoded((writer) => encodeHeartbeatAnswer(writer, sent));
-      expect(decodeHeartbeatAnswer(payload)).toEqual(sent);
+      const payload = encoded((writer) => encodeHeartbeatResponse(writer, sent));
+      expect(decodeHeartbeatResponse(payload)).toEqual(sent);
       for (const length of payload.keys()) {
-        expect(() => decodeHeartbeatAnswer(payload.subarray(0, length))).toThrow(DecodeError);
+        expect(() => decodeHeartbeatResponse(payload.subarray(0, length))).toThrow(DecodeError);
       }
     });
   });
@@ -71,12 +71,12 @@ describe("pages of a scan", () => {
     ...entries.map(({ key, record }) => [hex(key), hex(record.bytes)]),
   ];
   const sentAnswer = (sent: ScanPage): Uint8Array =>
-    encoded((writer) => encodeScanAnswer(writer, { kind: "ok", value: sent }));
+    encoded((writer) => encodeScanResponse(writer, { kind: "ok", value: sent }));
 
   test("arrive as they were sent, in as many bytes as their entries are said to take", () => {
     forAll([page], (sent) => {
       const payload = sentAnswer(sent);
-      const found = decodeScanAnswer(payload);
+      const found = decodeScanResponse(payload);
       expect(found.kind === "ok" && plain(found.value)).toEqual(plain(sent));
       const sizes = sent.entries.map(({ key, record }) => scanEntryBytes(key, record.bytes));
       expect(payload).toHaveLength(sizes.reduce((sum, size) => sum + size, 2));
@@ -88,13 +88,13 @@ describe("pages of a scan", () => {
       const payload = sentAnswer({ entries: [one], ended: false });
       const bit = at % (payload.byteLength * 8);
       payload[bit >> 3] = (payload[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      expect(() => decodeScanAnswer(payload)).toThrow(DecodeError);
+      expect(() => decodeScanResponse(payload)).toThrow(DecodeError);
     });
   });
 
   test("that neither end nor go on anywhere are refused: a copy would never end", () => {
     const payload = sentAnswer({ entries: [], ended: false });
-    expect(() => decodeScanAnswer(payload)).toThrow(DecodeError);
+    expect(() => decodeScanResponse(payload)).toThrow(DecodeError);
   });
 });
 
@@ -111,20 +111,20 @@ describe("pages of a list", () => {
     return { key, value: minted(recordKey(bucket, key), one) };
   };
   const [one] = fc.sample(version, 1) as [Version];
-  const sent = (of: Partial<ListAnswer>): Uint8Array => {
-    const value = { clock: 5 as Stamp, entries: [], ended: true, ...of };
-    return encoded((writer) => encodeListAnswer(writer, { kind: "ok", value }));
+  const sent = (of: Partial<ListResponse>): Uint8Array => {
+    const value = { clock: 5 as HlcTimestamp, entries: [], ended: true, ...of };
+    return encoded((writer) => encodeListResponse(writer, { kind: "ok", value }));
   };
 
   test("arrive as they were sent, in as many bytes as their entries are said to take", () => {
     const entries = [entry("k"), entry("k0"), entry("kk")];
     for (const ended of [true, false]) {
       const payload = sent({ entries, ended });
-      const found = decodeListAnswer(payload, asked);
+      const found = decodeListResponse(payload, asked);
       if (found.kind !== "ok") throw new Error("a page");
       expect(found.value.clock).toBe(5);
       expect(found.value.ended).toBe(ended);
-      const plain = (page: Pick<ListAnswer, "entries">): unknown =>
+      const plain = (page: Pick<ListResponse, "entries">): unknown =>
         page.entries.map(({ key, value }) => [hex(key), hex(value.bytes)]);
       expect(plain(found.value)).toEqual(plain({ entries }));
       const bytes = entries.reduce((sum, it) => sum + listEntryBytes(it), 10);
@@ -135,7 +135,7 @@ describe("pages of a list", () => {
   test("with one bit of an entry changed on the way are refused", () => {
     const payload = sent({ entries: [entry("k1")], ended: true });
     for (const bit of bitsOf(payload).slice(10 * 8)) {
-      expect(() => decodeListAnswer(withBitFlipped(payload, bit), asked)).toThrow(DecodeError);
+      expect(() => decodeListResponse(withBitFlipped(payload, bit), asked)).toThrow(DecodeError);
     }
   });
 
@@ -150,16 +150,16 @@ describe("pages of a list", () => {
     ],
     ["a key of another partition", [entry("k1"), entry("k2")], { ...asked, partitions: [0] }],
   ])("that hold %s are refused: a listing would leave keys out", (_what, entries, request) => {
-    expect(() => decodeListAnswer(sent({ entries }), request)).toThrow(DecodeError);
+    expect(() => decodeListResponse(sent({ entries }), request)).toThrow(DecodeError);
   });
 
   describe("of live keys", () => {
-    const live = { ...asked, aliveAt: 5 as Stamp };
+    const live = { ...asked, aliveAt: 5 as HlcTimestamp };
     const through = parseKey(utf8("k5"));
 
     test("tell how far they reach, also beyond their last key", () => {
       for (const entries of [[], [entry("k1")], [entry("k5")]]) {
-        const found = decodeListAnswer(sent({ entries, ended: false, through }), live);
+        const found = decodeListResponse(sent({ entries, ended: false, through }), live);
         if (found.kind !== "ok") throw new Error("a page");
         expect([found.value.ended, hex(found.value.through ?? utf8(""))]).toEqual([
           false,
@@ -175,11 +175,11 @@ describe("pages of a list", () => {
       ["further than their keys, in a list of all records", [entry("k1")], asked],
     ])("that reach %s are refused", (_what, entries, request) => {
       const page = sent({ entries, ended: false, through });
-      expect(() => decodeListAnswer(page, request)).toThrow(DecodeError);
+      expect(() => decodeListResponse(page, request)).toThrow(DecodeError);
     });
   });
 
   test("that neither end nor go on anywhere are refused: they would pass for an end", () => {
-    expect(() => decodeListAnswer(sent({ ended: false }), asked)).toThrow(DecodeError);
+    expect(() => decodeListResponse(sent({ ended: false }), asked)).toThrow(DecodeError);
   });
 });

@@ -4,21 +4,21 @@ import { expect, test } from "vitest";
 import { base64 } from "../../../../src/core/encoding/bytes.ts";
 import { ByteReader } from "../../../../src/core/encoding/codec.ts";
 import {
-  decodeDigestAnswer,
-  decodeLearnAnswer,
-  decodeListAnswer,
-  decodeMintAnswer,
-  decodeReadAnswer,
-  decodeVoteAnswer,
-  decodeWriteAnswer,
-  encodeDigestAnswer,
-  encodeLearnAnswer,
-  encodeListAnswer,
-  encodeMintAnswer,
-  encodeReadAnswer,
-  encodeVoteAnswer,
-  encodeWriteAnswer,
-} from "../../../../src/core/messages/answer.ts";
+  decodeDigestResponse,
+  decodeTimestampQueryResponse,
+  decodeListResponse,
+  decodeSequencerResponse,
+  decodeReadResponse,
+  decodeVoteResponse,
+  decodeWriteResponse,
+  encodeDigestResponse,
+  encodeTimestampQueryResponse,
+  encodeListResponse,
+  encodeSequencerResponse,
+  encodeReadResponse,
+  encodeVoteResponse,
+  encodeWriteResponse,
+} from "../../../../src/core/messages/response.ts";
 import { decodeList } from "../../../../src/core/messages/list.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { parseRecordKey } from "../../../../src/core/record-key.ts";
@@ -50,21 +50,25 @@ function repeated(kind: string, message: Uint8Array, asked: Uint8Array): Uint8Ar
     case "request":
       return requestBytes(decodeRequest(message));
     case "digest":
-      return encoded((writer) => encodeDigestAnswer(writer, decodeDigestAnswer(message)));
+      return encoded((writer) => encodeDigestResponse(writer, decodeDigestResponse(message)));
     case "learn":
-      return encoded((writer) => encodeLearnAnswer(writer, decodeLearnAnswer(message)));
+      return encoded((writer) =>
+        encodeTimestampQueryResponse(writer, decodeTimestampQueryResponse(message)),
+      );
     case "list": {
       const list = decodeList(new ByteReader(asked), "all");
-      return encoded((writer) => encodeListAnswer(writer, decodeListAnswer(message, list)));
+      return encoded((writer) => encodeListResponse(writer, decodeListResponse(message, list)));
     }
     case "mint":
-      return encoded((writer) => encodeMintAnswer(writer, decodeMintAnswer(message, key())));
+      return encoded((writer) =>
+        encodeSequencerResponse(writer, decodeSequencerResponse(message, key())),
+      );
     case "read":
-      return encoded((writer) => encodeReadAnswer(writer, decodeReadAnswer(message, key())));
+      return encoded((writer) => encodeReadResponse(writer, decodeReadResponse(message, key())));
     case "vote":
-      return encoded((writer) => encodeVoteAnswer(writer, decodeVoteAnswer(message, key())));
+      return encoded((writer) => encodeVoteResponse(writer, decodeVoteResponse(message, key())));
     case "write":
-      return encoded((writer) => encodeWriteAnswer(writer, decodeWriteAnswer(message)));
+      return encoded((writer) => encodeWriteResponse(writer, decodeWriteResponse(message)));
     default:
       throw new Error(`unknown kind ${kind}`);
   }

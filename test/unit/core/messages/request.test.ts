@@ -1,15 +1,15 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, latin1Text, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
-import { encodeReadAnswer } from "../../../../src/core/messages/answer.ts";
-import { encodeMint } from "../../../../src/core/messages/mint.ts";
+import { encodeReadResponse } from "../../../../src/core/messages/response.ts";
+import { encodeSequencerRequest } from "../../../../src/core/messages/sequencer.ts";
 import { decodeRequest, payloadBytesMax } from "../../../../src/core/messages/request.ts";
 import type { Envelope, PeerRequest } from "../../../../src/core/messages/request.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../../src/core/record-key.ts";
-import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../../../../src/core/version/recent.ts";
+import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../../../../src/core/version/recent-writes.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
@@ -56,7 +56,7 @@ describe("requests", () => {
       context: undefined,
     } as const;
     const mint = { ...asked, intent, condition: undefined };
-    expect(latin1Text(encoded((writer) => encodeMint(writer, mint)))).toContain(told);
+    expect(latin1Text(encoded((writer) => encodeSequencerRequest(writer, mint)))).toContain(told);
   });
 
   test("a remaining time is rounded up to whole milliseconds and never negative", () => {
@@ -157,7 +157,7 @@ describe("payloadBytesMax", () => {
   const VALUE_BYTES = 1_048_576;
   const key: RecordKey = recordKey(parseBucketName("b".repeat(63)), parseKey(new Uint8Array(1024)));
   const longest: Version = {
-    stamp: Number.MAX_SAFE_INTEGER as Stamp,
+    stamp: Number.MAX_SAFE_INTEGER as HlcTimestamp,
     actor: parseActorId("f".repeat(24)),
     writeId: parseWriteId("w".repeat(64)),
     content: {
@@ -184,7 +184,7 @@ describe("payloadBytesMax", () => {
   });
 
   test("bounds the largest answer, the same record", () => {
-    const payload = encoded((w) => encodeReadAnswer(w, readOf(record)));
+    const payload = encoded((w) => encodeReadResponse(w, readOf(record)));
     expect(payload.byteLength).toBeLessThanOrEqual(payloadBytesMax(VALUE_BYTES));
   });
 

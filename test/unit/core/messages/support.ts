@@ -1,13 +1,13 @@
 import fc from "fast-check";
-import { DOUBTS, REFUSALS } from "../../../../src/core/answer.ts";
-import type { Answer, Failure } from "../../../../src/core/answer.ts";
+import { DOUBTS, REFUSALS } from "../../../../src/core/response.ts";
+import type { ReplicaResponse, Failure } from "../../../../src/core/response.ts";
 import { hex } from "../../../../src/core/encoding/bytes.ts";
 import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import { LIST_ENTRIES_MAX } from "../../../../src/core/listing/merge-pages.ts";
 import { LOG_ENTRIES_MAX } from "../../../../src/core/messages/changes.ts";
-import type { ReadAnswer } from "../../../../src/core/messages/answer.ts";
+import type { ReadResponse } from "../../../../src/core/messages/response.ts";
 import { encodeRequest } from "../../../../src/core/messages/request.ts";
 import type { Envelope, PeerRequest } from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
@@ -147,7 +147,7 @@ const log: fc.Arbitrary<PeerRequest> = fc
       { nil: undefined },
     ),
     entriesMax: fc.integer({ min: 0, max: LOG_ENTRIES_MAX }),
-    withOutlines: fc.boolean(),
+    withMetadata: fc.boolean(),
   })
   .map((it) => ({ kind: "log", log: it }));
 const nodeId = fc.constantFrom("n1", "c1-0a1b2c").map(parseNodeId);
@@ -260,7 +260,10 @@ export function cutsOf(payload: Uint8Array): Uint8Array[] {
   return Array.from(payload.keys(), (length) => payload.subarray(0, length));
 }
 
-export function readOf(record: KvRecord | undefined, clock = 5 as Stamp): Answer<ReadAnswer> {
+export function readOf(
+  record: KvRecord | undefined,
+  clock = 5 as HlcTimestamp,
+): ReplicaResponse<ReadResponse> {
   return { kind: "ok", value: { record, clock } };
 }
 

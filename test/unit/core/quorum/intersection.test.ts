@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { learnQuorumLeast, learnQuorumSize } from "../../../../src/core/buckets/learn-size.ts";
+import { queryQuorumMin, queryQuorumSize } from "../../../../src/core/buckets/query-quorum-size.ts";
 import { writeBackQuorumSize } from "../../../../src/core/quorum/read-quorum.ts";
 
 const N_MAX = 7;
@@ -43,14 +43,14 @@ describe("every quorum of one kind meets every quorum of the other, for all R an
       upTo(n).some(
         (write) =>
           (write >= Math.min(r, w) || r + write > n) &&
-          !alwaysMeet(n, learnQuorumSize({ n, r, w }), write),
+          !alwaysMeet(n, queryQuorumSize({ n, r, w }), write),
       ),
     );
     expect(missed).toEqual([]);
   });
 
   test("a learn round and every read quorum: new stamps are above all that was ever read", () => {
-    expect(ALL.filter((it) => !alwaysMeet(it.n, learnQuorumSize(it), it.r))).toEqual([]);
+    expect(ALL.filter((it) => !alwaysMeet(it.n, queryQuorumSize(it), it.r))).toEqual([]);
   });
 
   test("a write-back and every read quorum: a value once read is never unread", () => {
@@ -59,7 +59,7 @@ describe("every quorum of one kind meets every quorum of the other, for all R an
 
   test("a write-back and every learn round: what was read is below every later stamp", () => {
     const missed = ALL.filter(
-      (it) => !alwaysMeet(it.n, learnQuorumSize(it), writeBackQuorumSize(it)),
+      (it) => !alwaysMeet(it.n, queryQuorumSize(it), writeBackQuorumSize(it)),
     );
     expect(missed).toEqual([]);
   });
@@ -70,7 +70,7 @@ describe("every quorum of one kind meets every quorum of the other, for all R an
 
   test("all of them can be asked for: from 1 to N, a write-back of at least W", () => {
     const impossible = ALL.filter((it) => {
-      const [learn, back] = [learnQuorumSize(it), writeBackQuorumSize(it)];
+      const [learn, back] = [queryQuorumSize(it), writeBackQuorumSize(it)];
       return learn < 1 || learn > it.n || back < it.w || back > it.n;
     });
     expect(impossible).toEqual([]);
@@ -80,7 +80,7 @@ describe("every quorum of one kind meets every quorum of the other, for all R an
 describe("no quorum is larger than it must be", () => {
   test("one replica less in a learn round would miss some write or read quorum", () => {
     const larger = ALL.filter((it) =>
-      alwaysMeet(it.n, learnQuorumSize(it) - 1, Math.min(it.r, it.w, it.n + 1 - it.r)),
+      alwaysMeet(it.n, queryQuorumSize(it) - 1, Math.min(it.r, it.w, it.n + 1 - it.r)),
     );
     expect(larger).toEqual([]);
   });
@@ -104,7 +104,7 @@ describe("no quorum is larger than it must be", () => {
   });
 
   test("N=3 R=2 W=2 learns from 2 and writes back to 2", () => {
-    expect(learnQuorumSize({ n: 3, r: 2, w: 2 })).toBe(2);
+    expect(queryQuorumSize({ n: 3, r: 2, w: 2 })).toBe(2);
     expect(writeBackQuorumSize({ n: 3, r: 2, w: 2 })).toBe(2);
   });
 });
@@ -112,18 +112,16 @@ describe("no quorum is larger than it must be", () => {
 describe("with how few answers a learn round may do", () => {
   test("with no fewer than L when the write promises to be read (R + W > N)", () => {
     const strict = ALL.filter(({ n, r, w }) => r + w > n);
-    expect(strict.map(learnQuorumLeast)).toEqual(strict.map(learnQuorumSize));
+    expect(strict.map(queryQuorumMin)).toEqual(strict.map(queryQuorumSize));
   });
 
   test("else with W of them and never more than L", () => {
     const weak = ALL.filter(({ n, r, w }) => r + w <= n);
-    expect(weak.map(learnQuorumLeast)).toEqual(
-      weak.map((it) => Math.min(it.w, learnQuorumSize(it))),
-    );
+    expect(weak.map(queryQuorumMin)).toEqual(weak.map((it) => Math.min(it.w, queryQuorumSize(it))));
   });
 
   test("N=3 R=2 W=1: L is 3 and 1 will do", () => {
-    expect(learnQuorumSize({ n: 3, r: 2, w: 1 })).toBe(3);
-    expect(learnQuorumLeast({ n: 3, r: 2, w: 1 })).toBe(1);
+    expect(queryQuorumSize({ n: 3, r: 2, w: 1 })).toBe(3);
+    expect(queryQuorumMin({ n: 3, r: 2, w: 1 })).toBe(1);
   });
 });

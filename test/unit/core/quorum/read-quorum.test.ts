@@ -2,9 +2,9 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import type { DigestAnswer, ReadAnswer } from "../../../../src/core/messages/answer.ts";
+import type { DigestResponse, ReadResponse } from "../../../../src/core/messages/response.ts";
 import { ReadQuorum } from "../../../../src/core/quorum/read-quorum.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
@@ -13,7 +13,7 @@ import type { KvRecord } from "../../../../src/core/version/record.ts";
 import { collidingVersion, minted } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import { outcomeOf } from "../support/outcome.ts";
-import { answerOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
+import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
 import type { RoundScript } from "../support/rounds.ts";
 
 type Held = KvRecord | undefined;
@@ -34,15 +34,15 @@ const fewHeld = fc
 /** An answer with the record itself, or with its digest only. */
 const reply = fc
   .record({ record: fc.oneof(held, fewHeld, fewHeld), full: fc.boolean(), clock: fc.nat(9) })
-  .map(({ record, full, clock }) => ({ record, full, clock: clock as Stamp }));
+  .map(({ record, full, clock }) => ({ record, full, clock: clock as HlcTimestamp }));
 interface Reply {
   readonly record: Held;
   readonly full: boolean;
-  readonly clock: Stamp;
+  readonly clock: HlcTimestamp;
 }
-const script = roundOf(answerOf<Reply>(reply));
+const script = roundOf(responseOf<Reply>(reply));
 
-function wire({ record, full, clock }: Reply): ReadAnswer | DigestAnswer {
+function wire({ record, full, clock }: Reply): ReadResponse | DigestResponse {
   return full ? { record, clock } : { digest: digestOf(record), clock };
 }
 
@@ -142,16 +142,19 @@ describe("ReadQuorum", () => {
     const earlier = new ReadQuorum(KEY, round);
     const later = new ReadQuorum(KEY, round);
     const [a, b] = round.replicas as [NodeId, NodeId];
-    earlier.add(a, { kind: "ok", value: { record: held, clock: 9 as Stamp } });
-    earlier.add(b, { kind: "ok", value: { digest: digestOf(undefined), clock: 1 as Stamp } });
+    earlier.add(a, { kind: "ok", value: { record: held, clock: 9 as HlcTimestamp } });
+    earlier.add(b, {
+      kind: "ok",
+      value: { digest: digestOf(undefined), clock: 1 as HlcTimestamp },
+    });
     later.adopt(earlier);
-    later.add(b, { kind: "ok", value: { record: undefined, clock: 2 as Stamp } });
+    later.add(b, { kind: "ok", value: { record: undefined, clock: 2 as HlcTimestamp } });
     expect(later.verdict()).toBe("met");
     expect(later.clock).toBe(9);
   });
 
   test("all absent is an answer: absence needs the quorum as much as a value does", () => {
-    const nothing: Reply = { record: undefined, full: true, clock: 1 as Stamp };
+    const nothing: Reply = { record: undefined, full: true, clock: 1 as HlcTimestamp };
     const absent = roundOf(fc.constant({ kind: "ok", value: nothing } as const));
     forAll([absent], (round) => {
       const quorum = new ReadQuorum(KEY, round);

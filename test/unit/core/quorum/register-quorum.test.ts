@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
 import { majority } from "../../../../src/core/buckets/bucket.ts";
-import type { Answer } from "../../../../src/core/answer.ts";
+import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
-import type { DigestAnswer, ReadAnswer } from "../../../../src/core/messages/answer.ts";
+import type { DigestResponse, ReadResponse } from "../../../../src/core/messages/response.ts";
 import { RegisterQuorum } from "../../../../src/core/quorum/register-quorum.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
@@ -17,28 +17,30 @@ const ACTOR = parseActorId("0123456789abcdef01234567");
 
 function accepted(ms: number, promisedMs = ms) {
   const [ballot, promised] = [ms, promisedMs].map((at) =>
-    ballotOf({ stamp: stampOfMs(at), actor: ACTOR }),
+    ballotOf({ stamp: timestampOfMs(at), actor: ACTOR }),
   );
   if (ballot === undefined || promised === undefined) throw new Error("two ballots");
   const content = { value: utf8(`v${ms}`), contentType: undefined, contentEncoding: undefined };
-  const dot = { stamp: stampOfMs(ms), actor: ACTOR };
+  const dot = { stamp: timestampOfMs(ms), actor: ACTOR };
   const held = minted(KEY, { ...dot, writeId: "w" as never, content, expiresAt: undefined });
   return encodeStrong(KEY, { promised, accepted: ballot, held });
 }
 
-const clock = stampOfMs(9);
-const full = (record: ReturnType<typeof accepted> | undefined): Answer<ReadAnswer> => ({
+const clock = timestampOfMs(9);
+const full = (record: ReturnType<typeof accepted> | undefined): ReplicaResponse<ReadResponse> => ({
   kind: "ok",
   value: { record, clock },
 });
-const digest = (record: ReturnType<typeof accepted> | undefined): Answer<DigestAnswer> => ({
+const digest = (
+  record: ReturnType<typeof accepted> | undefined,
+): ReplicaResponse<DigestResponse> => ({
   kind: "ok",
   value: { digest: digestOf(record), clock },
 });
 const DOWN = { kind: "unknown", reason: "connection-lost" } as const;
 
 /** The verdict after each answer of N replicas of which a majority must agree. */
-function verdicts(answers: readonly Answer<ReadAnswer | DigestAnswer>[], n = 3) {
+function verdicts(answers: readonly ReplicaResponse<ReadResponse | DigestResponse>[], n = 3) {
   const replicas = nodeIds(n);
   const quorum = new RegisterQuorum({ replicas, needed: majority(n) });
   const after = answers.map((answer, at) => {

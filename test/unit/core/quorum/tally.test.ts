@@ -4,9 +4,9 @@ import { AssertionError } from "../../../../src/core/assert.ts";
 import { Tally } from "../../../../src/core/quorum/tally.ts";
 import { nodeIds } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
-import { answerOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
+import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
 
-const script = roundOf(answerOf(fc.constant("applied")));
+const script = roundOf(responseOf(fc.constant("applied")));
 
 describe("Tally", () => {
   test("counts like a recount of the whole list, after each answer", () => {

@@ -3,9 +3,9 @@ import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
 import { WriteQuorum } from "../../../../src/core/quorum/write-quorum.ts";
 import { forAll } from "../support/for-all.ts";
-import { answerOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
+import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
 
-const script = roundOf(answerOf(fc.constant("applied" as const)));
+const script = roundOf(responseOf(fc.constant("applied" as const)));
 
 describe("WriteQuorum", () => {
   test("agrees with a recount of the whole list, and never takes a verdict back", () => {
@@ -29,7 +29,7 @@ describe("WriteQuorum", () => {
   const mostlyRefused = roundOf(
     fc.oneof(
       { weight: 6, arbitrary: fc.constant({ kind: "refused", reason: "not-sent" } as const) },
-      { weight: 1, arbitrary: answerOf(fc.constant("applied" as const)) },
+      { weight: 1, arbitrary: responseOf(fc.constant("applied" as const)) },
     ),
   );
 

@@ -3,17 +3,17 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import { changedDocument } from "../../../../src/core/layout/document-change.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { areEnough, partitionsOf, sourcesOf } from "../../../../src/core/resync/sources.ts";
 
 const N1 = parseNodeId("n1");
 
-function documentOf(members: number, ...sizes: readonly { n: number; w: number }[]) {
+function clusterConfigOf(members: number, ...sizes: readonly { n: number; w: number }[]) {
   const names = Array.from({ length: members }, (_, i) => `n${i + 1}=n${i + 1}:1`);
-  const document = firstClusterDocument(parsePeers(names.join()));
+  const document = firstClusterConfig(parsePeers(names.join()));
   const properties = document.buckets.get(DEFAULT_BUCKET);
   if (properties === undefined) throw new Error("the bucket 'default' always exists");
   const buckets = sizes.map(
@@ -35,7 +35,7 @@ function subsets<T>(items: readonly T[]): readonly (readonly T[])[] {
  * The naive rule: whatever W replicas of a bucket, the node among them, acknowledged: some copied one
  * is among them. With W = 1 nothing can be enough; then all that there is must have been copied.
  */
-function isEnough(document: ClusterDocument, partition: number, copied: ReadonlySet<NodeId>) {
+function isEnough(document: ClusterConfig, partition: number, copied: ReadonlySet<NodeId>) {
   return [...document.buckets.values()].every(({ n, w }) => {
     const list = document.layout.preferenceList(partition, n);
     if (!list.includes(N1)) return true;
@@ -67,9 +67,9 @@ describe("the sources of a copy", () => {
       ],
     ],
   ] as const)("of %i members are enough exactly when they must hold it: %o", (members, sizes) => {
-    const document = documentOf(members, ...sizes);
+    const document = clusterConfigOf(members, ...sizes);
     for (const partition of partitionsOf(document, N1)) {
-      const copy = { document, partition, node: N1, isArriving: false };
+      const copy = { document, partition, node: N1, isInbound: false };
       const sources = sourcesOf(copy);
       for (const copied of subsets(sources).map((nodes) => new Set(nodes))) {
         expect(areEnough(copied, copy)).toBe(isEnough(document, partition, copied));
@@ -80,14 +80,14 @@ describe("the sources of a copy", () => {
   });
 
   test("a node copies the partitions of its buckets and no others", () => {
-    const document = documentOf(5, { n: 2, w: 2 }, { n: 3, w: 2 });
+    const document = clusterConfigOf(5, { n: 2, w: 2 }, { n: 3, w: 2 });
     const own = partitionsOf(document, N1);
     for (let partition = 0; partition < 256; partition++) {
       const list = document.layout.preferenceList(partition, 3);
       expect(own.includes(partition)).toBe(list.includes(N1));
       if (!list.includes(N1)) continue;
       const others = list.filter((node) => node !== N1);
-      const copy = { document, partition, node: N1, isArriving: false };
+      const copy = { document, partition, node: N1, isInbound: false };
       expect([...sourcesOf(copy)].toSorted()).toEqual(others.toSorted());
     }
   });
@@ -105,11 +105,11 @@ const MOVES = [
 
 describe.each(MOVES)("of former replicas, while partitions move: %o,", ({ n, w, ...to }) => {
   const next = "next" in to ? to.next : n;
-  const five = documentOf(5, { n, w });
+  const five = clusterConfigOf(5, { n, w });
   const [name = DEFAULT_BUCKET] = five.buckets.keys();
   const voters = new Map(five.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
   const join = [{ id: parseNodeId("n6"), zone: undefined, address: { host: "n6", port: 1 } }];
-  const planned = changedDocument(
+  const planned = changedConfig(
     { ...five, voters },
     {
       ...NO_PLAN,
@@ -119,13 +119,13 @@ describe.each(MOVES)("of former replicas, while partitions move: %o,", ({ n, w, 
     },
   );
   const { epoch } = planned.layout;
-  const document = changedDocument(planned, { kind: "advance", epoch: epoch.number });
+  const document = changedConfig(planned, { kind: "advance", epoch: epoch.number });
   const [bucket] = document.buckets.values();
   if (bucket === undefined) throw new Error("there is one bucket");
   const copies = Array.from({ length: 32 }, (_, partition) =>
     document.layout
       .gaining(partition, bucket)
-      .map((node) => ({ document, partition, node, isArriving: true })),
+      .map((node) => ({ document, partition, node, isInbound: true })),
   ).flat();
 
   test("a node that gains a partition copies all, be it one of them itself", () => {
@@ -155,15 +155,15 @@ describe.each(MOVES)("of former replicas, while partitions move: %o,", ({ n, w, 
 });
 
 test("a member that was taken for dead is no source, and nobody waits for it", () => {
-  const five = documentOf(5, { n: 3, w: 2 });
+  const five = clusterConfigOf(5, { n: 3, w: 2 });
   const voters = new Map(five.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
   const dead = parseNodeId("n5");
-  const planned = changedDocument({ ...five, voters }, { ...NO_PLAN, dead: [dead] });
+  const planned = changedConfig({ ...five, voters }, { ...NO_PLAN, dead: [dead] });
   const { epoch } = planned.layout;
-  const document = changedDocument(planned, { kind: "advance", epoch: epoch.number });
+  const document = changedConfig(planned, { kind: "advance", epoch: epoch.number });
   for (const partition of Array.from({ length: 256 }, (_, i) => i)) {
     for (const node of document.layout.gaining(partition, { n: 3 })) {
-      const copy = { document, partition, node, isArriving: true };
+      const copy = { document, partition, node, isInbound: true };
       expect(sourcesOf(copy)).not.toContain(dead);
       expect(areEnough(new Set(sourcesOf(copy)), copy)).toBe(true);
     }

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../../src/core/record-key.ts";
@@ -25,7 +25,7 @@ function addressOf(key: number): RecordKey {
 
 function recordOf(key: number, stamp: number, writeId = `w-${stamp}`): LwwRecord {
   const version = {
-    stamp: stamp as Stamp,
+    stamp: stamp as HlcTimestamp,
     actor: parseActorId("0".repeat(24)),
     writeId: parseWriteId(writeId),
     content: undefined,
@@ -38,7 +38,7 @@ const hashOf = (key: number): Fingerprint => fingerprintOf(addressOf(key));
 
 /** N replicas that others write to as well, each of which may lack what W others hold. */
 class Replicas {
-  readonly #stamps = Array.from({ length: N }, () => new Map<number, number>());
+  readonly #timestamps = Array.from({ length: N }, () => new Map<number, number>());
   readonly #rng: SeededRng;
 
   constructor(rng: SeededRng) {
@@ -53,13 +53,13 @@ class Replicas {
 
   /** The newest of what R replicas hold, and how many of them hold it. */
   read(key: number, r: number): { stamp: number; holders: number } {
-    const stamps = this.#some(r).map((replica) => replica.get(key) ?? 0);
-    const stamp = Math.max(...stamps);
-    return { stamp, holders: stamps.filter((it) => it === stamp).length };
+    const timestamps = this.#some(r).map((replica) => replica.get(key) ?? 0);
+    const stamp = Math.max(...timestamps);
+    return { stamp, holders: timestamps.filter((it) => it === stamp).length };
   }
 
   #some(count: number): readonly Map<number, number>[] {
-    const rest = [...this.#stamps];
+    const rest = [...this.#timestamps];
     return Array.from({ length: count }, () => rest.splice(this.#rng.below(rest.length), 1)).flat();
   }
 }
@@ -114,18 +114,18 @@ describe("a session", () => {
 
   test("writes a key above all that it has seen or tried of it, also when it has forgotten the key", () => {
     let session = FRESH_SESSION.afterRead(hashOf(0), recordOf(0, 7), 0);
-    expect([session.stampOf(hashOf(0)), session.stampOf(hashOf(1))]).toEqual([7, 0]);
+    expect([session.timestampOf(hashOf(0)), session.timestampOf(hashOf(1))]).toEqual([7, 0]);
     expect(
       session
-        .at(9 as Stamp)
-        .at(8 as Stamp)
-        .stampOf(hashOf(0)),
+        .at(9 as HlcTimestamp)
+        .at(8 as HlcTimestamp)
+        .timestampOf(hashOf(0)),
     ).toBe(9);
     for (let key = 1; key <= SEEN_MAX; key++) {
       session = session.afterRead(hashOf(key), recordOf(key, 1), 0);
     }
     expect(session.knowsVersionOf(hashOf(0))).toBe(false);
-    expect(session.stampOf(hashOf(0))).toBe(7);
+    expect(session.timestampOf(hashOf(0))).toBe(7);
   });
 
   test("remembers the one key that few replicas hold, so that it asks a quorum for all others", () => {
@@ -152,7 +152,7 @@ describe("a session", () => {
     const read = FRESH_SESSION.afterRead(hashOf(1), recordOf(1, 7), 1);
     const repeated = read.afterWrite(hashOf(1), recordOf(1, 5).version, 0);
     expect(repeated.hasSeen(hashOf(1), recordOf(1, 5))).toBe(false);
-    expect([repeated.reachOf(hashOf(1)), repeated.stampOf(hashOf(1))]).toEqual([2, 7]);
+    expect([repeated.reachOf(hashOf(1)), repeated.timestampOf(hashOf(1))]).toEqual([2, 7]);
   });
 
   test("among siblings asks as many replicas as cannot all lack any of what it wrote", () => {

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import type { PeerEntry } from "../../../../src/core/config/config.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import {
   parseActorId,
   parseBucketName,
@@ -12,7 +12,7 @@ import {
 import type { ActorId, BucketName, Key, NodeId, WriteId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../../src/core/record-key.ts";
-import { recentOf } from "../../../../src/core/version/recent.ts";
+import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import type { LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import type { Content, Version } from "../../../../src/core/version/version.ts";
@@ -60,7 +60,7 @@ export const recordKeys: fc.Arbitrary<RecordKey> = fc
   .tuple(bucketName, key)
   .map(([bucket, k]) => recordKey(bucket, k));
 
-export const stamp: fc.Arbitrary<Stamp> = fc.maxSafeNat().map((n) => n as Stamp);
+export const stamp: fc.Arbitrary<HlcTimestamp> = fc.maxSafeNat().map((n) => n as HlcTimestamp);
 
 const actor: fc.Arbitrary<ActorId> = textOf("0123456789abcdef", { min: 24, max: 24 }).map(
   parseActorId,
@@ -95,7 +95,7 @@ export const version: fc.Arbitrary<Version> = fc.record({
 
 /** Versions of one key that agree in most of what orders them. */
 export const collidingVersion: fc.Arbitrary<Version> = fc.record({
-  stamp: fc.constantFrom(1, 2, 2048).map((n) => n as Stamp),
+  stamp: fc.constantFrom(1, 2, 2048).map((n) => n as HlcTimestamp),
   actor: fc.constantFrom("0", "1", "f").map((digit) => parseActorId(digit.repeat(24))),
   writeId: fc.constantFrom("A", "a", "b").map(parseWriteId),
   content: fc.option(

@@ -1,6 +1,6 @@
 import fc from "fast-check";
-import { DOUBTS, REFUSALS } from "../../../../src/core/answer.ts";
-import type { Answer } from "../../../../src/core/answer.ts";
+import { DOUBTS, REFUSALS } from "../../../../src/core/response.ts";
+import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
 import type { Verdict } from "../../../../src/core/quorum/tally.ts";
 import { nodeIds } from "./arbitraries.ts";
@@ -9,29 +9,29 @@ import { nodeIds } from "./arbitraries.ts";
 export interface RoundScript<T> {
   readonly replicas: readonly NodeId[];
   readonly needed: number;
-  readonly answers: readonly (readonly [NodeId, Answer<T>])[];
+  readonly answers: readonly (readonly [NodeId, ReplicaResponse<T>])[];
 }
 
-export function answerOf<T>(value: fc.Arbitrary<T>): fc.Arbitrary<Answer<T>> {
+export function responseOf<T>(value: fc.Arbitrary<T>): fc.Arbitrary<ReplicaResponse<T>> {
   return fc.oneof(
-    { weight: 3, arbitrary: value.map((it): Answer<T> => ({ kind: "ok", value: it })) },
+    { weight: 3, arbitrary: value.map((it): ReplicaResponse<T> => ({ kind: "ok", value: it })) },
     {
       weight: 2,
       arbitrary: fc
         .constantFrom(...REFUSALS)
-        .map((reason): Answer<T> => ({ kind: "refused", reason })),
+        .map((reason): ReplicaResponse<T> => ({ kind: "refused", reason })),
     },
     {
       weight: 1,
       arbitrary: fc
         .constantFrom(...DOUBTS)
-        .map((reason): Answer<T> => ({ kind: "unknown", reason })),
+        .map((reason): ReplicaResponse<T> => ({ kind: "unknown", reason })),
     },
   );
 }
 
 export function roundOf<T>(
-  answer: fc.Arbitrary<Answer<T>>,
+  answer: fc.Arbitrary<ReplicaResponse<T>>,
   nMax = 7,
 ): fc.Arbitrary<RoundScript<T>> {
   return fc.integer({ min: 1, max: nMax }).chain((n) => {
@@ -53,7 +53,7 @@ export function roundOf<T>(
 /** Recounts everything: what is certain, and what may still come. */
 export function naiveVerdict(
   { replicas, needed }: { replicas: readonly NodeId[]; needed: number },
-  answers: readonly (readonly [NodeId, Answer<unknown>])[],
+  answers: readonly (readonly [NodeId, ReplicaResponse<unknown>])[],
 ): Verdict {
   const said = new Map(answers);
   const yes = replicas.filter((node) => said.get(node)?.kind === "ok").length;

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import { isMet, isRepair, REPAIR } from "../../../../src/core/version/strong/condition.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 
 const PRESENT = {
-  stamp: stampOfMs(5),
+  stamp: timestampOfMs(5),
   writeId: parseWriteId("w"),
   actor: parseActorId("0123456789abcdef01234567"),
   content: { value: utf8("v"), contentType: undefined, contentEncoding: undefined },

@@ -1,20 +1,20 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import { forAll } from "../support/for-all.ts";
 
 test("the entity tag of a version never changes: clients keep it, and every node tells the same", () => {
-  const version = { stamp: stampOfMs(1_796_000_000_123), writeId: parseWriteId("order-7:1") };
+  const version = { stamp: timestampOfMs(1_796_000_000_123), writeId: parseWriteId("order-7:1") };
   expect(etagOf(version)).toBe('"107tdfeu0hs-170rg8p"');
 });
 
 test("it begins with the stamp in base 36, whatever zeros that has", () => {
   const round = fc.tuple(fc.nat(10), fc.nat(1)).map(([digits, less]) => 36 ** digits - less);
   forAll([fc.oneof(fc.maxSafeNat(), round)], (stamp) => {
-    const etag = etagOf({ stamp: stamp as Stamp, writeId: parseWriteId("w") });
+    const etag = etagOf({ stamp: stamp as HlcTimestamp, writeId: parseWriteId("w") });
     expect(etag.slice(1, etag.indexOf("-"))).toBe(BigInt(stamp).toString(36));
   });
 });

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { equalBytes, hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { merge as mergeRecords } from "../../../../src/core/version/merge.ts";
@@ -45,12 +45,12 @@ function naiveSortKey({ version: of }: LwwRecord): string {
 function naiveRecent(a: LwwRecord, b: LwwRecord): string {
   const entries = [a, b].flatMap(({ recent }) => hex(recent).match(/.{40}/g) ?? []);
   const sorted = [...new Set(entries)].toSorted().toReversed();
-  const stampOf = (entry: string): number => Number.parseInt(entry.slice(0, 16), 16);
+  const timestampOf = (entry: string): number => Number.parseInt(entry.slice(0, 16), 16);
   const tenMinutes = 10 * 60 * 1_000 * 2_048;
-  const oldest = stampOf(sorted[0] ?? "") - tenMinutes;
+  const oldest = timestampOf(sorted[0] ?? "") - tenMinutes;
   return sorted
     .slice(0, 16)
-    .filter((entry) => stampOf(entry) >= oldest)
+    .filter((entry) => timestampOf(entry) >= oldest)
     .join("");
 }
 
@@ -180,7 +180,7 @@ describe("the documented order, field by field", () => {
   }): LwwRecord =>
     minted(KEY, {
       expiresAt: undefined,
-      stamp: (fields.stamp ?? 5) as Stamp,
+      stamp: (fields.stamp ?? 5) as HlcTimestamp,
       actor: parseActorId((fields.actor ?? "5").repeat(24)),
       writeId: parseWriteId(fields.writeId ?? "m"),
       content:

@@ -2,11 +2,11 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { crc32 } from "../../../../src/core/encoding/hash.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../../src/core/record-key.ts";
-import type { Recent } from "../../../../src/core/version/recent.ts";
+import type { RecentWrites } from "../../../../src/core/version/recent-writes.ts";
 import { encodeRecord, withRecent } from "../../../../src/core/version/lww/lww-record.ts";
 import {
   decodeRecord,
@@ -28,7 +28,7 @@ import { forAll } from "../support/for-all.ts";
 const KEY = recordKey(parseBucketName("default"), parseKey(utf8("some/key")));
 
 /** The layout of the doc comment, byte by byte. */
-function naiveRecordBytes(key: RecordKey, of: Version, recent: Recent): number[] {
+function naiveRecordBytes(key: RecordKey, of: Version, recent: RecentWrites): number[] {
   const text = (it: string): number[] => [it.length, ...utf8(it)];
   const u64 = (it: number): number[] => [...bigEndian(it, 8)];
   const { stamp, actor, writeId, content, expiresAt } = of;
@@ -125,7 +125,7 @@ describe("a record", () => {
 
   // What is on disks must stay readable: a change of these bytes needs a new format number.
   const of: Version = {
-    stamp: 0x1234567890abc as Stamp,
+    stamp: 0x1234567890abc as HlcTimestamp,
     actor: parseActorId("00112233445566778899aabb"),
     writeId: parseWriteId("w1"),
     content: { value: utf8("hi"), contentType: "text/plain", contentEncoding: undefined },
@@ -185,7 +185,7 @@ describe("a record", () => {
       expect(overhead).toBeLessThanOrEqual(RECORD_OVERHEAD_BYTES_MAX);
     });
     const longest: Version = {
-      stamp: 1 as Stamp,
+      stamp: 1 as HlcTimestamp,
       actor: parseActorId("f".repeat(24)),
       writeId: parseWriteId("w".repeat(64)),
       content: {
@@ -240,7 +240,7 @@ describe("damage", () => {
   test("2,000 sampled flips of one bit in a value of 256 KiB are all found", () => {
     const value = Uint8Array.from({ length: 256 * 1024 }, (_, i) => (i * 31) ^ (i >> 8));
     const of: Version = {
-      stamp: 1 as Stamp,
+      stamp: 1 as HlcTimestamp,
       actor: parseActorId("a".repeat(24)),
       writeId: parseWriteId("w"),
       content: { value, contentType: undefined, contentEncoding: undefined },
@@ -371,7 +371,7 @@ describe("damage", () => {
     ["a tombstone with bytes after it: damaged by format", undefined, damaged],
   ])("under a right checksum, %s", (_, head, verdict) => {
     const { bytes: encoded } = minted(KEY, {
-      stamp: 1 as Stamp,
+      stamp: 1 as HlcTimestamp,
       actor: parseActorId("a".repeat(24)),
       writeId: parseWriteId("w"),
       content: undefined,

@@ -1,18 +1,18 @@
 import { describe, expect, test } from "vitest";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import { isRuledOut } from "../../../../src/core/version/strong/condition.ts";
-import { etagOf, stampOfEtag } from "../../../../src/core/version/etag.ts";
-import { mergeRecent, RECENT_MAX, recentOf } from "../../../../src/core/version/recent.ts";
-import type { Recent } from "../../../../src/core/version/recent.ts";
+import { etagOf, timestampOfEtag } from "../../../../src/core/version/etag.ts";
+import { mergeRecent, RECENT_MAX, recentOf } from "../../../../src/core/version/recent-writes.ts";
+import type { RecentWrites } from "../../../../src/core/version/recent-writes.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 
 const content = { value: Uint8Array.of(1), contentType: undefined, contentEncoding: undefined };
-const BEGIN = stampOfMs(1_800_000_000_000);
+const BEGIN = timestampOfMs(1_800_000_000_000);
 
 function write(nth: number) {
-  const stamp = (BEGIN + nth) as Stamp;
+  const stamp = (BEGIN + nth) as HlcTimestamp;
   const writeId = parseWriteId(`w-${nth}`);
   const identity = writeIdentity({ writeId, content, ttlSeconds: undefined });
   const version = {
@@ -26,7 +26,7 @@ function write(nth: number) {
 }
 
 /** What a key remembers after so many writes. */
-function after(count: number): Recent {
+function after(count: number): RecentWrites {
   return Array.from({ length: count }, (_, nth) => write(nth).recent).reduce((all, one) =>
     mergeRecent(one, all),
   );
@@ -52,8 +52,8 @@ describe("a write that is not remembered and whose condition does not hold", () 
 
 test("an ETag of a version tells its stamp, any other tells none", () => {
   const { etag, version } = write(7);
-  expect(stampOfEtag(etag)).toBe(version.stamp);
+  expect(timestampOfEtag(etag)).toBe(version.stamp);
   for (const other of ['"a"', "a-b", '"-b"', `W/${etag}`, '"zzzzzzzzzzz-a"']) {
-    expect(stampOfEtag(other)).toBeUndefined();
+    expect(timestampOfEtag(other)).toBeUndefined();
   }
 });

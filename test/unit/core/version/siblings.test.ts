@@ -5,14 +5,14 @@ import { NOTHING_SEEN } from "../../../../src/core/causal/causal-context.ts";
 import type { CausalContext } from "../../../../src/core/causal/causal-context.ts";
 import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
 import { crc32 } from "../../../../src/core/encoding/hash.ts";
-import { NO_STAMP, stampOfMs } from "../../../../src/core/hlc.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import type { ActorId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { withoutExpired } from "../../../../src/core/version/forgettable.ts";
+import { withoutExpired } from "../../../../src/core/version/gc-eligibility.ts";
 import { merge as mergeRecords } from "../../../../src/core/version/merge.ts";
-import { recentOf } from "../../../../src/core/version/recent.ts";
+import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { decodeRecord, digestOf } from "../../../../src/core/version/record.ts";
 import { supersede, survivors } from "../../../../src/core/version/siblings/siblings.ts";
 import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
@@ -39,14 +39,14 @@ function merge(a: SiblingsRecord | undefined, b: SiblingsRecord): SiblingsRecord
 const EXPIRED = "expired-";
 const DELETED = "deleted-";
 /** Every version that expires has done so by then. */
-const HORIZON = stampOfMs(1_000);
+const HORIZON = timestampOfMs(1_000);
 
 function versionOf(of: { actor: ActorId; stamp: number; name: string }): Version {
   const value = { value: utf8(of.name), contentType: undefined, contentEncoding: undefined };
   const content = of.name.startsWith(DELETED) ? undefined : value;
   return {
     actor: of.actor,
-    stamp: of.stamp as Stamp,
+    stamp: of.stamp as HlcTimestamp,
     writeId: parseWriteId(of.name),
     content,
     expiresAt: of.name.startsWith(EXPIRED) ? 1_000 : undefined,
@@ -55,12 +55,18 @@ function versionOf(of: { actor: ActorId; stamp: number; name: string }): Version
 
 function write(
   before: SiblingsRecord | undefined,
-  of: { replica: number; stamp: number; name: string; context?: CausalContext; clock?: Stamp },
+  of: {
+    replica: number;
+    stamp: number;
+    name: string;
+    context?: CausalContext;
+    clock?: HlcTimestamp;
+  },
 ): SiblingsRecord {
   const version = versionOf({ ...of, actor: actorOf(of.replica) });
   const identity = writeIdentity({ ...version, ttlSeconds: undefined });
   const recent = recentOf(version.stamp, identity);
-  const { context = NOTHING_SEEN, clock = NO_STAMP } = of;
+  const { context = NOTHING_SEEN, clock = NO_TIMESTAMP } = of;
   return supersede(KEY, before, { version, context, recent, clock });
 }
 
@@ -157,7 +163,7 @@ class World {
     );
     this.#clocks[at] = stamp;
     const before = this.records[at];
-    const clock = late === true ? HORIZON : NO_STAMP;
+    const clock = late === true ? HORIZON : NO_TIMESTAMP;
     const record = write(before, { replica: at, stamp, name, context: seen.context, clock });
     this.records[at] = record;
     this.#past.set(name, seen.past);
@@ -278,7 +284,7 @@ describe("siblings", () => {
   test("a dot that the record or the context knows is never minted again", () => {
     const record = write(undefined, { replica: 1, stamp: 5, name: "a" });
     expect(() => write(record, { replica: 1, stamp: 5, name: "b" })).toThrow("a dot");
-    const context = new Map([[actorOf(1), 9 as Stamp]]);
+    const context = new Map([[actorOf(1), 9 as HlcTimestamp]]);
     expect(() => write(undefined, { replica: 1, stamp: 9, name: "b", context })).toThrow("a dot");
   });
 
@@ -332,7 +338,7 @@ describe("siblings", () => {
   test("what is left beside a write is what its context does not cover", () => {
     const first = write(undefined, { replica: 1, stamp: 1, name: "first" });
     const both = write(first, { replica: 2, stamp: 1, name: "second" });
-    const clock = NO_STAMP;
+    const clock = NO_TIMESTAMP;
     expect(survivors(both, { context: first.context, clock }).map(({ actor }) => actor)).toEqual([
       actorOf(2),
     ]);

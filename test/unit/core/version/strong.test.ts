@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import {
@@ -26,7 +26,7 @@ const ACTORS = [1, 2, 3].map((digit) => parseActorId(String(digit).repeat(24)));
 const dot = fc.record({ stamp, actor: fc.constantFrom(...ACTORS) });
 const ballot = dot.map(ballotOf);
 const few = fc
-  .record({ stamp: fc.nat(3).map((n) => n as Stamp), actor: fc.constantFrom(...ACTORS) })
+  .record({ stamp: fc.nat(3).map((n) => n as HlcTimestamp), actor: fc.constantFrom(...ACTORS) })
   .map(ballotOf);
 /** One ballot has one value. */
 const register = fc.tuple(few, few).map(([a, b]) => {
@@ -66,7 +66,7 @@ describe("a strong register", () => {
   });
 
   test("its digest is that of nothing as long as nothing was written", () => {
-    const ones = ACTORS.map((actor) => ballotOf({ stamp: 1 as Stamp, actor }));
+    const ones = ACTORS.map((actor) => ballotOf({ stamp: 1 as HlcTimestamp, actor }));
     const [one = NO_BALLOT] = ones;
     expect(digestOf(promise(KEY, undefined, one))).toBe(NO_RECORD);
     const state = { promised: one, accepted: one, held: undefined };
@@ -121,7 +121,7 @@ function decidedIn(seed: number): readonly (readonly string[])[] {
     const open = phases[proposer.i];
     if (open === undefined) {
       proposer.clock += 1 + rng.below(4);
-      const next = ballotOf({ stamp: proposer.clock as Stamp, actor: proposer.actor });
+      const next = ballotOf({ stamp: proposer.clock as HlcTimestamp, actor: proposer.actor });
       const granted = reached().flatMap((at) => {
         const record = promise(KEY, acceptors[at], next);
         if (record !== undefined) acceptors[at] = record;
@@ -140,7 +140,7 @@ function decidedIn(seed: number): readonly (readonly string[])[] {
       contentEncoding: undefined,
     };
     const writeId = parseWriteId("w");
-    const dotted = { stamp: proposer.clock as Stamp, actor: proposer.actor };
+    const dotted = { stamp: proposer.clock as HlcTimestamp, actor: proposer.actor };
     const of = { ...dotted, writeId, content, expiresAt: undefined };
     const held = encodeRecord(KEY, of, new Uint8Array(0));
     const promised = ballotAfter(accepted);

@@ -1,13 +1,13 @@
 import { bucketNotFound } from "../../../../src/core/buckets/bucket.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
-import { checkFit } from "../../../../src/core/buckets/mode-fit.ts";
+import { checkModeCompatibility } from "../../../../src/core/buckets/mode-compatibility.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { changedDocument } from "../../../../src/core/layout/document-change.ts";
-import type { DocumentChange } from "../../../../src/core/layout/document-change.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import type { Console } from "../../../../src/node/io/http/console/console.ts";
 import { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import type { Certificates } from "../../../../src/node/io/certificates.ts";
@@ -24,7 +24,7 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 
 /** Of a cluster in peace, of three. */
 const PEERS = "n1=h1:1,n2=h2:2,n3=h3:3";
-export const FIRST = firstClusterDocument(parsePeers(PEERS));
+export const FIRST = firstClusterConfig(parsePeers(PEERS));
 
 const MEMBERS = new Map<string, MemberView>([
   ["n1", { state: { kind: "self" }, release: "0.2.0", clockOffset: undefined }],
@@ -64,11 +64,11 @@ export function openApi(given: {
   readonly users?: KnownUsers;
   readonly certificates?: Certificates;
   readonly console?: Console | undefined;
-  readonly change?: (change: DocumentChange) => Promise<ClusterDocument>;
+  readonly change?: (change: ConfigChange) => Promise<ClusterConfig>;
   /** Unless given, `kv dev` runs n1 alone, and does all that it is asked for. */
   readonly dev?: DevNodes;
   /** In the place of the view's. */
-  readonly document?: () => ClusterDocument;
+  readonly document?: () => ClusterConfig;
 }): Promise<HttpApi> {
   const { log, metrics } = given.telemetry ?? new RecordingTelemetry();
   const write = given.operations?.write ?? (() => Promise.reject(new Error("nobody writes")));
@@ -100,7 +100,7 @@ export function openApi(given: {
           const { bucket, timeoutMs } = request;
           const properties = bucketOf(bucket);
           if (properties === undefined) throw bucketNotFound(bucket);
-          checkFit(bucket, properties.mode, request);
+          checkModeCompatibility(bucket, properties.mode, request);
           const { valueBytesMax: bytesMax } = properties;
           const value = await receive({ bytesMax, timeoutMs, refused: "not-applied" });
           return write({ ...request, ...value });
@@ -171,20 +171,20 @@ export function fetchFrom(api: HttpApi, path: string, init: RequestInit = {}): P
 }
 
 /** A majority of its members decides each change. */
-export function decidedDocument(peers: string = PEERS): ClusterDocument {
+export function decidedDocument(peers: string = PEERS): ClusterConfig {
   const entries = parsePeers(peers);
   const voters = new Map(entries.map(({ id }, at) => [id, `${at}`.padStart(16, "0")]));
-  return { ...firstClusterDocument(entries), voters };
+  return { ...firstClusterConfig(entries), voters };
 }
 
 /** A node of a cluster that makes each change at once, and moves no key. */
 export async function openDecided(peers?: string) {
   let document = decidedDocument(peers);
-  const asked: DocumentChange[] = [];
+  const asked: ConfigChange[] = [];
   const api = await openApi({
     change: async (change) => {
       asked.push(change);
-      document = changedDocument(document, change);
+      document = changedConfig(document, change);
       return document;
     },
     document: () => document,
@@ -206,11 +206,11 @@ export async function openDecided(peers?: string) {
 
 /** Of a cluster that nobody else changes. */
 export function changes(
-  first: string | ClusterDocument = PEERS,
-): (change: DocumentChange) => Promise<ClusterDocument> {
-  let document = typeof first === "string" ? firstClusterDocument(parsePeers(first)) : first;
+  first: string | ClusterConfig = PEERS,
+): (change: ConfigChange) => Promise<ClusterConfig> {
+  let document = typeof first === "string" ? firstClusterConfig(parsePeers(first)) : first;
   return async (change) => {
-    document = changedDocument(document, change);
+    document = changedConfig(document, change);
     return document;
   };
 }

@@ -7,7 +7,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
 import { KvError } from "../../../../src/core/errors.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { HttpApi, HttpApiOptions } from "../../../../src/node/io/http/http-api.ts";
 import type { ReadResult, WriteRequest } from "../../../../src/ports/operations.ts";
@@ -16,7 +16,7 @@ import { openApi } from "./api.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 const WRITTEN = {
-  version: { stamp: stampOfMs(5), writeId: parseWriteId("w") },
+  version: { stamp: timestampOfMs(5), writeId: parseWriteId("w") },
   context: undefined,
   quorum: { needed: 2, acked: 2, epoch: 1 },
 };

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import { fetchFrom, openApi } from "./api.ts";
@@ -11,7 +11,7 @@ afterEach(() => api?.drain());
 /** Reads a value that was written at this time. */
 async function read(atMs: number, since?: string): Promise<Response> {
   const version = {
-    stamp: stampOfMs(atMs),
+    stamp: timestampOfMs(atMs),
     writeId: parseWriteId("w-1"),
     actor: parseActorId("a".repeat(24)),
     content: { value: utf8("v"), contentType: undefined, contentEncoding: undefined },

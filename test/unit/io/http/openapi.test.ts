@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { PROPERTIES } from "../../../../src/core/buckets/bucket-properties.ts";
 import { base64url, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { ERRORS, isErrorCode, KvError } from "../../../../src/core/errors.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import type { Key } from "../../../../src/core/ids.ts";
 import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
@@ -349,7 +349,7 @@ describe("a real node", () => {
     const version = (text?: string) => {
       const content = text === undefined ? undefined : { value: utf8(text) };
       const actor = "a".repeat(24);
-      return { stamp: stampOfMs(1_800_000_000_000), writeId: "w", actor, content } as never;
+      return { stamp: timestampOfMs(1_800_000_000_000), writeId: "w", actor, content } as never;
     };
     const of = (key: string, about: object) => ({
       key: Buffer.from(key, "latin1") as Uint8Array as Key,

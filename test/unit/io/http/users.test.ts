@@ -6,8 +6,8 @@ import { ClusterSecret } from "../../../../src/core/access/cluster-secret.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { changedDocument } from "../../../../src/core/layout/document-change.ts";
-import type { DocumentChange } from "../../../../src/core/layout/document-change.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
@@ -55,12 +55,12 @@ afterEach(async () => {
 });
 
 /** With the buckets default and carts, and one that was removed. */
-const CHANGES: readonly DocumentChange[] = [
+const CHANGES: readonly ConfigChange[] = [
   { kind: "put", name: parseBucketName("carts"), given: {}, expect: "any" },
   { kind: "put", name: parseBucketName("gone"), given: {}, expect: "any" },
   { kind: "remove", name: parseBucketName("gone") },
 ];
-const DOCUMENT = CHANGES.reduce((document, change) => changedDocument(document, change), FIRST);
+const DOCUMENT = CHANGES.reduce((document, change) => changedConfig(document, change), FIRST);
 
 const UNDONE = new KvError("internal", "what was allowed is not done here");
 

@@ -1,13 +1,13 @@
 import { describe, expect, test } from "vitest";
 import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import { encodeFailure } from "../../../../src/core/messages/answer.ts";
-import { encodeHeartbeatAnswer } from "../../../../src/core/messages/heartbeat.ts";
-import type { Heartbeat, HeartbeatAnswer } from "../../../../src/core/messages/heartbeat.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { encodeFailure } from "../../../../src/core/messages/response.ts";
+import { encodeHeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
+import type { Heartbeat, HeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { Heartbeats } from "../../../../src/node/membership/heartbeats.ts";
 import { Membership } from "../../../../src/node/membership/membership.ts";
@@ -23,12 +23,12 @@ const EVERY_MS = 200;
 const DIRECTORY = { directoryId: "0123456789abcdef", startEpoch: 1, position: 0 };
 const REMEMBERED = { directoryId: "fedcba9876543210", startEpoch: 4, position: 77 };
 const FLOOR = {
-  fence: stampOfMs(3),
-  compared: stampOfMs(2),
-  floor: stampOfMs(1),
-  highestFence: stampOfMs(4),
+  fence: timestampOfMs(3),
+  compared: timestampOfMs(2),
+  floor: timestampOfMs(1),
+  highestFence: timestampOfMs(4),
 };
-const SAID: HeartbeatAnswer = {
+const SAID: HeartbeatResponse = {
   directory: DIRECTORY,
   documentVersion: 1,
   wallMs: 0,
@@ -44,16 +44,16 @@ function bench() {
   const connected = new Set<NodeId>();
   const sent: { to: NodeId; at: number; payload: Uint8Array; request: OutgoingRequest }[] = [];
   /** By whom, what, and whether it had been met before. */
-  const heard: [NodeId, HeartbeatAnswer, boolean][] = [];
+  const heard: [NodeId, HeartbeatResponse, boolean][] = [];
   const asked: Heartbeat[] = [];
   /** Peers that answer by themselves, and how soon. */
   const answersAfter = new Map<NodeId, number>();
   const reply = (
     request: OutgoingRequest | undefined,
-    said: Partial<HeartbeatAnswer> = {},
+    said: Partial<HeartbeatResponse> = {},
   ): void => {
     const writer = new ByteWriter();
-    encodeHeartbeatAnswer(writer, { ...SAID, ...said });
+    encodeHeartbeatResponse(writer, { ...SAID, ...said });
     request?.onReply({ kind: "payload", payload: writer.written() });
   };
   const clock = time.clock();
@@ -84,7 +84,7 @@ function bench() {
     clockOffsetMaxMs: 500,
     requestTimeoutMaxMs: 1_000,
   };
-  const document = () => firstClusterDocument(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
+  const document = () => firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
   const membership = new Membership(options, {
     clock,
     telemetry: new RecordingTelemetry(),
@@ -135,7 +135,7 @@ function bench() {
     lose: (peer: NodeId) => connected.delete(peer),
     answersAfter,
     /** Answers what the peer was asked last. */
-    answer: (peer: NodeId, said: Partial<HeartbeatAnswer> = {}): void => {
+    answer: (peer: NodeId, said: Partial<HeartbeatResponse> = {}): void => {
       reply(sent.findLast(({ to }) => to === peer)?.request, said);
     },
     refuse: (peer: NodeId): void => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { VERSION } from "../../../../src/core/releases/build.ts";
 import { KvError } from "../../../../src/core/errors.ts";
-import { msOfStamp } from "../../../../src/core/hlc.ts";
+import { msOfTimestamp } from "../../../../src/core/hlc.ts";
 import { FIRST_WORDS_MS } from "../../../../src/node/resync/resync.ts";
 import {
   failureOf,
@@ -41,7 +41,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     n1.clock.wallOffsetMs = 0;
     for (const life of ["same", "next"]) {
       const { version } = await cluster.run(n1.put(key, life));
-      expect(msOfStamp(version.stamp) - n1.clock.wallMs()).toBeLessThan(LIMIT_MS);
+      expect(msOfTimestamp(version.stamp) - n1.clock.wallMs()).toBeLessThan(LIMIT_MS);
       await cluster.run(n1.stop());
       await cluster.run(n1.start());
       await cluster.connected();

@@ -3,25 +3,25 @@ import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import type { Introduction } from "../../../../src/core/releases/features.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseBucketName, parseKey, parseNodeId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { ActorId } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import {
-  decodeLearnAnswer,
-  decodeReadAnswer,
-  decodeWriteAnswer,
-} from "../../../../src/core/messages/answer.ts";
-import { decodeHeartbeatAnswer } from "../../../../src/core/messages/heartbeat.ts";
-import type { MintRequest } from "../../../../src/core/messages/mint.ts";
+  decodeTimestampQueryResponse,
+  decodeReadResponse,
+  decodeWriteResponse,
+} from "../../../../src/core/messages/response.ts";
+import { decodeHeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
+import type { SequencerRequest } from "../../../../src/core/messages/sequencer.ts";
 import { encodeRequest } from "../../../../src/core/messages/request.ts";
 import type { PeerRequest } from "../../../../src/core/messages/request.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import type { WriteIdHash } from "../../../../src/core/version/write-identity.ts";
-import type { Minter } from "../../../../src/ports/minter.ts";
+import type { Sequencer } from "../../../../src/ports/sequencer.ts";
 import type { PeerHandler } from "../../../../src/ports/peer-handler.ts";
-import type { Stamp } from "../../../../src/core/hlc.ts";
-import { FreshStamps } from "../../../../src/node/membership/fresh-stamps.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { FutureTimestamps } from "../../../../src/node/membership/future-timestamps.ts";
 import { PeerServer } from "../../../../src/node/peers/peer-server.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
@@ -30,11 +30,11 @@ import { ofNewerVersion } from "../../../support/fakes/newer-version.ts";
 import { addressOf, writeOf } from "../support.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 
-const DOCUMENT = firstClusterDocument(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
+const DOCUMENT = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
 const KEY = addressOf("k");
 const WRITE = writeOf("k", "value");
-const READ = { record: WRITE.record, clock: stampOfMs(7) };
-const LEARNED = { newest: stampOfMs(9), known: { stamp: stampOfMs(8), contentHash: 5 } };
+const READ = { record: WRITE.record, clock: timestampOfMs(7) };
+const LEARNED = { newest: timestampOfMs(9), known: { stamp: timestampOfMs(8), contentHash: 5 } };
 const SAID = {
   directory: { directoryId: "0123456789abcdef", startEpoch: 7, position: 3 },
   documentVersion: 4,
@@ -43,66 +43,66 @@ const SAID = {
   readOnly: true,
   transferring: false,
   floor: {
-    fence: stampOfMs(3),
-    compared: stampOfMs(2),
-    floor: stampOfMs(1),
-    highestFence: stampOfMs(4),
+    fence: timestampOfMs(3),
+    compared: timestampOfMs(2),
+    floor: timestampOfMs(1),
+    highestFence: timestampOfMs(4),
   },
 };
 
 /** Notes what the replica is asked; `replica` decides what it answers. */
-function bench(replica: Partial<PeerHandler & Minter> = {}) {
+function bench(replica: Partial<PeerHandler & Sequencer> = {}) {
   const time = new VirtualTime({ drain, wallMs: 0 });
   const telemetry = new RecordingTelemetry();
   const asked: unknown[][] = [];
   const noted: PeerHandler = {
-    read(key, deadline, onAnswer) {
+    read(key, deadline, onResponse) {
       asked.push(["read", key, deadline]);
-      replica.read?.(key, deadline, onAnswer);
+      replica.read?.(key, deadline, onResponse);
     },
-    digest(key, deadline, onAnswer) {
+    digest(key, deadline, onResponse) {
       asked.push(["digest", key, deadline]);
-      replica.digest?.(key, deadline, onAnswer);
+      replica.digest?.(key, deadline, onResponse);
     },
-    learn(question, deadline, onAnswer) {
+    learn(question, deadline, onResponse) {
       asked.push(["learn", question.key, deadline, question.idHash]);
-      replica.learn?.(question, deadline, onAnswer);
+      replica.learn?.(question, deadline, onResponse);
     },
-    promise(request, deadline, onAnswer) {
+    promise(request, deadline, onResponse) {
       asked.push(["promise", request.key, deadline, request.ballot]);
-      replica.promise?.(request, deadline, onAnswer);
+      replica.promise?.(request, deadline, onResponse);
     },
-    accept(request, deadline, onAnswer) {
+    accept(request, deadline, onResponse) {
       asked.push(["accept", request.key, deadline, undefined, request.record.bytes]);
-      replica.accept?.(request, deadline, onAnswer);
+      replica.accept?.(request, deadline, onResponse);
     },
-    write(write, deadline, onAnswer) {
+    write(write, deadline, onResponse) {
       const { key, record, durability, purpose } = write;
       const kind = purpose === "repair" ? "repair" : "write";
       asked.push([kind, key, deadline, durability, record.bytes]);
-      replica.write?.(write, deadline, onAnswer);
+      replica.write?.(write, deadline, onResponse);
     },
-    list(request, deadline, onAnswer) {
+    list(request, deadline, onResponse) {
       asked.push(["list", request.range.after, deadline, request.entriesMax]);
-      replica.list?.(request, deadline, onAnswer);
+      replica.list?.(request, deadline, onResponse);
     },
-    log(request, deadline, onAnswer) {
+    log(request, deadline, onResponse) {
       asked.push(["log", request.bucket, deadline, request.entriesMax]);
-      replica.log?.(request, deadline, onAnswer);
+      replica.log?.(request, deadline, onResponse);
     },
   };
   const server = new PeerServer({
     clock: time.clock(),
-    minter: {
-      mint(request, deadline, onAnswer) {
+    sequencer: {
+      mint(request, deadline, onResponse) {
         asked.push(["mint", request.key, deadline, request.identity.writeId]);
-        replica.mint?.(request, deadline, onAnswer);
+        replica.mint?.(request, deadline, onResponse);
       },
     },
     replica: noted,
     document: () => DOCUMENT,
     onScan: async () => ({ kind: "ok", value: { entries: [], ended: true } }),
-    onDocument: (question) => {
+    onConfig: (question) => {
       asked.push(["document", question]);
       return Promise.resolve({ kind: "document", document: { version: 4 } });
     },
@@ -110,7 +110,7 @@ function bench(replica: Partial<PeerHandler & Minter> = {}) {
       asked.push(["heartbeat", heartbeat]);
       return SAID;
     },
-    onAttendance: (attendance) => {
+    onCoordinatorHeartbeat: (attendance) => {
       asked.push(["attend", attendance]);
       return SAID;
     },
@@ -118,8 +118,11 @@ function bench(replica: Partial<PeerHandler & Minter> = {}) {
     onReport: () => ({ kind: "ok", value: utf8("{}") }),
     onTold: (told) => void asked.push(["tell", told]),
     isVouchedFor: () => false,
-    highestFloor: () => 7 as Stamp,
-    freshStamps: new FreshStamps({ clockOffsetMaxMs: 500 }, { clock: time.clock(), telemetry }),
+    highestWatermark: () => 7 as HlcTimestamp,
+    futureTimestamps: new FutureTimestamps(
+      { clockOffsetMaxMs: 500 },
+      { clock: time.clock(), telemetry },
+    ),
     telemetry,
   });
   const answers: Uint8Array[] = [];
@@ -161,7 +164,7 @@ const WRITTEN = {
   content: { value: utf8("v"), contentType: undefined, contentEncoding: undefined },
   ttlSeconds: undefined,
 };
-const MINT: MintRequest = {
+const MINT: SequencerRequest = {
   ...WRITTEN,
   intent: "write",
   key: KEY,
@@ -171,7 +174,7 @@ const MINT: MintRequest = {
   context: undefined,
   condition: undefined,
 };
-const BALLOT = ballotOf({ stamp: stampOfMs(5), actor: "0123456789abcdef01234567" as ActorId });
+const BALLOT = ballotOf({ stamp: timestampOfMs(5), actor: "0123456789abcdef01234567" as ActorId });
 const LIST = {
   range: { bucket: parseBucketName("b"), prefix: new Uint8Array(0), after: parseKey(KEY) },
   partitions: [0, 255],
@@ -237,21 +240,24 @@ describe("a request that is whole", () => {
   test("answers go back as the replica gave them, later too", () => {
     const later: (() => void)[] = [];
     const { handle, answers } = bench({
-      read: (_key, _deadline, onAnswer) => onAnswer({ kind: "ok", value: READ }),
-      learn: (_key, _deadline, onAnswer) => {
-        later.push(() => onAnswer({ kind: "ok", value: LEARNED }));
+      read: (_key, _deadline, onResponse) => onResponse({ kind: "ok", value: READ }),
+      learn: (_key, _deadline, onResponse) => {
+        later.push(() => onResponse({ kind: "ok", value: LEARNED }));
       },
-      write: (_write, _deadline, onAnswer) => onAnswer({ kind: "ok", value: "applied" }),
+      write: (_write, _deadline, onResponse) => onResponse({ kind: "ok", value: "applied" }),
     });
     for (const request of REQUESTS.slice(0, 3)) handle(encoded(request));
     const [read, write] = answers;
-    expect(decodeReadAnswer(read ?? utf8(""), KEY)).toMatchObject({
+    expect(decodeReadResponse(read ?? utf8(""), KEY)).toMatchObject({
       kind: "ok",
       value: { record: { stamp: WRITE.record.stamp }, clock: READ.clock },
     });
-    expect(decodeWriteAnswer(write ?? utf8(""))).toEqual({ kind: "ok", value: "applied" });
+    expect(decodeWriteResponse(write ?? utf8(""))).toEqual({ kind: "ok", value: "applied" });
     for (const act of later) act();
-    expect(decodeLearnAnswer(answers[2] ?? utf8(""))).toEqual({ kind: "ok", value: LEARNED });
+    expect(decodeTimestampQueryResponse(answers[2] ?? utf8(""))).toEqual({
+      kind: "ok",
+      value: LEARNED,
+    });
   });
 
   test.each([
@@ -259,8 +265,8 @@ describe("a request that is whole", () => {
     { kind: "refused", reason: "damaged-record" },
     { kind: "unknown", reason: "storage-error" },
   ] as const)("a failure goes back with its reason: $reason", (failure) => {
-    const fail = (_a: unknown, _b: unknown, onAnswer: (answer: typeof failure) => void) =>
-      onAnswer(failure);
+    const fail = (_a: unknown, _b: unknown, onResponse: (answer: typeof failure) => void) =>
+      onResponse(failure);
     const { handle, answers } = bench({
       read: fail,
       digest: fail,
@@ -270,7 +276,9 @@ describe("a request that is whole", () => {
       list: fail,
     });
     for (const request of REQUESTS) handle(encoded(request));
-    expect(answers.map((answer) => decodeWriteAnswer(answer))).toEqual(REQUESTS.map(() => failure));
+    expect(answers.map((answer) => decodeWriteResponse(answer))).toEqual(
+      REQUESTS.map(() => failure),
+    );
   });
 });
 
@@ -279,11 +287,11 @@ test.each([
   ["newer-message", "damaged-message"],
 ] as const)("release 0.1.0 does not know %s and hears %s", (reason, former) => {
   const { handle, answers } = bench({
-    read: (_key, _deadline, onAnswer) => onAnswer({ kind: "refused", reason }),
+    read: (_key, _deadline, onResponse) => onResponse({ kind: "refused", reason }),
   });
   handle(encoded({ kind: "read", key: KEY }), LATER);
   handle(encoded({ kind: "read", key: KEY }));
-  expect(answers.map((answer) => decodeWriteAnswer(answer))).toEqual([
+  expect(answers.map((answer) => decodeWriteResponse(answer))).toEqual([
     { kind: "refused", reason },
     { kind: "refused", reason: former },
   ]);
@@ -296,7 +304,7 @@ describe("a heartbeat", () => {
     const { handle, asked, answers } = bench();
     handle(encoded({ kind: "heartbeat", heartbeat }));
     expect(asked).toEqual([["heartbeat", heartbeat]]);
-    expect(decodeHeartbeatAnswer(answers[0] ?? utf8(""))).toEqual(SAID);
+    expect(decodeHeartbeatResponse(answers[0] ?? utf8(""))).toEqual(SAID);
   });
 
   test("under another epoch is refused: nodes of different layouts do not meet", () => {
@@ -304,7 +312,7 @@ describe("a heartbeat", () => {
     const { number, hash } = DOCUMENT.layout.epoch;
     handle(encoded({ kind: "heartbeat", heartbeat }, { epoch: { number, hash: hash + 1 } }));
     expect(asked).toEqual([]);
-    expect(() => decodeHeartbeatAnswer(answers[0] ?? utf8(""))).toThrow(DecodeError);
+    expect(() => decodeHeartbeatResponse(answers[0] ?? utf8(""))).toThrow(DecodeError);
   });
 });
 
@@ -344,7 +352,7 @@ describe("a request that must not be done", () => {
     const { handle, answers, asked } = bench();
     for (let length = 0; length < whole.byteLength; length++) handle(whole.slice(0, length));
     expect(asked).toEqual([]);
-    expect(answers.map((answer) => decodeWriteAnswer(answer))).toEqual(
+    expect(answers.map((answer) => decodeWriteResponse(answer))).toEqual(
       Array.from({ length: whole.byteLength }, () => damaged),
     );
   });
@@ -353,7 +361,7 @@ describe("a request that must not be done", () => {
     const { handle, answers, asked } = bench();
     handle(Buffer.concat([encoded(request), Buffer.of(0)]));
     expect(asked).toEqual([]);
-    expect(answers.map((answer) => decodeWriteAnswer(answer))).toEqual([damaged]);
+    expect(answers.map((answer) => decodeWriteResponse(answer))).toEqual([damaged]);
   });
 
   test("a flipped bit in a write never reaches the replica as another record or key", () => {
@@ -381,7 +389,7 @@ describe("a request that must not be done", () => {
     const { handle, answers, asked } = bench();
     handle(payload);
     expect(asked).toEqual([]);
-    expect(decodeReadAnswer(answers[0] ?? utf8(""), KEY)).toEqual(damaged);
+    expect(decodeReadResponse(answers[0] ?? utf8(""), KEY)).toEqual(damaged);
   });
 
   test("of a newer version: newer-message for whom that tells something, and one line in the log", () => {
@@ -401,7 +409,11 @@ describe("a request that must not be done", () => {
       handle(payload);
       expect(asked).toEqual([]);
       const newer = { kind: "refused", reason: "newer-message" };
-      expect(answers.map((answer) => decodeWriteAnswer(answer))).toEqual([newer, damaged, damaged]);
+      expect(answers.map((answer) => decodeWriteResponse(answer))).toEqual([
+        newer,
+        damaged,
+        damaged,
+      ]);
       expect(telemetry.lines).toMatchObject([{ level: "warn", fields: { release: "0.3.0" } }]);
     }
   });
@@ -412,7 +424,7 @@ describe("a request that must not be done", () => {
     const epoch = { number, hash: (hash ^ 1) >>> 0 };
     for (const request of REQUESTS) handle(encoded(request, { epoch }));
     expect(asked).toEqual([]);
-    expect(answers.map((answer) => decodeWriteAnswer(answer))).toEqual(
+    expect(answers.map((answer) => decodeWriteResponse(answer))).toEqual(
       answers.map(() => ({ kind: "refused", reason: "epoch-mismatch" })),
     );
     expect(answers).toHaveLength(REQUESTS.length);

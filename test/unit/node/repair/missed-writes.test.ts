@@ -3,18 +3,18 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { MissedWritesTeller } from "../../../../src/node/repair/missed-writes.ts";
+import { MissedWritesReporter } from "../../../../src/node/repair/missed-writes.ts";
 import type { OutgoingRequest } from "../../../../src/ports/transport.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 test("a node that ends while it tells of missed writes leaves no timer behind", async () => {
   const time = new VirtualTime({ drain });
-  const document = firstClusterDocument(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
+  const document = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
   const sent: OutgoingRequest[] = [];
-  const teller = new MissedWritesTeller({
+  const teller = new MissedWritesReporter({
     clock: time.clock(),
     document: () => document,
     membership: { isAtLeast: () => true },

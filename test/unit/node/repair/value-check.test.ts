@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";
-import { APART_BYTES_MIN } from "../../../../src/node/store/apart-storage.ts";
+import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation.ts";
 import { ValueCheck } from "../../../../src/node/repair/value-check.ts";
 import { addressOf, ReplicaBench, writeOf } from "../support.ts";
 
 const HOUR_MS = 3_600_000;
-const LARGE = "x".repeat(APART_BYTES_MIN);
+const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
 
 /** Lets one check pass over the disk. */
 async function checked(bench: ReplicaBench): Promise<void> {

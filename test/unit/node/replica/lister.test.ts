@@ -1,11 +1,11 @@
 import { describe, expect, test } from "vitest";
-import type { Answer } from "../../../../src/core/answer.ts";
+import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import type { Key } from "../../../../src/core/ids.ts";
-import type { ListAnswer, ListRequest } from "../../../../src/core/messages/list.ts";
+import type { ListResponse, ListRequest } from "../../../../src/core/messages/list.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { addressOf, refused, ReplicaBench, writeOf } from "../support.ts";
@@ -21,7 +21,7 @@ interface Asked extends Partial<Omit<ListRequest, "range" | "keys">> {
   readonly withinMs?: number;
 }
 
-function ask(bench: ReplicaBench, asked: Asked = {}): Answer<ListAnswer>[] {
+function ask(bench: ReplicaBench, asked: Asked = {}): ReplicaResponse<ListResponse>[] {
   const {
     prefix = "",
     after,
@@ -31,7 +31,7 @@ function ask(bench: ReplicaBench, asked: Asked = {}): Answer<ListAnswer>[] {
     aliveAt,
     keys,
   } = asked;
-  const answers: Answer<ListAnswer>[] = [];
+  const answers: ReplicaResponse<ListResponse>[] = [];
   const range = {
     bucket: DEFAULT_BUCKET,
     prefix: prefix === "" ? EMPTY_BYTES : utf8(prefix),
@@ -45,7 +45,7 @@ function ask(bench: ReplicaBench, asked: Asked = {}): Answer<ListAnswer>[] {
   return answers;
 }
 
-async function listed(bench: ReplicaBench, asked: Asked = {}): Promise<ListAnswer> {
+async function listed(bench: ReplicaBench, asked: Asked = {}): Promise<ListResponse> {
   const answers = ask(bench, asked);
   await bench.settle();
   const [answer] = answers;
@@ -57,7 +57,7 @@ function keyOf(text: string): Key {
   return parseKey(utf8(text));
 }
 
-function keysOf({ entries }: ListAnswer): (string | undefined)[] {
+function keysOf({ entries }: ListResponse): (string | undefined)[] {
   return entries.map(({ key }) => utf8Text(key));
 }
 
@@ -168,7 +168,7 @@ describe("what a page reads", () => {
 
   test("is no heavy record that the page before has read, unless it was written since", async () => {
     const bench = await benchWith(KEYS, heavy, { apartBytesMin: Infinity });
-    const versionsOf = ({ entries }: ListAnswer): (number | undefined)[] =>
+    const versionsOf = ({ entries }: ListResponse): (number | undefined)[] =>
       entries.map(({ value }) => value.versions[0]?.stamp);
     const first = await listed(bench);
     const before = bench.disk.read.values;
@@ -268,7 +268,7 @@ describe("a page that would hide something is refused", () => {
     const bench = await benchWith(["a", "c"]);
     bench.store.quarantine.add(addressOf("b"), "checksum");
     const release = bench.hold("handOver");
-    const answers = [ask(bench), ask(bench, { aliveAt: stampOfMs(0) })];
+    const answers = [ask(bench), ask(bench, { aliveAt: timestampOfMs(0) })];
     await bench.settle();
     bench.store.quarantine.lift(addressOf("b"));
     release();
@@ -325,7 +325,7 @@ describe("a page that would hide something is refused", () => {
 });
 
 describe("a page of the live keys that a replica stores", () => {
-  const aliveAt = stampOfMs(0);
+  const aliveAt = timestampOfMs(0);
   const DEAD = Array.from({ length: 2_000 }, (_, i) => `dead-${String(i).padStart(4, "0")}`);
 
   async function benchWithDead(): Promise<ReplicaBench> {
@@ -377,7 +377,7 @@ describe("a page of the live keys that a replica stores", () => {
     );
     for (const key of expired) bench.write(writeOf(key, "x".repeat(15_000), 1, "w", 5));
     await bench.settle();
-    const asked = { aliveAt: stampOfMs(5), partitions: [partition] };
+    const asked = { aliveAt: timestampOfMs(5), partitions: [partition] };
     const pages = [await listed(bench, asked)];
     for (let last = pages[0]; last?.through !== undefined; last = pages.at(-1)) {
       pages.push(await listed(bench, { ...asked, after: utf8Text(last.through) ?? "" }));
@@ -451,7 +451,7 @@ describe("a page of the live keys that a replica stores", () => {
         ...after,
         prefix,
         partitions: [partition],
-        aliveAt: stampOfMs(now),
+        aliveAt: timestampOfMs(now),
       });
       const due = keys.filter(
         (each) =>
@@ -478,8 +478,8 @@ describe("a page of the live keys that a replica stores", () => {
     const bench = await benchWith(["a"]);
     bench.write(writeOf("b", "value", 1, "w", 5));
     await bench.settle();
-    expect(keysOf(await listed(bench, { aliveAt: stampOfMs(4) }))).toEqual(["a", "b"]);
-    expect(keysOf(await listed(bench, { aliveAt: stampOfMs(5) }))).toEqual(["a"]);
+    expect(keysOf(await listed(bench, { aliveAt: timestampOfMs(4) }))).toEqual(["a", "b"]);
+    expect(keysOf(await listed(bench, { aliveAt: timestampOfMs(5) }))).toEqual(["a"]);
   });
 
   test.each(["key-150", "dead"])("is refused if %s is damaged, and only then", async (rotten) => {

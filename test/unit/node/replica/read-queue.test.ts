@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { addressOf, refused, ReplicaBench, textOf, unknown, writeOf } from "../support.ts";
 
 /** A bench whose disk holds these values. */
@@ -28,7 +28,7 @@ describe("reads", () => {
     expect([...reads, ...learns].flat()).toEqual([]);
     await bench.settle();
     expect(reads.map(valuesOf)).toEqual(reads.map((_, i) => [i % 2 === 0 ? "1" : "2"]));
-    expect(learns).toEqual(learns.map(() => [{ kind: "ok", value: stampOfMs(7) }]));
+    expect(learns).toEqual(learns.map(() => [{ kind: "ok", value: timestampOfMs(7) }]));
     expect(bench.calls()).toEqual({ getMany: 1, batch: 0, sync: 0 });
     expect(bench.time.now()).toBe(0);
   });

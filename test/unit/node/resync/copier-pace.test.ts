@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NO_STAMP } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import { Copier } from "../../../../src/node/resync/copier.ts";
@@ -27,7 +27,7 @@ const KEY = recordKey(DEFAULT_BUCKET, parseKey(utf8("k")));
 async function copy(resyncBytesPerSecond: number) {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
-  const document = firstClusterDocument(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const document = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const running = { fetches: 0, ends: 0 };
   const most = { ...running };
   const step = async (kind: keyof typeof running): Promise<void> => {
@@ -39,8 +39,8 @@ async function copy(resyncBytesPerSecond: number) {
   const lacking = {
     toCopy: PARTITIONS,
     generation: 1,
-    isWholeEverywhere: false,
-    areArriving: false,
+    isFullyInSync: false,
+    areInbound: false,
     copied: async (partition: number) => {
       await step("ends");
       lacking.toCopy = lacking.toCopy.filter((other) => other !== partition);
@@ -51,10 +51,10 @@ async function copy(resyncBytesPerSecond: number) {
     clock,
     commits: { copy: () => sleep(clock, STEP_MS).then(() => true) } as never,
     document: () => document,
-    isAnswering: () => true,
-    floorOf: () => NO_STAMP,
-    beforeWhole: () => Promise.resolve(),
-    highestFence: () => NO_STAMP,
+    isResponding: () => true,
+    floorOf: () => NO_TIMESTAMP,
+    beforeInSync: () => Promise.resolve(),
+    highestFence: () => NO_TIMESTAMP,
     scan: async (peer, { partition }) => {
       const range = `${peer} ${partition}`;
       const number = (sent.get(range) ?? 0) + 1;

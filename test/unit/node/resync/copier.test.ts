@@ -1,17 +1,17 @@
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
-import { NO_STAMP } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
-import { changedDocument } from "../../../../src/core/layout/document-change.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { Copier, RESTART_MS_MAX } from "../../../../src/node/resync/copier.ts";
 import type { CopierModules } from "../../../../src/node/resync/copier.ts";
 import { pageOf } from "../../../../src/node/resync/stored-pages.ts";
-import { ApartStorage } from "../../../../src/node/store/apart-storage.ts";
+import { ValueSeparatingStorage } from "../../../../src/node/store/value-separation.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
@@ -24,13 +24,13 @@ const NOTHING = pageOf({ entries: [], ended: true }, "nothing");
 test("when there is more to copy, what began before it is waited for anew, also amid a pass", async () => {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
-  const document = firstClusterDocument(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const document = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const copied: { partition: number; generation: number; at: number }[] = [];
   const lacking = {
     toCopy: [1, 2, 3] as readonly number[],
     generation: 1,
-    isWholeEverywhere: false,
-    areArriving: false,
+    isFullyInSync: false,
+    areInbound: false,
     copied: async (partition: number, generation: number) => {
       if (generation !== lacking.generation) return;
       copied.push({ partition, generation, at: clock.now() });
@@ -50,12 +50,12 @@ test("when there is more to copy, what began before it is waited for anew, also 
     {
       clock,
       document: () => document,
-      isAnswering: () => true,
-      floorOf: () => NO_STAMP,
-      beforeWhole: () => Promise.resolve(),
-      highestFence: () => NO_STAMP,
+      isResponding: () => true,
+      floorOf: () => NO_TIMESTAMP,
+      beforeInSync: () => Promise.resolve(),
+      highestFence: () => NO_TIMESTAMP,
       scan: () => Promise.resolve({ kind: "ok", value: NOTHING }),
-      storage: new ApartStorage(await new MemoryDisk().open(), { isFinal: () => true }),
+      storage: new ValueSeparatingStorage(await new MemoryDisk().open(), { isFinal: () => true }),
       telemetry: new RecordingTelemetry(),
       lacking,
     } as Partial<CopierModules> as CopierModules,
@@ -76,17 +76,17 @@ async function copying(
   time: VirtualTime,
   given: {
     readonly id: NodeId;
-    readonly document: ClusterDocument;
+    readonly document: ClusterConfig;
     readonly partition: number;
-    readonly areArriving: boolean;
+    readonly areInbound: boolean;
   },
 ) {
   const asked = new Set<string>();
   const lacking = {
     toCopy: [given.partition] as readonly number[],
     generation: 1,
-    isWholeEverywhere: false,
-    areArriving: given.areArriving,
+    isFullyInSync: false,
+    areInbound: given.areInbound,
     copied: () => {
       lacking.toCopy = [];
       return Promise.resolve();
@@ -102,15 +102,15 @@ async function copying(
     {
       clock: time.clock(),
       document: () => given.document,
-      isAnswering: (peer) => peer !== N2,
-      floorOf: () => NO_STAMP,
-      beforeWhole: () => Promise.resolve(),
-      highestFence: () => NO_STAMP,
+      isResponding: (peer) => peer !== N2,
+      floorOf: () => NO_TIMESTAMP,
+      beforeInSync: () => Promise.resolve(),
+      highestFence: () => NO_TIMESTAMP,
       scan: (peer) => {
         asked.add(peer);
         return Promise.resolve({ kind: "ok", value: NOTHING });
       },
-      storage: new ApartStorage(await new MemoryDisk().open(), { isFinal: () => true }),
+      storage: new ValueSeparatingStorage(await new MemoryDisk().open(), { isFinal: () => true }),
       telemetry: new RecordingTelemetry(),
       lacking,
     } as Partial<CopierModules> as CopierModules,
@@ -124,14 +124,11 @@ test.each([
   { what: "every member has to store every change, for ever", isDecided: false },
 ])("a joining node waits for a former replica that is away where $what", async ({ isDecided }) => {
   const time = new VirtualTime({ drain });
-  const first = firstClusterDocument(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const voters = new Map(first.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
-  const planned = changedDocument(
-    { ...first, ...(isDecided && { voters }) },
-    additionOf({ id: N4 }),
-  );
+  const planned = changedConfig({ ...first, ...(isDecided && { voters }) }, additionOf({ id: N4 }));
   const { epoch } = planned.layout;
-  const document = changedDocument(planned, { kind: "advance", epoch: epoch.number });
+  const document = changedConfig(planned, { kind: "advance", epoch: epoch.number });
   const partition = Array.from({ length: 256 }, (_, i) => i).find((it) =>
     document.layout.gaining(it, { n: 3 }).includes(N4),
   );
@@ -139,7 +136,7 @@ test.each([
     id: N4,
     document,
     partition: partition ?? -1,
-    areArriving: true,
+    areInbound: true,
   });
   await time.advance(RESTART_MS_MAX);
   expect(lacking.toCopy).toHaveLength(1);
@@ -151,11 +148,11 @@ test.each([
 
 test("a lost directory that nobody but the dead could complete says so", async () => {
   const time = new VirtualTime({ drain });
-  const first = firstClusterDocument(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const voters = new Map(first.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
   const plan = { ...NO_PLAN, dead: [N2], sizes: new Map([[DEFAULT_BUCKET, { n: 2 }]]) };
-  const document = changedDocument({ ...first, voters }, plan);
-  const lost = { id: N1, document, partition: 0, areArriving: false };
+  const document = changedConfig({ ...first, voters }, plan);
+  const lost = { id: N1, document, partition: 0, areInbound: false };
   const { copier, lacking } = await copying(time, lost);
   await time.advance(60_000);
   expect([...copier.obstacles]).toEqual([[N2, "taken for dead"]]);

@@ -3,7 +3,7 @@ import { hex } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { parseRecordKey } from "../../../../src/core/record-key.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
-import { rescue } from "../../../../src/node/resync/rescue.ts";
+import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -37,7 +37,7 @@ async function restartOn(
 /** As a start does that finds its database damaged. */
 async function salvage(damaged: MemoryDisk, fresh: MemoryDisk): Promise<void> {
   const [from, to] = [await damaged.open(), await fresh.open()];
-  await rescue({ from, to });
+  await salvageDatabase({ from, to });
   await Promise.all([from.close(), to.close()]);
 }
 
@@ -58,7 +58,7 @@ async function writeThrough(
 test("a peer that was rolled back takes nobody for lost who has been whole since (N=3 R=W=2)", async () => {
   const cluster = await VirtualCluster.open({ options: { requestTimeoutMaxMs: 2_000 } });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  const whole = () => cluster.time.runUntil(() => cluster.nodes.every((node) => node.isWhole));
+  const whole = () => cluster.time.runUntil(() => cluster.nodes.every((node) => node.isInSync));
   await writeAll(cluster, n1, "a");
   await cluster.time.advance(10_000);
   const older = n3.disk.copy();
@@ -76,7 +76,7 @@ test("a peer that was rolled back takes nobody for lost who has been whole since
   await cluster.connected();
   await restartOn(cluster, n3, older);
   await cluster.connected();
-  expect([n2.isWhole, n3.isWhole]).toEqual([true, false]);
+  expect([n2.isInSync, n3.isInSync]).toEqual([true, false]);
   await whole();
 });
 
@@ -121,7 +121,7 @@ describe("a directory that lacks what its node acknowledged (N=3 R=W=2)", () => 
               damaged.entries().find(([at]) => at[0] === 0x72) ?? [];
             damaged.rot(key, new Uint8Array(50));
             const [from, to] = [await damaged.open(), await fresh.open()];
-            const { kept, damaged: lost } = await rescue({ from, to });
+            const { kept, damaged: lost } = await salvageDatabase({ from, to });
             expect([kept, lost]).toEqual([KEYS.length - 1, 1]);
             await Promise.all([from.close(), to.close()]);
           }),
@@ -453,7 +453,7 @@ describe("a directory that lacks what its node acknowledged (N=3 R=W=2)", () => 
     for (let passedMs = 0; missing() > 0; passedMs += 10) {
       if (passedMs === 5_000) n1.disk.capacityBytes += 2 ** 30;
       await cluster.time.advance(10);
-      expect(n1.isWhole).toBe(missing() === 0);
+      expect(n1.isInSync).toBe(missing() === 0);
     }
   });
 
@@ -464,7 +464,7 @@ describe("a directory that lacks what its node acknowledged (N=3 R=W=2)", () => 
     await restartOn(cluster, n1, new MemoryDisk());
     const acknowledged = new Map<string, string>();
     let round = 0;
-    while (!n1.isWhole || round === 0) {
+    while (!n1.isInSync || round === 0) {
       round += 1;
       const by = round % 2 === 0 ? n2 : n3;
       const key = KEYS[(round * 7) % KEYS.length] ?? "";
@@ -545,9 +545,9 @@ test("what a source holds is copied once while another that is needed is away, a
   const copiedBytes = n1.telemetry.count("resyncBytes");
   expect(copiedBytes).toBeGreaterThan(KEYS.join("").length);
   expect(recordsOf(n1)).toEqual(recordsOf(n2));
-  expect(n1.isWhole).toBe(false);
+  expect(n1.isInSync).toBe(false);
   await cluster.run(n3.start());
-  await cluster.time.runUntil(() => n1.isWhole, { withinMs: 60_000 });
+  await cluster.time.runUntil(() => n1.isInSync, { withinMs: 60_000 });
   expect(n1.telemetry.count("resyncRecords")).toBe(3 * KEYS.length);
   expect(n1.telemetry.count("resyncBytes")).toBe(3 * copiedBytes);
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
-import { encodeScanAnswer } from "../../../../src/core/messages/answer.ts";
+import { encodeScanResponse } from "../../../../src/core/messages/response.ts";
 import { StoredPages } from "../../../../src/node/resync/stored-pages.ts";
 import { addressOf, writeOf } from "../support.ts";
 
@@ -10,7 +10,7 @@ function payloadOf(values: Readonly<Record<string, string>>): Uint8Array {
     key: addressOf(name),
     record: writeOf(name, value).record,
   }));
-  encodeScanAnswer(writer, { kind: "ok", value: { entries, ended: false } });
+  encodeScanResponse(writer, { kind: "ok", value: { entries, ended: false } });
   return writer.written();
 }
 

@@ -7,7 +7,7 @@ import {
   recordKeyPrefix,
 } from "../../../../src/core/record-key.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
-import { wholeBytes } from "../../../support/virtual/whole-bytes.ts";
+import { fullBytes } from "../../../support/virtual/full-bytes.ts";
 import { decodeMeta, metaKey } from "../../../../src/node/store/meta.ts";
 import { addressOf, APPLIED, refused, ReplicaBench, unknown, writeOf } from "../support.ts";
 import type { Write } from "../support.ts";
@@ -292,7 +292,7 @@ describe("merge", () => {
             await bench.settle();
             expect(answers).toEqual(order.map(() => APPLIED));
             const keys = bench.disk.entries().flatMap(([key]) => parseRecordKey(key) ?? []);
-            return keys.map((key) => `${hex(key)}=${hex(wholeBytes(bench.disk, key) ?? key)}`);
+            return keys.map((key) => `${hex(key)}=${hex(fullBytes(bench.disk, key) ?? key)}`);
           };
           const inOrder = await store(writes, ALL_TOGETHER);
           expect(await store(writes.toReversed(), ALL_TOGETHER)).toEqual(inOrder);

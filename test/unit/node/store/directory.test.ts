@@ -2,9 +2,9 @@ import { describe, expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
-import { NO_STAMP, stampOfMs } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseClusterId, parseKey, parseNodeId } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import type { Layout } from "../../../../src/core/layout/layout.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { Directory } from "../../../../src/node/store/directory.ts";
@@ -12,7 +12,7 @@ import { encodeMeta, decodeMeta } from "../../../../src/node/store/meta.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 
-const layoutOf = (peers: string): Layout => firstClusterDocument(parsePeers(peers)).layout;
+const layoutOf = (peers: string): Layout => firstClusterConfig(parsePeers(peers)).layout;
 
 const LAYOUT = layoutOf("n1=h:1,n2@b=h:2,n3=h:3");
 /** All lives begin on the same day. */
@@ -39,7 +39,7 @@ async function open(disk: MemoryDisk, owner = OWNER): Promise<Life> {
     directory,
     async end(how) {
       if (how === "close") {
-        await directory.close(stampOfMs(42));
+        await directory.close(timestampOfMs(42));
         await storage.close();
       } else {
         disk[how]();
@@ -67,7 +67,7 @@ describe("the actor of a directory", () => {
     const [one, other] = [await open(new MemoryDisk()), await open(new MemoryDisk())];
     expect(one.directory.actor).toMatch(/^[0-9a-f]{16}00000001$/);
     expect(other.directory.actor).not.toBe(one.directory.actor);
-    expect(one.directory.lease).toBe(NO_STAMP);
+    expect(one.directory.lease).toBe(NO_TIMESTAMP);
   });
 
   test("stays over clean restarts", async () => {
@@ -77,7 +77,7 @@ describe("the actor of a directory", () => {
     for (let i = 0; i < 3; i++) {
       const next = await open(disk);
       expect(next.directory.actor).toBe(first.directory.actor);
-      expect(next.directory.lease).toBe(stampOfMs(42));
+      expect(next.directory.lease).toBe(timestampOfMs(42));
       await next.end("close");
     }
   });
@@ -157,9 +157,9 @@ describe("the actor of a directory", () => {
     const flush = vi.spyOn(storage, "flush");
     const modules = { clock, storage, layout: LAYOUT, rng: new SeededRng(0) };
     const directory = await Directory.open(OWNER, modules);
-    await directory.close(NO_STAMP, { hasRoom: false });
+    await directory.close(NO_TIMESTAMP, { hasCapacity: false });
     expect(flush).toHaveBeenCalledTimes(0);
-    await directory.close(NO_STAMP);
+    await directory.close(NO_TIMESTAMP);
     expect(flush).toHaveBeenCalledTimes(1);
   });
 
@@ -181,9 +181,9 @@ describe("the lease", () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
     await Directory.open(OWNER, { clock, storage, layout: LAYOUT, rng: new SeededRng(1) });
-    await storage.batch([Directory.leaseWrite(stampOfMs(1_234))], { sync: true });
+    await storage.batch([Directory.leaseWrite(timestampOfMs(1_234))], { sync: true });
     disk.losePower();
-    expect((await open(disk)).directory.lease).toBe(stampOfMs(1_234));
+    expect((await open(disk)).directory.lease).toBe(timestampOfMs(1_234));
   });
 
   test("of a clean stop is the last stamp minted, lower though it be", async () => {
@@ -195,10 +195,10 @@ describe("the lease", () => {
       layout: LAYOUT,
       rng: new SeededRng(1),
     });
-    await storage.batch([Directory.leaseWrite(stampOfMs(1_234))], { sync: true });
-    await directory.close(stampOfMs(1_100));
+    await storage.batch([Directory.leaseWrite(timestampOfMs(1_234))], { sync: true });
+    await directory.close(timestampOfMs(1_100));
     await storage.close();
-    expect((await open(disk)).directory.lease).toBe(stampOfMs(1_100));
+    expect((await open(disk)).directory.lease).toBe(timestampOfMs(1_100));
   });
 });
 
@@ -412,7 +412,7 @@ describe("since when no earlier release has used a directory", () => {
     const storage = await disk.open();
     const modules = { clock: { wallMs: () => ms }, storage, layout: LAYOUT };
     const directory = await Directory.open(OWNER, { ...modules, rng: new SeededRng(ms) });
-    await directory.close(NO_STAMP);
+    await directory.close(NO_TIMESTAMP);
     await storage.close();
     return directory.since;
   }
@@ -506,7 +506,7 @@ describe("the members on which keys were placed", () => {
   async function reopened(disk: MemoryDisk, layout: Layout, acceptLayout = false): Promise<void> {
     const storage = await disk.open();
     const modules = { clock, storage, layout, acceptLayout, rng: new SeededRng(1) };
-    await (await Directory.open(OWNER, modules)).close(NO_STAMP);
+    await (await Directory.open(OWNER, modules)).close(NO_TIMESTAMP);
     await storage.close();
   }
 

@@ -66,8 +66,8 @@ describe("a disk that fills (N=3 R=2 W=2)", () => {
     fill(n1, 100);
     await cluster.time.advance(5_000);
     await cluster.run(n4.put(key, "value"));
-    const minters = cluster.requests.filter(({ kind }) => kind === "mint").map(({ to }) => to);
-    expect(minters).toEqual(["n2"]);
+    const sequencers = cluster.requests.filter(({ kind }) => kind === "mint").map(({ to }) => to);
+    expect(sequencers).toEqual(["n2"]);
   });
 
   test("what is acknowledged after two disks filled survives a loss of power of both", async () => {

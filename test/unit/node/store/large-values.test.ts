@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";
-import { APART_BYTES_MIN } from "../../../../src/node/store/apart-storage.ts";
+import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation.ts";
 import { addressOf, APPLIED, ReplicaBench, textOf, writeOf } from "../support.ts";
 
-const LARGE = "x".repeat(APART_BYTES_MIN);
+const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
 const CACHED = { recordCacheBytes: 1_000_000 };
 
 /** A bench that has stored a large value at time 5, and has nothing in its cache. */
@@ -28,11 +28,11 @@ test.each([{}, CACHED])(
     const bench = await holding(opts);
     breakValue(bench);
     for (let time = 0; time < 2; time++) {
-      const [digests, stamps] = [bench.digest("k"), bench.learn("k")];
+      const [digests, timestamps] = [bench.digest("k"), bench.learn("k")];
       await bench.settle();
       const { record } = writeOf("k", LARGE, 5, "first");
       expect(digests).toEqual([{ kind: "ok", value: record.digest }]);
-      expect(stamps).toEqual([{ kind: "ok", value: record.stamp }]);
+      expect(timestamps).toEqual([{ kind: "ok", value: record.stamp }]);
     }
   },
 );

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
-import { rescue } from "../../../../src/node/resync/rescue.ts";
+import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { newerBytes } from "../../../support/fakes/newer-version.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -59,10 +59,14 @@ test("salvage keeps it, also from a record of this version that is found later",
   const [from, to] = [new MemoryDisk(), new MemoryDisk()];
   const [source, target] = [await from.open(), await to.open()];
   await source.batch([{ key: KEY, value: NEWER }], { sync: true });
-  expect(await rescue({ from: source, to: target })).toEqual({ kept: 1, damaged: 0, gaps: 0 });
+  expect(await salvageDatabase({ from: source, to: target })).toEqual({
+    kept: 1,
+    damaged: 0,
+    gaps: 0,
+  });
   const older = writeOf("k", "of today", 99).record.bytes;
   await source.batch([{ key: KEY, value: older }], { sync: true });
-  await rescue({ from: source, to: target });
+  await salvageDatabase({ from: source, to: target });
   expect(to.get(KEY)).toEqual(NEWER);
 });
 

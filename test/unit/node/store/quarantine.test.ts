@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
-import type { Answer } from "../../../../src/core/answer.ts";
+import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES, equalBytes } from "../../../../src/core/encoding/bytes.ts";
-import type { ListAnswer } from "../../../../src/core/messages/list.ts";
+import type { ListResponse } from "../../../../src/core/messages/list.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import { addressOf, APPLIED, refused, ReplicaBench, textOf, writeOf } from "../support.ts";
@@ -202,8 +202,8 @@ describe("what enough peers hold ends the quarantine", () => {
 });
 
 /** What anti-entropy and listings ask. */
-async function list(bench: ReplicaBench, key: string): Promise<Answer<ListAnswer>> {
-  const answers: Answer<ListAnswer>[] = [];
+async function list(bench: ReplicaBench, key: string): Promise<ReplicaResponse<ListResponse>> {
+  const answers: ReplicaResponse<ListResponse>[] = [];
   const range = { bucket: DEFAULT_BUCKET, prefix: EMPTY_BYTES, after: undefined };
   const partitions = [partitionOfRecordKey(addressOf(key))];
   bench.replica.list(

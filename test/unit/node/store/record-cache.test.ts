@@ -1,12 +1,12 @@
 import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { copyBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../../src/core/record-key.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import { recentOf } from "../../../../src/core/version/recent.ts";
+import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { recordOf } from "../../../../src/core/version/record.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
@@ -19,7 +19,7 @@ const keyOf = (name: string): RecordKey => recordKey(DEFAULT_BUCKET, parseKey(ut
 function received(key: RecordKey, value: string): KvRecord {
   const content = { value: utf8(value), contentType: undefined, contentEncoding: undefined };
   const identity = writeIdentity({ writeId: parseWriteId("w"), content, ttlSeconds: undefined });
-  const [stamp, actor] = [stampOfMs(1), parseActorId("0".repeat(24))];
+  const [stamp, actor] = [timestampOfMs(1), parseActorId("0".repeat(24))];
   const version = { stamp, actor, writeId: identity.writeId, content, expiresAt: undefined };
   const { bytes } = encodeRecord(key, version, recentOf(stamp, identity));
   return recordOf(key, copyBytes(bytes));

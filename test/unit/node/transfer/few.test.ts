@@ -1,7 +1,7 @@
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { describe, expect, test } from "vitest";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
@@ -40,7 +40,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     await cluster.steady();
     await expectAll(cluster, two);
     one.disk = new MemoryDisk();
-    one.toldDocument = firstClusterDocument(parsePeers("n1=n1:1,n2=n2:1"));
+    one.toldDocument = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1"));
     await cluster.run(one.start());
     await cluster.run(two.change(additionOf(one)));
     await cluster.steady();
@@ -81,7 +81,7 @@ describe("a node that lost its disk and is started with the peer list of its fir
     await cluster.time.advance(60_000);
     expect((await cluster.errorOf(one.get("k"))).code).toBe("starting-or-draining");
     one.kill();
-    one.toldDocument = firstClusterDocument(parsePeers("n1=n1:1,n3=n3:1"));
+    one.toldDocument = firstClusterConfig(parsePeers("n1=n1:1,n3=n3:1"));
     await cluster.run(one.start({ acceptDataLoss: true }));
     await cluster.time.advance(60_000);
     expect(valueOf(await cluster.run(one.get("k")))).toBe("v");

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { firstClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -11,7 +11,7 @@ const KEYS = Array.from({ length: 20 }, (_, i) => `key-${i}`);
 
 /** Somebody tries the node out alone and creates buckets, but writes no key. Then it is to be a member of a cluster. */
 async function tryOut(node: VirtualNode, cluster: VirtualCluster): Promise<void> {
-  node.toldDocument = firstClusterDocument(parsePeers(`${node.id}=${node.id}:1`));
+  node.toldDocument = firstClusterConfig(parsePeers(`${node.id}=${node.id}:1`));
   await cluster.run(node.start());
   for (const name of ["a", "b", "c", "d"]) {
     const created = { kind: "put", name: parseBucketName(name), given: {}, expect: "any" } as const;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import type { DocumentChange } from "../../../../src/core/layout/document-change.ts";
+import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
@@ -11,7 +11,7 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const options = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 };
 const KEYS = Array.from({ length: 100 }, (_, i) => `key-${i}`);
 
-const remove = ({ id }: VirtualNode): DocumentChange => ({ kind: "remove-member", id });
+const remove = ({ id }: VirtualNode): ConfigChange => ({ kind: "remove-member", id });
 
 async function filled(nodes = 3): Promise<VirtualCluster> {
   const cluster = await VirtualCluster.open({ nodes, options });
@@ -58,7 +58,7 @@ describe("a node whose peer list names one that is to join later", () => {
     four.disk.pause = (work) => (work === "sync" ? sleep(four.clock, 700) : Promise.resolve());
     await cluster.run(cluster.node(1).change(additionOf(four)));
     await cluster.steady();
-    expect(four.isWhole).toBe(true);
+    expect(four.isInSync).toBe(true);
     expectPlaced(cluster);
   });
 

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import type { ClusterDocument } from "../../../../src/core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 /** The document as it is while N of `default` goes from 3 to 2. */
-function falling({ buckets, layout, ...others }: ClusterDocument): ClusterDocument {
+function falling({ buckets, layout, ...others }: ClusterConfig): ClusterConfig {
   const { members } = layout;
   const bucket = buckets.get(DEFAULT_BUCKET);
   if (bucket === undefined) throw new Error("the bucket 'default' always exists");

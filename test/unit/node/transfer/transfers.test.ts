@@ -1,12 +1,12 @@
 import { describe, expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import { changedDocument } from "../../../../src/core/layout/document-change.ts";
-import type { DocumentChange } from "../../../../src/core/layout/document-change.ts";
-import type { HeartbeatAnswer } from "../../../../src/core/messages/heartbeat.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import type { HeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
 import { Stage } from "../../../../src/node/transfer/stage.ts";
 import { Transfers } from "../../../../src/node/transfer/transfers.ts";
-import { additionOf, documentOf } from "../../../../src/simulation/founders.ts";
+import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -25,7 +25,7 @@ const directoryOf = (id: NodeId): string => id.slice(1).repeat(16);
 class Seen {
   readonly time = new VirtualTime({ drain });
   document = {
-    ...documentOf([N1, N2, N3]),
+    ...clusterConfigOf([N1, N2, N3]),
     voters: new Map([N1, N2, N3].map((id) => [id, directoryOf(id)])),
   };
   readonly up = new Set<NodeId>([N2, N4]);
@@ -50,9 +50,9 @@ class Seen {
     this.stage = new Stage({
       self: N1,
       documents,
-      holdings: { isTransferring: false, resync: { isWholeEverywhere: true } },
+      holdings: { isTransferring: false, resync: { isFullyInSync: true } },
       membership: {
-        answerOf: (peer) => this.#answerOf(peer),
+        responseOf: (peer) => this.#responseOf(peer),
         propagation: { checkInEffect: isSpread },
       },
     });
@@ -74,23 +74,23 @@ class Seen {
       }),
       stage: this.stage,
       telemetry: new RecordingTelemetry(),
-      wakeHoldings: () => {},
+      wakeOwnership: () => {},
     });
     this.transfers.start();
   }
 
-  #answerOf(peer: NodeId): HeartbeatAnswer | undefined {
+  #responseOf(peer: NodeId): HeartbeatResponse | undefined {
     if (!this.up.has(peer)) return undefined;
     const said = {
       documentVersion: this.document.version,
       resynchronising: false,
       transferring: this.busy.has(peer),
     };
-    return said as Partial<HeartbeatAnswer> as HeartbeatAnswer;
+    return said as Partial<HeartbeatResponse> as HeartbeatResponse;
   }
 
-  change(change: DocumentChange): Seen["document"] {
-    this.document = changedDocument(this.document, change) as Seen["document"];
+  change(change: ConfigChange): Seen["document"] {
+    this.document = changedConfig(this.document, change) as Seen["document"];
     return this.document;
   }
 

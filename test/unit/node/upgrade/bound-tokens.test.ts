@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { finaliseChange } from "../../../../src/core/layout/finality.ts";
+import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/node.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
 import { formerNode } from "../../../support/former/former-node.ts";

@@ -2,9 +2,9 @@ import { describe, expect, test } from "vitest";
 import { latin1Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
-import { finaliseChange } from "../../../../src/core/layout/finality.ts";
-import { documentJson } from "../../../../src/core/layout/document-json.ts";
-import { rescue } from "../../../../src/node/resync/rescue.ts";
+import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
+import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
+import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { encodeMeta, decodeMeta } from "../../../../src/node/store/meta.ts";
 import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -93,7 +93,11 @@ describe("while a member runs release 0.1.0", () => {
     for (const node of [cluster.node(1), cluster.node(2)]) {
       const refused = await failureOf(cluster.run(node.change(FINALISE)));
       expect(refused).toMatchObject({ code: "upgrade-incomplete", message: "n3 runs 0.1.0" });
-      expect(Object.keys(documentJson(node.document))).toEqual(["version", "buckets", "removed"]);
+      expect(Object.keys(clusterConfigJson(node.document))).toEqual([
+        "version",
+        "buckets",
+        "removed",
+      ]);
       expect(node.document.version).toBe(1);
     }
   });
@@ -270,7 +274,7 @@ describe("in a final cluster", () => {
     for (const node of cluster.nodes) node.kill();
     const salvaged = new MemoryDisk();
     const [from, to] = [await n2.disk.open(), await salvaged.open()];
-    await rescue({ from, to });
+    await salvageDatabase({ from, to });
     await to.close();
     n2.disk = salvaged;
     await cluster.run(n2.start());

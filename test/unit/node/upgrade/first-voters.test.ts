@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { finaliseChange } from "../../../../src/core/layout/finality.ts";
+import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const FINALISE = finaliseChange(new Uint8Array(8).fill(7));

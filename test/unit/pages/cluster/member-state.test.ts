@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/calls/cluster-status.ts";
 import { memberStateOf } from "../../../../src/pages/console/cluster/members/member-state.ts";
-import type { NodeReport } from "../../../../src/pages/console/node/nodes-answer.ts";
+import type { NodeReport } from "../../../../src/pages/console/node/nodes-response.ts";
 
 type Seen = ClusterStatus["members"][number];
 

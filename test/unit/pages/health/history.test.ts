@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { remember } from "../../../../src/pages/console/health/traffic/history.ts";
 import type { History } from "../../../../src/pages/console/health/traffic/history.ts";
-import type { NodeReport, Traffic } from "../../../../src/pages/console/node/nodes-answer.ts";
+import type { NodeReport, Traffic } from "../../../../src/pages/console/node/nodes-response.ts";
 import { INTERVAL_MS, NOW, trafficOf } from "./traffic.ts";
 
 function told(traffic: Traffic | null): readonly NodeReport[] {

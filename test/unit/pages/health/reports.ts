@@ -1,4 +1,4 @@
-import type { NodeReport } from "../../../../src/pages/console/node/nodes-answer.ts";
+import type { NodeReport } from "../../../../src/pages/console/node/nodes-response.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 
 export function ready(node: string, fields: Parameters<typeof statusOf>[1] = {}): NodeReport {

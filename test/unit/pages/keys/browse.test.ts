@@ -30,7 +30,8 @@ function pagesOf(keys: readonly string[], limit: number): ReadPage & { asked: nu
 
 async function allOf(pages: ReadPage, gathering: Gathering): Promise<Listing> {
   const listing = new Listing(pages, gathering);
-  for (let times = 0; !listing.listed.value.isWhole && times < 1_000; times++) await listing.more();
+  for (let times = 0; !listing.listed.value.isComplete && times < 1_000; times++)
+    await listing.more();
   return listing;
 }
 
@@ -89,7 +90,7 @@ describe("a listing", () => {
     const pages = pagesOf(keys, 1_000);
     const listing = new Listing(pages, having("needle", { in: "" }));
     await listing.more();
-    expect([pages.asked, listing.listed.value.isWhole]).toEqual([10, false]);
+    expect([pages.asked, listing.listed.value.isComplete]).toEqual([10, false]);
   });
 
   test("keeps a bounded number of rows, and says how many were before them", async () => {
@@ -112,7 +113,7 @@ describe("a listing", () => {
     expect(listing.listed.value).toMatchObject({ error: new Error("down"), isBusy: false });
     isDown = false;
     await listing.more();
-    expect(listing.listed.value).toMatchObject({ error: undefined, isWhole: true });
+    expect(listing.listed.value).toMatchObject({ error: undefined, isComplete: true });
     expect(listing.listed.value.rows).toHaveLength(2);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { changeOf } from "../../../../src/pages/console/keys/changes/change.ts";
-import { CHANGES_MAX, Follower } from "../../../../src/pages/console/keys/changes/follower.ts";
-import type { ChangesAnswer } from "../../../../src/pages/console/keys/changes/follower.ts";
+import { CHANGES_MAX, Subscriber } from "../../../../src/pages/console/keys/changes/subscriber.ts";
+import type { ChangesResponse } from "../../../../src/pages/console/keys/changes/subscriber.ts";
 
 const END = new AbortController().signal;
 const written = (key: string, second: number, value = "v") => ({
@@ -12,10 +12,10 @@ const written = (key: string, second: number, value = "v") => ({
 });
 
 /** @returns the follower after these answers, and how it has asked for them */
-async function after(...answers: readonly ChangesAnswer[]) {
+async function after(...answers: readonly ChangesResponse[]) {
   const asked: unknown[] = [];
   const left = [...answers];
-  const follower = new Follower(async (since, values) => {
+  const follower = new Subscriber(async (since, values) => {
     asked.push([since, values]);
     const answer = left.shift();
     if (answer === undefined) throw new Error("nothing more was expected");

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type {
   ExplainedRead,
   KeyExplanation,
-} from "../../../../src/client/answers/key-explanation.ts";
+} from "../../../../src/client/responses/key-explanation.ts";
 import { readLines } from "../../../../src/pages/console/keys/replicas/brackets.ts";
 
 function explained(nodes: readonly string[], reads: KeyExplanation["reads"]) {

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Reading } from "../../../../src/client/answers/reading.ts";
+import type { Reading } from "../../../../src/client/responses/reading.ts";
 import { decodeText } from "../../../../src/pages/console/keys/value/content/charset.ts";
 import { textDraft } from "../../../../src/pages/console/keys/write/draft.ts";
 import {

@@ -2,8 +2,8 @@ import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
 import { dirname, extname, join } from "node:path";
-import { compressed } from "../answer/coding.ts";
-import type { Coding } from "../answer/coding.ts";
+import { compressed } from "../response/coding.ts";
+import type { Coding } from "../response/coding.ts";
 
 /** What a browser loads for the console or the playground. */
 export interface ConsoleFile {

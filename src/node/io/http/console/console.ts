@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import type { Logger } from "../../../../ports/telemetry.ts";
-import { codingFor } from "../answer/coding.ts";
+import { codingFor } from "../response/coding.ts";
 import { readerHas } from "../request/conditions.ts";
 import { splitTarget } from "../request/target.ts";
 import type { Exchange } from "../exchange.ts";
@@ -41,7 +41,7 @@ export class Console {
 
   private constructor(files: Iterable<readonly [path: string, file: ConsoleFile]>) {
     const shown = [...files].map(([path, file]) =>
-      routeTo(path, (exchange) => answerFile(exchange, file)),
+      routeTo(path, (exchange) => respondWithFile(exchange, file)),
     );
     const ways = Object.entries(WAYS).map(([path, way]) =>
       routeTo(path, (exchange) => exchange.answer(308, ["Location", way])),
@@ -76,7 +76,7 @@ function routeTo(path: string, handle: Route["handle"]): Route {
   return { path, methods: ["GET", "HEAD"], handle, isOpen: true };
 }
 
-async function answerFile(exchange: Exchange, file: ConsoleFile): Promise<void> {
+async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<void> {
   const { request } = exchange;
   const headers = Object.entries({
     // One for all codings, so it promises no equal bytes.
@@ -91,6 +91,6 @@ async function answerFile(exchange: Exchange, file: ConsoleFile): Promise<void> 
   if (coding !== undefined) headers.push("Content-Encoding", coding);
   exchange.forBrowsers = FOR_PAGES;
   // Every answer sends the same bytes, which are in memory anyway.
-  exchange.answerWithoutRoom();
+  exchange.respondOverBudget();
   exchange.answer(200, headers, body);
 }

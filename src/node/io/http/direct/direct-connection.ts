@@ -1,10 +1,10 @@
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import { concatBytes } from "../../../../core/encoding/bytes.ts";
-import { AnswerHeads } from "./answer-heads.ts";
-import { WholeAnswer } from "./whole-answer.ts";
-import { RequestReader } from "./whole-request.ts";
-import type { WholeRequest } from "./whole-request.ts";
+import { ResponseHeads } from "./response-heads.ts";
+import { BufferedResponse } from "./buffered-response.ts";
+import { RequestReader } from "./buffered-request.ts";
+import type { BufferedRequest } from "./buffered-request.ts";
 
 interface DirectOptions {
   readonly clientHeadersTimeoutMs: number;
@@ -15,11 +15,11 @@ interface DirectOptions {
 
 interface DirectModules {
   readonly server: Server;
-  readonly serve: (request: WholeRequest, answer: WholeAnswer) => void;
+  readonly serve: (request: BufferedRequest, answer: BufferedResponse) => void;
 }
 
 interface ConnectionModules extends DirectModules {
-  readonly heads: AnswerHeads;
+  readonly heads: ResponseHeads;
   readonly socket: Socket;
   readonly toNodeHttp: (socket: Socket) => void;
 }
@@ -46,7 +46,7 @@ export function readDirectly(opts: DirectOptions, { server, serve }: DirectModul
   if (listener === undefined) throw new Error("node:http takes connections by an event");
   server.removeAllListeners("connection");
   const toNodeHttp = (socket: Socket): void => void listener.call(server, socket);
-  const heads = new AnswerHeads();
+  const heads = new ResponseHeads();
   server.on("connection", (socket) => {
     new DirectConnection(opts, { heads, server, serve, socket, toNodeHttp }).open();
   });
@@ -56,7 +56,7 @@ class DirectConnection {
   readonly #opts: DirectOptions;
   readonly #modules: ConnectionModules;
   readonly #reader: RequestReader;
-  readonly #answers: ConstructorParameters<typeof WholeAnswer>[0];
+  readonly #answers: ConstructorParameters<typeof BufferedResponse>[0];
   readonly #listeners = {
     data: (bytes: Uint8Array): void => this.#take(bytes),
     end: (): void => this.#end(),
@@ -123,7 +123,7 @@ class DirectConnection {
     this.#isBusy = true;
     this.#hasAsked = true;
     this.#moved();
-    serve(request, new WholeAnswer(this.#answers));
+    serve(request, new BufferedResponse(this.#answers));
   }
 
   /**

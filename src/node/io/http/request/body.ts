@@ -4,7 +4,7 @@ import type { Outcome } from "../../../../core/errors.ts";
 import { UNCOUNTED_BYTES_MAX } from "./client-bytes.ts";
 import type { Exchange } from "../exchange.ts";
 
-interface BodyBounds {
+interface BodyLimits {
   readonly bytesMax: number;
   readonly tooLarge?: () => KvError;
   /** The outcome that is reported when the body is refused for lack of memory. */
@@ -18,7 +18,7 @@ interface BodyBounds {
  * @throws KvError `value-too-large`, or the error of `tooLarge`, as soon as the body is certain to
  * be too large; `overloaded`. The rest of the body is not read then.
  */
-export async function readBody(exchange: Exchange, bounds: BodyBounds): Promise<Uint8Array> {
+export async function readBody(exchange: Exchange, bounds: BodyLimits): Promise<Uint8Array> {
   const { bytesMax } = bounds;
   const tooLarge =
     bounds.tooLarge ??
@@ -28,9 +28,9 @@ export async function readBody(exchange: Exchange, bounds: BodyBounds): Promise<
   if (announced > bytesMax) throw tooLarge();
   if (announced > UNCOUNTED_BYTES_MAX) {
     const { refused = "not-applied", timeoutMs } = bounds;
-    await exchange.enterRoom({ bytes: announced, timeoutMs, refused });
+    await exchange.acquireBudget({ bytes: announced, timeoutMs, refused });
   }
-  exchange.askForBody();
+  exchange.requestBody();
   // A body that came in one piece with the head is there after one turn of the promise queue. Taking
   // it then makes a PUT a tenth cheaper than listening for it.
   await Promise.resolve();
@@ -48,7 +48,7 @@ function collect(
     bytesMax,
     tooLarge,
     refused = "not-applied",
-  }: Required<Pick<BodyBounds, "tooLarge">> & BodyBounds,
+  }: Required<Pick<BodyLimits, "tooLarge">> & BodyLimits,
 ): Promise<Uint8Array> {
   const request = exchange.incoming;
   return new Promise((resolve, reject) => {

@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { KvError } from "../../../../core/errors.ts";
 import type { Outcome } from "../../../../core/errors.ts";
-import { Room } from "../../../../core/bounds/room.ts";
+import { ByteBudget } from "../../../../core/limits/byte-budget.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
 
 /**
@@ -34,7 +34,7 @@ interface LargeBody {
 export class ClientBytes {
   readonly #max: number;
   readonly #patienceMsMax: number;
-  readonly #bodies: Room;
+  readonly #bodies: ByteBudget;
   readonly #telemetry: Telemetry;
   #held = 0;
   /** Bytes of answers, by the connection on which they wait. */
@@ -49,7 +49,7 @@ export class ClientBytes {
   ) {
     this.#max = clientBytesMax;
     this.#patienceMsMax = requestTimeoutMaxMs;
-    this.#bodies = new Room(clientBytesMax * BODIES_SHARE);
+    this.#bodies = new ByteBudget(clientBytesMax * BODIES_SHARE);
     this.#telemetry = telemetry;
   }
 
@@ -125,12 +125,12 @@ export class ClientBytes {
     this.#held -= bytes;
   }
 
-  holdAnswer(connection: Duplex, bytes: number): void {
+  holdResponse(connection: Duplex, bytes: number): void {
     this.#held += bytes;
     this.#answers.set(connection, (this.#answers.get(connection) ?? 0) + bytes);
   }
 
-  releaseAnswer(connection: Duplex, bytes: number): void {
+  releaseResponse(connection: Duplex, bytes: number): void {
     const waiting = this.#answers.get(connection);
     if (waiting === undefined) return;
     this.#held -= bytes;

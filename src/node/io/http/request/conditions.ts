@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { KvError } from "../../../../core/errors.ts";
 import type { Condition } from "../../../../core/version/strong/condition.ts";
-import { parseHttpDate } from "../answer/http-dates.ts";
+import { parseHttpDate } from "../response/http-dates.ts";
 import type { RequestHead } from "./request-head.ts";
 
 /** As much as proxies let pass in one header. In a batch, where there is no header, the same bound holds. */

@@ -3,7 +3,7 @@ import { KvError } from "../../../../core/errors.ts";
 import { FOR_BROWSERS } from "../exchange.ts";
 import type { Exchange } from "../exchange.ts";
 import { closeLingering } from "../lingering-close.ts";
-import { PROBLEM_TYPE, problemBody } from "../answer/problem.ts";
+import { PROBLEM_TYPE, problemBody } from "../response/problem.ts";
 
 interface Unread {
   readonly socket: Socket;

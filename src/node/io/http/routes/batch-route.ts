@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../../../../core/bounds/batch-bounds.ts";
+import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../../../../core/limits/batch-limits.ts";
 import { utf8Text } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { inDoubt } from "../../../../core/in-doubt.ts";
@@ -18,13 +18,13 @@ import { parseBatchItem } from "./batch-items.ts";
 import { readBody } from "../request/body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
-import { keyNotFound } from "../answer/key-not-found.ts";
+import { keyNotFound } from "../response/key-not-found.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { attemptOf, checkKvHeaders, parseQuery } from "../request/parameters.ts";
-import { problemJson } from "../answer/problem.ts";
-import { listBody } from "../answer/list-body.ts";
-import { isConflict } from "../answer/sibling-answers.ts";
-import { valueJson } from "../answer/value-json.ts";
+import { problemJson } from "../response/problem.ts";
+import { listBody } from "../response/list-body.ts";
+import { isConflict } from "../response/sibling-responses.ts";
+import { valueJson } from "../response/value-json.ts";
 import { splitTarget } from "../request/target.ts";
 
 /** A put with every field that there is has 33 parts of JSON. */
@@ -47,7 +47,7 @@ export async function handleBatch(
   const { query } = splitTarget(request.url ?? "");
   const { timeoutMs } = parseQuery(query, "batch");
   const attempt = attemptOf(request);
-  exchange.checkRoom();
+  exchange.checkCapacity();
   const body = await readBody(exchange, {
     bytesMax: BATCH_BYTES_MAX,
     timeoutMs,

@@ -3,51 +3,48 @@ import { bucketNotFound } from "../../../../core/buckets/bucket.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { parseBucketName } from "../../../../core/ids.ts";
 import type { BucketName } from "../../../../core/ids.ts";
-import type { ClusterDocument } from "../../../../core/layout/cluster-document.ts";
-import { propertiesJson } from "../../../../core/layout/document-json.ts";
+import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
+import { propertiesJson } from "../../../../core/layout/config-json.ts";
 import { checkAllowed, mayUse } from "../../../../core/access/users.ts";
 import type { User } from "../../../../core/access/users.ts";
 import { checkConditionals } from "../request/conditions.ts";
-import { changeDocument, parseDocumentRequest, readJson } from "./document-request.ts";
-import type { DocumentRouteModules } from "./document-request.ts";
+import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
+import type { ConfigRouteModules } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { answerJson } from "./node-routes.ts";
+import { respondJson } from "./node-routes.ts";
 
 const ONE = "/v1/buckets/";
 
 /** `GET /v1/buckets` */
 export async function handleBuckets(
   exchange: Exchange,
-  { operations, view }: DocumentRouteModules,
+  { operations, view }: ConfigRouteModules,
 ): Promise<void> {
-  const { timeoutMs } = parseDocumentRequest(exchange);
+  const { timeoutMs } = parseConfigRequest(exchange);
   await operations.caughtUp("not-applied", timeoutMs);
-  answerJson(exchange, allJson(view.document, exchange.user));
+  respondJson(exchange, allJson(view.document, exchange.user));
 }
 
 /** `GET | PUT | DELETE /v1/buckets/{bucket}` */
-export async function handleBucket(
-  exchange: Exchange,
-  modules: DocumentRouteModules,
-): Promise<void> {
+export async function handleBucket(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
   const { method } = exchange.request;
-  const { path, timeoutMs } = parseDocumentRequest(exchange);
+  const { path, timeoutMs } = parseConfigRequest(exchange);
   const name = parseBucketName(path.slice(ONE.length));
   if (method === "DELETE") {
     checkConditionals(exchange.request, "write");
-    await changeDocument(exchange, modules, { asked: { kind: "remove", name }, timeoutMs });
+    await changeConfig(exchange, modules, { asked: { kind: "remove", name }, timeoutMs });
     return exchange.answer(204, []);
   }
   if (method === "PUT") {
     const expect = expectOf(exchange);
     const given = parseProperties(await readJson(exchange, "bucket-property-invalid"));
     const asked = { kind: "put", name, given, expect } as const;
-    const changed = await changeDocument(exchange, modules, { asked, timeoutMs });
-    return answerJson(exchange, oneJson(changed, name));
+    const changed = await changeConfig(exchange, modules, { asked, timeoutMs });
+    return respondJson(exchange, oneJson(changed, name));
   }
   checkAllowed(exchange.user, "reader", name);
   await modules.operations.caughtUp("not-applied", timeoutMs);
-  answerJson(exchange, oneJson(modules.view.document, name));
+  respondJson(exchange, oneJson(modules.view.document, name));
 }
 
 /** `If-None-Match: *` creates, `If-Match: *` changes what exists; without them it may do either. */
@@ -61,7 +58,7 @@ function expectOf({ request }: Exchange): "any" | "absent" | "present" {
   return absent === undefined ? "any" : "absent";
 }
 
-function allJson(document: ClusterDocument, user: User): unknown {
+function allJson(document: ClusterConfig, user: User): unknown {
   const { version, buckets, removed } = document;
   const shown = (names: Iterable<BucketName>) =>
     [...names].filter((name) => mayUse(user, name)).toSorted();
@@ -72,11 +69,11 @@ function allJson(document: ClusterDocument, user: User): unknown {
   };
 }
 
-function oneJson(document: ClusterDocument, name: BucketName): unknown {
+function oneJson(document: ClusterConfig, name: BucketName): unknown {
   return { documentVersion: document.version, ...bucketJson(document, name) };
 }
 
-function bucketJson({ buckets }: ClusterDocument, name: BucketName): object {
+function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {
   const properties = buckets.get(name);
   if (properties === undefined) throw bucketNotFound(name);
   return { name, ...propertiesJson(properties) };

@@ -2,8 +2,8 @@ import { EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
 import { checkAllowed } from "../../../../core/access/users.ts";
 import { LIST_LIMIT_MAX } from "../../../../ports/operations.ts";
 import type { ChangesRequest } from "../../../../ports/operations.ts";
-import { changeJson } from "../answer/change-json.ts";
-import { listBody } from "../answer/list-body.ts";
+import { changeJson } from "../response/change-json.ts";
+import { listBody } from "../response/list-body.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
@@ -37,7 +37,7 @@ export async function handleChanges(
   if (isStream) return streamChanges(exchange, about, modules);
   const { operations, requestTimeoutMaxMs } = modules;
   // Otherwise all values would be read in vain.
-  if (withValues) exchange.checkRoom();
+  if (withValues) exchange.checkCapacity();
   const times = asked.wait
     ? waiting(Math.min(asked.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
     : { waitMs: 0, timeoutMs: asked.timeoutMs };

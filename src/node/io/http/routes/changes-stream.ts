@@ -1,11 +1,11 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { checkAllowed } from "../../../../core/access/users.ts";
-import { ToldLately } from "../../../../core/bounds/told-lately.ts";
+import { RecentlyDelivered } from "../../../../core/limits/recently-delivered.ts";
 import { latin1Text } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
 import type { ChangesRequest, ChangesResult, Operations } from "../../../../ports/operations.ts";
-import { changeJson } from "../answer/change-json.ts";
-import { problemJson } from "../answer/problem.ts";
+import { changeJson } from "../response/change-json.ts";
+import { problemJson } from "../response/problem.ts";
 import type { Exchange } from "../exchange.ts";
 import type { KnownUsers } from "../known-users.ts";
 
@@ -92,7 +92,7 @@ async function nextPage(
   const begun = performance.now();
   for (;;) {
     try {
-      if (asked.withValues) exchange.checkRoom();
+      if (asked.withValues) exchange.checkCapacity();
       const page = await operations.changes({ ...asked, timeoutMs: undefined });
       // Whoever has lost the right meanwhile hears nothing of it.
       if (users !== undefined) checkAllowed(users.userOf(request), "reader", asked.bucket);
@@ -108,7 +108,7 @@ async function nextPage(
 /** The events of one stream. */
 class ChangeEvents {
   readonly #withValues: boolean;
-  readonly #told = new ToldLately();
+  readonly #told = new RecentlyDelivered();
   /** Pages without news since the client was last told that it has everything; undefined: it never was. */
   #quietPages: number | undefined;
 

@@ -7,7 +7,7 @@ import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
-import { readJson } from "./document-request.ts";
+import { readJson } from "./config-request.ts";
 
 const PATH = "/v1/dev/";
 

@@ -2,8 +2,8 @@ import { addressText } from "../../../../core/address.ts";
 import type { ReadForecast } from "../../../../core/explain/read-forecast.ts";
 import type { ReplicaFacts } from "../../../../core/explain/explanation.ts";
 import type { RecordFacts, VersionFacts } from "../../../../core/explain/record-facts.ts";
-import { msOfStamp, STAMPS_PER_MS } from "../../../../core/hlc.ts";
-import type { Stamp } from "../../../../core/hlc.ts";
+import { msOfTimestamp, TIMESTAMPS_PER_MS } from "../../../../core/hlc.ts";
+import type { HlcTimestamp } from "../../../../core/hlc.ts";
 import { epochHashText } from "../../../../core/layout/layout.ts";
 import type { Member } from "../../../../core/layout/layout.ts";
 import { checkAllowed } from "../../../../core/access/users.ts";
@@ -11,7 +11,7 @@ import { dotText } from "../../../../core/version/dot.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { ExplainResult, Operations, Placement } from "../../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
-import { answerJson } from "./node-routes.ts";
+import { respondJson } from "./node-routes.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import type { KeyTarget } from "../request/target.ts";
@@ -21,7 +21,7 @@ interface ExplainModules {
   readonly view: NodeView;
 }
 
-export function asksToExplain({ query }: KeyTarget): boolean {
+export function isExplainRequest({ query }: KeyTarget): boolean {
   return (
     // Every read passes here, and few have a query.
     query !== "" &&
@@ -40,7 +40,7 @@ export async function explainKey(
   checkConditionals(exchange.request, "read");
   const { explain, timeoutMs } = parseQuery(query, "explain");
   const placement = placementJson(operations.locate(bucket, key), view);
-  if (explain === "placement") return answerJson(exchange, placement);
+  if (explain === "placement") return respondJson(exchange, placement);
   const { requestId, traceparent } = exchange;
   exchange.timing.begin("quorum");
   const explained = await operations.explain({
@@ -50,7 +50,7 @@ export async function explainKey(
     key,
     timeoutMs,
   });
-  answerJson(exchange, { ...placement, ...explanationJson(explained) });
+  respondJson(exchange, { ...placement, ...explanationJson(explained) });
 }
 
 function placementJson(
@@ -121,7 +121,7 @@ function versionJson(version: VersionFacts) {
     actor,
     stamp,
     time: timeOf(stamp),
-    counter: stamp % STAMPS_PER_MS,
+    counter: stamp % TIMESTAMPS_PER_MS,
     writeId,
     tombstone: content === undefined,
     valueBytes: content?.bytes ?? null,
@@ -142,6 +142,6 @@ function readJson({ r, results }: ReadForecast) {
   };
 }
 
-function timeOf(stamp: Stamp): string {
-  return new Date(msOfStamp(stamp)).toISOString();
+function timeOf(stamp: HlcTimestamp): string {
+  return new Date(msOfTimestamp(stamp)).toISOString();
 }

@@ -1,5 +1,5 @@
 import { KvError } from "../../../../core/errors.ts";
-import { msOfStamp } from "../../../../core/hlc.ts";
+import { msOfTimestamp } from "../../../../core/hlc.ts";
 import { checkAllowed } from "../../../../core/access/users.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
@@ -13,9 +13,9 @@ import { readBody } from "../request/body.ts";
 import { checkConditionals, conditionOf, readerHas, namesVersion } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
-import { asksToExplain, explainKey } from "./explain-route.ts";
-import type { HttpDates } from "../answer/http-dates.ts";
-import { keyNotFound } from "../answer/key-not-found.ts";
+import { isExplainRequest, explainKey } from "./explain-route.ts";
+import type { HttpDates } from "../response/http-dates.ts";
+import { keyNotFound } from "../response/key-not-found.ts";
 import {
   attemptOf,
   checkKvHeaders,
@@ -26,14 +26,14 @@ import {
   sessionOf,
   writeIdOf,
 } from "../request/parameters.ts";
-import { quorumText } from "../answer/quorum-text.ts";
+import { quorumText } from "../response/quorum-text.ts";
 import {
   isConflict,
   siblingOf,
   siblingsBody,
   siblingsEtag,
   siblingsType,
-} from "../answer/sibling-answers.ts";
+} from "../response/sibling-responses.ts";
 import { parseKeyTarget } from "../request/target.ts";
 import type { KeyTarget } from "../request/target.ts";
 import type { RequestHead } from "../request/request-head.ts";
@@ -67,7 +67,7 @@ async function getKey(
   target: KeyTarget,
   modules: KeyRouteModules,
 ): Promise<void> {
-  if (asksToExplain(target)) return explainKey(exchange, target, modules);
+  if (isExplainRequest(target)) return explainKey(exchange, target, modules);
   const { request } = exchange;
   const { bucket, key, query } = target;
   const { operations, view, dates } = modules;
@@ -94,10 +94,10 @@ async function getKey(
     const version = siblingOf(result, dot);
     const { session, quorum } = result;
     const shown = { version, expired: false, context: undefined, session, quorum };
-    return answerVersion(exchange, shown, dates);
+    return respondWithVersion(exchange, shown, dates);
   }
-  if (isConflict(result)) return answerSiblings(exchange, result);
-  answerVersion(exchange, result, dates);
+  if (isConflict(result)) return respondWithSiblings(exchange, result);
+  respondWithVersion(exchange, result, dates);
 }
 
 /** Whether the answer differs from what the client already has. To a client that names no version, any value is news. */
@@ -106,11 +106,11 @@ function isNews(request: RequestHead, found: ReadResult): boolean {
   const { version, expired } = found;
   if (isConflict(found)) return hasNone || !readerHas(request, siblingsEtag(found));
   if (version?.content === undefined || expired) return !hasNone;
-  return hasNone || !readerHas(request, etagOf(version), msOfStamp(version.stamp));
+  return hasNone || !readerHas(request, etagOf(version), msOfTimestamp(version.stamp));
 }
 
 /** Answers with all siblings. The client merges them and writes the result with their context. */
-function answerSiblings(exchange: Exchange, result: ReadResult): void {
+function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
   const { request } = exchange;
   const etag = siblingsEtag(result);
   const headers = ["ETag", etag, ...REVALIDATED, ...tokenHeaders(result)];
@@ -122,7 +122,7 @@ function answerSiblings(exchange: Exchange, result: ReadResult): void {
   exchange.answer(status, headers, siblingsBody(result));
 }
 
-function answerVersion(
+function respondWithVersion(
   exchange: Exchange,
   result: Pick<ReadResult, "version" | "expired" | "context" | "session" | "quorum">,
   dates: HttpDates,
@@ -134,7 +134,7 @@ function answerVersion(
   const headers = ["ETag", etag, "KV-Write-Id", version.writeId, "KV-Quorum", quorumText(quorum)];
   headers.push(...REVALIDATED, ...tokenHeaders(result));
   const { content, stamp, expiresAt } = version;
-  const modifiedMs = msOfStamp(stamp);
+  const modifiedMs = msOfTimestamp(stamp);
   if (readerHas(request, etag, modifiedMs)) return exchange.answer(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
   headers.push("Last-Modified", dates.modified(modifiedMs));
@@ -164,7 +164,7 @@ async function putKey(
     const content = { value, contentType, contentEncoding };
     return { content, timeoutMs: exchange.leftOf(bounds.timeoutMs) };
   });
-  answerWritten(exchange, written);
+  respondWritten(exchange, written);
 }
 
 async function deleteKey(
@@ -174,7 +174,7 @@ async function deleteKey(
 ): Promise<void> {
   const asked = askedOf(exchange, target, "delete");
   exchange.timing.begin("quorum");
-  answerWritten(exchange, await operations.write(asked));
+  respondWritten(exchange, await operations.write(asked));
 }
 
 /** All that a delete asks for, and a put beside its value. */
@@ -203,7 +203,7 @@ function askedOf(
   };
 }
 
-function answerWritten(exchange: Exchange, result: WriteResult): void {
+function respondWritten(exchange: Exchange, result: WriteResult): void {
   const { version, quorum } = result;
   exchange.answer(204, [
     "ETag",

@@ -8,10 +8,10 @@ import type { Operations, ReadResult } from "../../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery, sessionOf } from "../request/parameters.ts";
-import { keyJson } from "../answer/key-json.ts";
-import { listBody } from "../answer/list-body.ts";
-import { quorumText } from "../answer/quorum-text.ts";
-import { valueJson } from "../answer/value-json.ts";
+import { keyJson } from "../response/key-json.ts";
+import { listBody } from "../response/list-body.ts";
+import { quorumText } from "../response/quorum-text.ts";
+import { valueJson } from "../response/value-json.ts";
 import { parseListTarget } from "../request/target.ts";
 
 interface ListRouteModules {
@@ -32,7 +32,7 @@ export async function handleList(
   const { limit = LIST_LIMIT_MAX, values: withValues, r, timeoutMs } = asked;
   if (from !== undefined) checkFrom(from, prefix, cursor);
   // Otherwise all values would be read in vain.
-  if (withValues) exchange.checkRoom();
+  if (withValues) exchange.checkCapacity();
   const page = await operations.list({
     requestId,
     traceparent,

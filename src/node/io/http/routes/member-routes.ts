@@ -1,19 +1,19 @@
 import { KvError } from "../../../../core/errors.ts";
 import { parseNodeId } from "../../../../core/ids.ts";
 import type { NodeId } from "../../../../core/ids.ts";
-import type { ClusterDocument } from "../../../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import type { Layout, Member } from "../../../../core/layout/layout.ts";
-import type { DocumentChange } from "../../../../core/layout/document-change.ts";
+import type { ConfigChange } from "../../../../core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../core/layout/plan.ts";
 import { parseMember } from "../../../../core/layout/member-change.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import type { Parameters } from "../request/parameters.ts";
 import { sound } from "../request/plan-request.ts";
-import { changeDocument, parseDocumentRequest, readJson } from "./document-request.ts";
-import type { DocumentRouteModules } from "./document-request.ts";
+import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
+import type { ConfigRouteModules } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { memberFacts } from "../answer/cluster-json.ts";
-import { answerJson } from "./node-routes.ts";
+import { memberFacts } from "../response/cluster-json.ts";
+import { respondJson } from "./node-routes.ts";
 
 const ONE = "/v1/members/";
 const INVALID = "request-invalid";
@@ -22,20 +22,17 @@ const FIELDS: ReadonlySet<string> = new Set(["address", "zone", "weight"]);
 /** `GET /v1/members` */
 export async function handleMembers(
   exchange: Exchange,
-  { operations, view }: DocumentRouteModules,
+  { operations, view }: ConfigRouteModules,
 ): Promise<void> {
-  const { timeoutMs } = parseDocumentRequest(exchange);
+  const { timeoutMs } = parseConfigRequest(exchange);
   await operations.caughtUp("not-applied", timeoutMs);
-  answerJson(exchange, membersJson(view.document));
+  respondJson(exchange, membersJson(view.document));
 }
 
 /** `PUT | DELETE /v1/members/{id}`: answers once the change has begun; it then goes on by itself. */
-export async function handleMember(
-  exchange: Exchange,
-  modules: DocumentRouteModules,
-): Promise<void> {
+export async function handleMember(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
   const isRemoval = exchange.request.method === "DELETE";
-  const about = parseDocumentRequest(exchange, isRemoval ? "removal" : "document");
+  const about = parseConfigRequest(exchange, isRemoval ? "removal" : "document");
   const { path, timeoutMs } = about;
   checkConditionals(exchange.request, "write");
   const id = path.slice(ONE.length);
@@ -45,13 +42,13 @@ export async function handleMember(
         about,
       )
     : ({ kind: "add-member", member: memberOf(id, await readJson(exchange, INVALID)) } as const);
-  answerJson(exchange, membersJson(await changeDocument(exchange, modules, { asked, timeoutMs })));
+  respondJson(exchange, membersJson(await changeConfig(exchange, modules, { asked, timeoutMs })));
 }
 
 function removalOf(
   id: NodeId,
   { acceptDataLoss, dead }: Pick<Parameters, "acceptDataLoss" | "dead">,
-): DocumentChange {
+): ConfigChange {
   if (dead) return { ...NO_PLAN, dead: [id], acceptsLoss: acceptDataLoss };
   if (!acceptDataLoss) return { kind: "remove-member", id };
   throw new KvError(INVALID, "acceptDataLoss is for a member that is dead=true");
@@ -69,7 +66,7 @@ function memberOf(id: string, body: unknown): Member {
   );
 }
 
-function membersJson({ layout, version }: ClusterDocument): unknown {
+function membersJson({ layout, version }: ClusterConfig): unknown {
   const { epoch, members, transfer } = layout;
   return {
     documentVersion: version,

@@ -2,8 +2,8 @@ import { ERROR_DOCS } from "../../../../core/error-docs.ts";
 import { ERRORS, isErrorCode, KvError } from "../../../../core/errors.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { SystemTelemetry } from "../../telemetry.ts";
-import { bucketsJson, clusterJson } from "../answer/cluster-json.ts";
-import { objectionTo } from "../answer/node-report.ts";
+import { bucketsJson, clusterJson } from "../response/cluster-json.ts";
+import { notReadyReason } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
@@ -18,10 +18,10 @@ export interface NodeRouteModules {
 /** The process runs and its event loop turns. */
 export function livez(exchange: Exchange): void {
   checkPlain(exchange);
-  answerJson(exchange, { state: "live" });
+  respondJson(exchange, { state: "live" });
 }
 
-export function answerJson(exchange: Exchange, body: unknown): void {
+export function respondJson(exchange: Exchange, body: unknown): void {
   exchange.answer(
     200,
     ["Content-Type", "application/json", "Cache-Control", "no-store"],
@@ -31,22 +31,22 @@ export function answerJson(exchange: Exchange, body: unknown): void {
 
 export function readyz(exchange: Exchange, { view }: NodeRouteModules): void {
   checkPlain(exchange);
-  const objection = objectionTo(view);
+  const objection = notReadyReason(view);
   if (objection !== undefined) throw objection;
-  answerJson(exchange, { state: view.state });
+  respondJson(exchange, { state: view.state });
 }
 
 export async function metrics(exchange: Exchange, { telemetry }: NodeRouteModules): Promise<void> {
   checkPlain(exchange);
-  exchange.answerWithoutRoom();
+  exchange.respondOverBudget();
   const { body, contentType } = await telemetry.scrape();
   exchange.answer(200, ["Content-Type", contentType], body);
 }
 
 export function showCluster(exchange: Exchange, { view }: NodeRouteModules): void {
   checkPlain(exchange);
-  exchange.answerWithoutRoom();
-  answerJson(exchange, { ...clusterJson(view), ...bucketsJson(view.document, exchange.user) });
+  exchange.respondOverBudget();
+  respondJson(exchange, { ...clusterJson(view), ...bucketsJson(view.document, exchange.user) });
 }
 
 /** What a code means and what to do: the `type` of each problem document leads here. */
@@ -59,7 +59,7 @@ export function showError(exchange: Exchange): void {
   }
   const { status = null, outcome, retry } = ERRORS[code];
   const { title, doc } = ERROR_DOCS[code];
-  answerJson(exchange, { code, title, status, outcome, retry, doc });
+  respondJson(exchange, { code, title, status, outcome, retry, doc });
 }
 
 /** Refuses any parameter, because these routes take none and none is ignored. */

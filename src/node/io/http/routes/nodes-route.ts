@@ -2,9 +2,9 @@ import { utf8 } from "../../../../core/encoding/bytes.ts";
 import type { DevNodes } from "../../../../ports/dev-nodes.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { TrafficLog } from "../../traffic/traffic-log.ts";
-import { bucketsJson } from "../answer/cluster-json.ts";
-import { codingFor, compressed } from "../answer/coding.ts";
-import { heardReport, nodeReport } from "../answer/node-report.ts";
+import { bucketsJson } from "../response/cluster-json.ts";
+import { codingFor, compressed } from "../response/coding.ts";
+import { heardReport, nodeReport } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkPlain } from "./node-routes.ts";
 
@@ -20,7 +20,7 @@ export async function showNodes(
   { dev, traffic, view }: NodesRouteModules,
 ): Promise<void> {
   checkPlain(exchange);
-  exchange.answerWithoutRoom();
+  exchange.respondOverBudget();
   const heard = await view.reports();
   const own = nodeReport(view, traffic.recent);
   // The others' would be the same, and there may be thousands.

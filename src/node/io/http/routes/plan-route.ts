@@ -1,49 +1,49 @@
 import { checkAllowed } from "../../../../core/access/users.ts";
-import type { ClusterDocument } from "../../../../core/layout/cluster-document.ts";
-import { changedDocument } from "../../../../core/layout/document-change.ts";
-import { holdingsOf } from "../../../../core/plans/holdings.ts";
-import { wantedBy } from "../../../../core/plans/wanted.ts";
+import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
+import { changedConfig } from "../../../../core/layout/config-change.ts";
+import { ownershipOf } from "../../../../core/plans/ownership.ts";
+import { requestedBy } from "../../../../core/plans/requested-changes.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { parsePlanRequest } from "../request/plan-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { changeDocument, checkDead, parseDocumentRequest, readJson } from "./document-request.ts";
-import type { DocumentRouteModules } from "./document-request.ts";
-import { memberFacts } from "../answer/cluster-json.ts";
-import { answerJson } from "./node-routes.ts";
+import { changeConfig, checkDead, parseConfigRequest, readJson } from "./config-request.ts";
+import type { ConfigRouteModules } from "./config-request.ts";
+import { memberFacts } from "../response/cluster-json.ts";
+import { respondJson } from "./node-routes.ts";
 
 /** `GET | POST | DELETE /v1/plan`: answers once the change has begun; it then goes on by itself. */
-export async function handlePlan(exchange: Exchange, modules: DocumentRouteModules): Promise<void> {
+export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
   const { method } = exchange.request;
   checkAllowed(exchange.user, "operator");
-  const { timeoutMs } = parseDocumentRequest(exchange);
+  const { timeoutMs } = parseConfigRequest(exchange);
   if (method === "DELETE" || method === "POST") checkConditionals(exchange.request, "write");
   if (method === "DELETE") {
     const asked = { kind: "take-back" } as const;
-    return answerJson(
+    return respondJson(
       exchange,
-      planJson(await changeDocument(exchange, modules, { asked, timeoutMs })),
+      planJson(await changeConfig(exchange, modules, { asked, timeoutMs })),
     );
   }
   if (method === "POST") {
     const { change: asked, isDry } = parsePlanRequest(await readJson(exchange, "request-invalid"));
     if (!isDry) {
-      return answerJson(
+      return respondJson(
         exchange,
-        planJson(await changeDocument(exchange, modules, { asked, timeoutMs })),
+        planJson(await changeConfig(exchange, modules, { asked, timeoutMs })),
       );
     }
     await modules.operations.caughtUp("not-applied", timeoutMs);
     checkDead(asked, modules.view);
-    return answerJson(exchange, planJson(changedDocument(modules.view.document, asked)));
+    return respondJson(exchange, planJson(changedConfig(modules.view.document, asked)));
   }
   await modules.operations.caughtUp("not-applied", timeoutMs);
-  answerJson(exchange, planJson(modules.view.document));
+  respondJson(exchange, planJson(modules.view.document));
 }
 
 /** What is under way in the document. */
-function planJson(document: ClusterDocument): unknown {
+function planJson(document: ClusterConfig): unknown {
   const { layout, version } = document;
-  const wanted = wantedBy(document);
+  const wanted = requestedBy(document);
   return {
     documentVersion: version,
     epoch: layout.epoch.number,
@@ -59,7 +59,7 @@ function planJson(document: ClusterDocument): unknown {
             sizes: Object.fromEntries(wanted.sizes),
             from: layout.fullMembers.map(memberFacts),
             to: layout.transfer?.to.map(memberFacts),
-            holdings: holdingsOf(document),
+            holdings: ownershipOf(document),
           },
   };
 }

@@ -4,7 +4,7 @@ import { handleChanges } from "./changes-route.ts";
 import type { ChangesRouteModules } from "./changes-route.ts";
 import { handleDev } from "./dev-route.ts";
 import type { DevRouteModules } from "./dev-route.ts";
-import type { DocumentRouteModules } from "./document-request.ts";
+import type { ConfigRouteModules } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
 import { handleKey } from "./key-routes.ts";
 import type { KeyRouteModules } from "./key-routes.ts";
@@ -20,7 +20,7 @@ import { handleUpgrade } from "./upgrade-route.ts";
 
 export type RouteModules = ChangesRouteModules &
   DevRouteModules &
-  DocumentRouteModules &
+  ConfigRouteModules &
   KeyRouteModules &
   NodeRouteModules &
   NodesRouteModules;

@@ -1,24 +1,28 @@
 import { randomBytes } from "node:crypto";
 import { KvError } from "../../../../core/errors.ts";
 import { IDENTITY_BYTES } from "../../../../core/ids.ts";
-import { finaliseChange, FIRST_FINAL_RELEASE, isFinal } from "../../../../core/layout/finality.ts";
+import {
+  finaliseChange,
+  FIRST_FINAL_RELEASE,
+  isFinal,
+} from "../../../../core/layout/finalisation.ts";
 import { isEarlier, isRelease } from "../../../../core/releases/release.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import { checkConditionals } from "../request/conditions.ts";
-import { changeDocument, parseDocumentRequest } from "./document-request.ts";
-import type { DocumentRouteModules } from "./document-request.ts";
+import { changeConfig, parseConfigRequest } from "./config-request.ts";
+import type { ConfigRouteModules } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { upgradeJson } from "../answer/cluster-json.ts";
-import { answerJson } from "./node-routes.ts";
+import { upgradeJson } from "../response/cluster-json.ts";
+import { respondJson } from "./node-routes.ts";
 
 const PATH = "/v1/upgrade/";
 
 /** `PUT /v1/upgrade/{release}` makes the upgrade to this release final. */
 export async function handleUpgrade(
   exchange: Exchange,
-  modules: DocumentRouteModules & { readonly view: NodeView },
+  modules: ConfigRouteModules & { readonly view: NodeView },
 ): Promise<void> {
-  const { path, timeoutMs } = parseDocumentRequest(exchange);
+  const { path, timeoutMs } = parseConfigRequest(exchange);
   checkConditionals(exchange.request, "write");
   const release = path.slice(PATH.length);
   const shown = release.slice(0, 40);
@@ -31,6 +35,6 @@ export async function handleUpgrade(
   const asked = finaliseChange(randomBytes(IDENTITY_BYTES), release);
   const final = isFinal(document, release)
     ? document
-    : await changeDocument(exchange, modules, { asked, timeoutMs });
-  answerJson(exchange, upgradeJson({ document: final, upgrade }));
+    : await changeConfig(exchange, modules, { asked, timeoutMs });
+  respondJson(exchange, upgradeJson({ document: final, upgrade }));
 }

@@ -1,8 +1,8 @@
 import { signal } from "@preact/signals";
 import type { Bucket, BucketGiven, BucketList } from "../../../../client/calls/bucket-calls.ts";
-import { ask, askJson } from "../../../parts/ask.ts";
+import { sendRequest, requestJson } from "../../../parts/request.ts";
 import { refreshNodes } from "../../node/nodes.ts";
-import { CHANGE_PARAMETERS } from "../plan/ask-plan.ts";
+import { CHANGE_PARAMETERS } from "../plan/plan-requests.ts";
 import { refreshPlan } from "../plan/current.ts";
 
 /** All buckets that the user may use, with all their properties; undefined: nobody has said yet. */
@@ -12,7 +12,7 @@ export const bucketsError = signal<unknown>(undefined);
 
 export async function refreshBuckets(signal?: AbortSignal): Promise<void> {
   try {
-    bucketList.value = await askJson<BucketList>("v1/buckets", { signal: signal ?? null });
+    bucketList.value = await requestJson<BucketList>("v1/buckets", { signal: signal ?? null });
     bucketsError.value = undefined;
   } catch (error) {
     if (signal?.aborted !== true) bucketsError.value = error;
@@ -21,7 +21,7 @@ export async function refreshBuckets(signal?: AbortSignal): Promise<void> {
 
 /** @param isNew it must not exist yet; otherwise it must */
 export async function putBucket(name: string, given: BucketGiven, isNew: boolean): Promise<void> {
-  await askJson<Bucket>(pathOf(name), {
+  await requestJson<Bucket>(pathOf(name), {
     method: "PUT",
     headers: { "Content-Type": "application/json", [isNew ? "If-None-Match" : "If-Match"]: "*" },
     body: JSON.stringify(given),
@@ -30,7 +30,7 @@ export async function putBucket(name: string, given: BucketGiven, isNew: boolean
 }
 
 export async function removeBucket(name: string): Promise<void> {
-  await ask(pathOf(name), { method: "DELETE" });
+  await sendRequest(pathOf(name), { method: "DELETE" });
   await refreshAll();
 }
 

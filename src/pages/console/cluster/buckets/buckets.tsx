@@ -2,10 +2,10 @@ import "./buckets.css";
 import { useEffect, useState } from "preact/hooks";
 import { Card } from "../../../parts/card.tsx";
 import { Empty, ErrorNotice } from "../../../parts/notice.tsx";
-import { token } from "../../../parts/ask.ts";
+import { token } from "../../../parts/request.ts";
 import { newest } from "../known.ts";
 import { isOperator } from "../plan/current.ts";
-import { UnderWay } from "../plan/under-way.tsx";
+import { InProgress } from "../plan/in-progress.tsx";
 import { BucketForm } from "./form.tsx";
 import { found, SHOWN_MAX } from "./found.ts";
 import { BucketItem } from "./item.tsx";
@@ -29,7 +29,7 @@ export function Buckets({ chosen }: { readonly chosen: string | undefined }) {
   const matches = found(buckets ?? [], search);
   return (
     <>
-      <UnderWay />
+      <InProgress />
       <Card
         title={buckets === undefined ? "Buckets" : titleOf(buckets.length)}
         aside={<Create onClick={() => setCreating(true)} />}

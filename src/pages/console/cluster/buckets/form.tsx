@@ -10,7 +10,7 @@ import { lostGuarantees } from "../guarantees/lost-guarantees.ts";
 import { newest } from "../known.ts";
 import { drafted } from "../plan/drafted.ts";
 import { putBucket } from "./bucket-list.ts";
-import { promisesOf } from "./promises.ts";
+import { guaranteesOf } from "./guarantees.ts";
 import { givenBy, NAMES, outcomeOf } from "./typed.ts";
 import type { Typed } from "./typed.ts";
 
@@ -103,7 +103,7 @@ function Outcome({ outcome }: { readonly outcome: ReturnType<typeof outcomeOf> }
     <p class={`outcome ${isInvalid ? "invalid" : ""}`} aria-live="polite">
       {isInvalid
         ? `${outcome}.`
-        : promisesOf({ ...outcome, ttlSeconds: outcome.ttlSeconds ?? null }).main.join(" ")}
+        : guaranteesOf({ ...outcome, ttlSeconds: outcome.ttlSeconds ?? null }).main.join(" ")}
     </p>
   );
 }

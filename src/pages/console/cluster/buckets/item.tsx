@@ -6,7 +6,7 @@ import { go, linkTo } from "../../frame/place.ts";
 import { newest } from "../known.ts";
 import { isOperator } from "../plan/current.ts";
 import { BucketForm } from "./form.tsx";
-import { promisesOf } from "./promises.ts";
+import { guaranteesOf } from "./guarantees.ts";
 import { RemoveBucket } from "./remove.tsx";
 
 /** A bucket and what it promises. Open, it tells the rest. */
@@ -18,7 +18,7 @@ export function BucketItem({
   readonly isOpen: boolean;
 }) {
   const { mode, n, name, r, w } = bucket;
-  const { main } = promisesOf(bucket);
+  const { main } = guaranteesOf(bucket);
   const next = newest.value?.buckets.find((one) => one.name === name)?.next?.n;
   const sizes = mode === "strong" ? `N=${n}` : `N=${n} R=${r} W=${w}`;
   return (
@@ -48,7 +48,7 @@ function Details({ bucket }: { readonly bucket: Bucket }) {
   return (
     <div class="stack">
       <ul class="promises">
-        {promisesOf(bucket).more.map((promise) => (
+        {guaranteesOf(bucket).more.map((promise) => (
           <li key={promise}>{promise}</li>
         ))}
       </ul>

@@ -10,7 +10,7 @@ import type { PropertyName } from "../../../../core/buckets/bucket-properties.ts
 import type { BucketProperties } from "../../../../core/buckets/bucket.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { parseBucketName } from "../../../../core/ids.ts";
-import { sizesAfter } from "../../../../core/layout/sizes-after.ts";
+import { sizesAfter } from "../../../../core/layout/quorum-resize.ts";
 
 export const NAMES = Object.keys(PROPERTIES) as readonly PropertyName[];
 

@@ -1,5 +1,5 @@
 import type { Plan } from "../../../../client/calls/plan-calls.ts";
-import { learnQuorumLeast } from "../../../../core/buckets/learn-size.ts";
+import { queryQuorumMin } from "../../../../core/buckets/query-quorum-size.ts";
 
 /** The properties of a bucket on which its guarantees depend. */
 interface Guarantees {
@@ -76,7 +76,7 @@ export function lostGuarantees(
 
 /** How many replicas of a key may be down while both reads and writes succeed. */
 function failuresTolerated({ n, r, w }: Guarantees): number {
-  return n - Math.max(r, w, learnQuorumLeast({ n, r, w }));
+  return n - Math.max(r, w, queryQuorumMin({ n, r, w }));
 }
 
 function isMonotonic({ n, r, readRepair }: Guarantees): boolean {

@@ -1,10 +1,10 @@
 import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
-import { LATE_PEER } from "../../../../core/membership/suspicion.ts";
+import { LATE_PEER } from "../../../../core/membership/failure-detector.ts";
 import { durationText } from "../../../../health/progress.ts";
 import { majorityProblem, nodeStateOf } from "../../node/node-state.ts";
 import type { NodeState } from "../../node/node-state.ts";
-import { unheard } from "../../node/nodes-answer.ts";
-import type { Nodes } from "../../node/nodes-answer.ts";
+import { unheard } from "../../node/nodes-response.ts";
+import type { Nodes } from "../../node/nodes-response.ts";
 
 export interface MemberState extends NodeState {
   /** Without a full stop; undefined: the word says it all. */

@@ -1,6 +1,6 @@
 import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
 import { upgradeOf } from "../../../../health/upgrade.ts";
-import type { Nodes } from "../../node/nodes-answer.ts";
+import type { Nodes } from "../../node/nodes-response.ts";
 import type { Holder, Ring } from "../ring/model/holders.ts";
 import { memberStateOf } from "./member-state.ts";
 import type { MemberState } from "./member-state.ts";

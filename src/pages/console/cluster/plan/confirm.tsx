@@ -6,9 +6,9 @@ import { Dialog } from "../../../parts/dialog.tsx";
 import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
 import { weakenedBuckets } from "../guarantees/lost-guarantees.ts";
 import { newest } from "../known.ts";
-import { makePlan } from "./ask-plan.ts";
+import { makePlan } from "./plan-requests.ts";
 import { discard } from "./drafted.ts";
-import { StakeList } from "./stake-list.tsx";
+import { RiskList } from "./risk-list.tsx";
 import { sentence } from "../words.ts";
 
 interface ConfirmProps {
@@ -37,7 +37,7 @@ export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
         onAct={() => begin({ acceptDataLoss: true })}
         onClose={onClose}
       >
-        <StakeList dead={given.dead ?? []} told={sentence(stake)} />
+        <RiskList dead={given.dead ?? []} told={sentence(stake)} />
       </Dialog>
     );
   }

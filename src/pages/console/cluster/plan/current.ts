@@ -1,7 +1,7 @@
 import { signal } from "@preact/signals";
 import type { Plan, PlanStatus } from "../../../../client/calls/plan-calls.ts";
 import { isReached } from "../../../../health/plans/reached.ts";
-import { askJson, Refusal } from "../../../parts/ask.ts";
+import { requestJson, Refusal } from "../../../parts/request.ts";
 import { refreshNodes } from "../../node/nodes.ts";
 import { newest } from "../known.ts";
 
@@ -22,7 +22,7 @@ export const isOperator = signal<boolean | undefined>(undefined);
 /** Asks for the plan. Who may not see it may not change the cluster either. */
 export async function refreshPlan(signal?: AbortSignal): Promise<void> {
   try {
-    const status = await askJson<PlanStatus>("v1/plan", { signal: signal ?? null });
+    const status = await requestJson<PlanStatus>("v1/plan", { signal: signal ?? null });
     planStatus.value = status;
     isOperator.value = true;
     if (status.plan === null) await end();

@@ -7,10 +7,10 @@ import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
 import { weakenedBuckets } from "../guarantees/lost-guarantees.ts";
 import { newest } from "../known.ts";
-import type { Preview } from "./ask-plan.ts";
+import type { Preview } from "./plan-requests.ts";
 import { Confirm } from "./confirm.tsx";
 import { discard, drafted } from "./drafted.ts";
-import { Holdings } from "./holdings.tsx";
+import { Ownership } from "./ownership.tsx";
 import { copyingText } from "./shares.ts";
 import { StepFields } from "./step-fields.tsx";
 import { givenBy } from "./steps.ts";
@@ -117,7 +117,7 @@ function Outcome({
       ))}
       <details>
         <summary>What each member holds and copies</summary>
-        <Holdings plan={plan} />
+        <Ownership plan={plan} />
       </details>
       <div class="row">
         <button type="button" class="primary" onClick={onBegin}>

@@ -1,8 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
 import type { PlanGiven } from "../../../../client/calls/plan-calls.ts";
 import { newest } from "../known.ts";
-import { previewOf } from "./ask-plan.ts";
-import type { Preview } from "./ask-plan.ts";
+import { previewOf } from "./plan-requests.ts";
+import type { Preview } from "./plan-requests.ts";
 import { previewed } from "./previewed.ts";
 
 /** Long enough for the next letter. */

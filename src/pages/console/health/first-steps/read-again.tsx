@@ -4,16 +4,16 @@ import { read } from "./store.ts";
 
 /** So that somebody who kills a node sees at once that nothing is lost. */
 export function ReadAgain({ bucketKey }: { bucketKey: string }) {
-  const [answer, setAnswer] = useState<string>();
+  const [answer, setResponse] = useState<string>();
   const [error, setError] = useState<unknown>();
   const again = async (): Promise<void> => {
     const begun = performance.now();
     setError(undefined);
     try {
       const value = await read(bucketKey);
-      setAnswer(`“${value}” after ${Math.round(performance.now() - begun)} ms`);
+      setResponse(`“${value}” after ${Math.round(performance.now() - begun)} ms`);
     } catch (raised) {
-      setAnswer(undefined);
+      setResponse(undefined);
       setError(raised);
     }
   };

@@ -1,6 +1,6 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { base64url, utf8 } from "../../../../core/encoding/bytes.ts";
-import { ask, askJson, Refusal } from "../../../parts/ask.ts";
+import { sendRequest, requestJson, Refusal } from "../../../parts/request.ts";
 import { byteText } from "../../keys/names/byte-text.ts";
 import { readKey } from "../../keys/value/read-key.ts";
 import { startWrite } from "../../keys/write/start-write.ts";
@@ -31,7 +31,7 @@ export function pathOf(key: string): string {
 }
 
 export async function hasNoKeys(): Promise<boolean> {
-  const { keys } = await askJson<{ keys: readonly unknown[] }>(`v1/kv/${BUCKET}/?limit=1`);
+  const { keys } = await requestJson<{ keys: readonly unknown[] }>(`v1/kv/${BUCKET}/?limit=1`);
   return keys.length === 0;
 }
 
@@ -39,7 +39,7 @@ export async function hasNoKeys(): Promise<boolean> {
 export async function store(key: string, value: string): Promise<Stored> {
   // The bucket was empty when the page loaded, but clients may have written since.
   const address = { bucket: BUCKET, key: byteText(key) };
-  const { mode } = await askJson<Bucket>(`v1/buckets/${BUCKET}`);
+  const { mode } = await requestJson<Bucket>(`v1/buckets/${BUCKET}`);
   const seen = await readKey(address);
   if (seen.kind !== "absent") {
     throw new Error(
@@ -49,7 +49,7 @@ export async function store(key: string, value: string): Promise<Stored> {
   const content = { value: utf8(value), contentType: "text/plain; charset=utf-8" };
   await startWrite({ ...address, mode, seen, content }).send();
   try {
-    const { n, replicas } = await askJson<Explanation>(`${pathOf(key)}?explain`);
+    const { n, replicas } = await requestJson<Explanation>(`${pathOf(key)}?explain`);
     const holders = replicas.filter(({ inSync }) => inSync).map(({ node }) => node);
     return { key, replicas: holders, n };
   } catch (error) {
@@ -59,6 +59,6 @@ export async function store(key: string, value: string): Promise<Stored> {
 }
 
 export async function read(key: string): Promise<string> {
-  const answer = await ask(pathOf(key));
+  const answer = await sendRequest(pathOf(key));
   return answer.text();
 }

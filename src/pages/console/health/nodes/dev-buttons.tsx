@@ -1,7 +1,7 @@
 import { signal } from "@preact/signals";
 import { useState } from "preact/hooks";
-import { ask, NoAnswer } from "../../../parts/ask.ts";
-import type { DevNode } from "../../node/nodes-answer.ts";
+import { sendRequest, NoResponse } from "../../../parts/request.ts";
+import type { DevNode } from "../../node/nodes-response.ts";
 import { refreshNodes } from "../../node/nodes.ts";
 import { isStale } from "../verdict/current.ts";
 
@@ -17,14 +17,14 @@ export function DevButtons({ dev: { node, state } }: { dev: DevNode }) {
     setBusy(true);
     devError.value = undefined;
     try {
-      await ask(`v1/dev/${node}`, {
+      await sendRequest(`v1/dev/${node}`, {
         method: "POST",
         headers: { "Content-Type": "application/json" },
         body: JSON.stringify({ action }),
       });
     } catch (error) {
       // The node that was to be killed may have been the one that was asked. Its silence is told above.
-      if (!(error instanceof NoAnswer)) devError.value = error;
+      if (!(error instanceof NoResponse)) devError.value = error;
     }
     await refreshNodes();
     setBusy(false);

@@ -1,4 +1,4 @@
-import type { NodeReport } from "../../node/nodes-answer.ts";
+import type { NodeReport } from "../../node/nodes-response.ts";
 
 export interface Facts {
   /** The release that all nodes run; undefined: they run several. */

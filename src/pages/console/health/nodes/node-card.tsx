@@ -1,4 +1,4 @@
-import type { DevNode, NodeReport } from "../../node/nodes-answer.ts";
+import type { DevNode, NodeReport } from "../../node/nodes-response.ts";
 import { rateText } from "../traffic/figures.ts";
 import { DevButtons } from "./dev-buttons.tsx";
 import { nodeStateOf } from "../../node/node-state.ts";

@@ -1,4 +1,4 @@
-import type { Traffic } from "../../node/nodes-answer.ts";
+import type { Traffic } from "../../node/nodes-response.ts";
 import { total } from "../traffic/histogram.ts";
 
 /** Requests a second of one node, the oldest first. */

@@ -1,5 +1,5 @@
-import { unheard } from "../../node/nodes-answer.ts";
-import type { DevNode, NodeReport, Nodes } from "../../node/nodes-answer.ts";
+import { unheard } from "../../node/nodes-response.ts";
+import type { DevNode, NodeReport, Nodes } from "../../node/nodes-response.ts";
 
 export interface NodeWithProcess {
   readonly report: NodeReport;

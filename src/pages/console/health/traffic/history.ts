@@ -1,4 +1,4 @@
-import type { NodeReport, Traffic } from "../../node/nodes-answer.ts";
+import type { NodeReport, Traffic } from "../../node/nodes-response.ts";
 import { onBounds } from "./histogram.ts";
 
 /** The most samples of a node that the page keeps. */

@@ -1,4 +1,4 @@
-import type { Traffic } from "../../node/nodes-answer.ts";
+import type { Traffic } from "../../node/nodes-response.ts";
 import { added, onBounds } from "./histogram.ts";
 import type { Counts } from "./histogram.ts";
 

@@ -1,5 +1,5 @@
 import { computed } from "@preact/signals";
-import { NoAnswer } from "../../../parts/ask.ts";
+import { NoResponse } from "../../../parts/request.ts";
 import { nodes, nodesError } from "../../node/nodes.ts";
 import { abilitiesOf } from "./abilities.ts";
 import { healthOf } from "./reports.ts";
@@ -19,7 +19,7 @@ export const abilities = computed(
 );
 
 /** The node that serves this page does not answer: what is known is what it said last. */
-export const isStale = computed(() => nodesError.value instanceof NoAnswer);
+export const isStale = computed(() => nodesError.value instanceof NoResponse);
 
 /** undefined: nobody knows yet. */
 export const verdict = computed<Verdict | undefined>(() => {

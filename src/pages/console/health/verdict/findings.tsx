@@ -3,7 +3,7 @@ import type { Problem } from "../../../../health/report.ts";
 import { Card } from "../../../parts/card.tsx";
 import { Prose } from "../../../parts/prose.tsx";
 import { linkTo } from "../../frame/place.ts";
-import type { DevNode } from "../../node/nodes-answer.ts";
+import type { DevNode } from "../../node/nodes-response.ts";
 import { nodes } from "../../node/nodes.ts";
 import { health } from "./current.ts";
 

@@ -1,6 +1,6 @@
 import "./headline.css";
 import { majorityProblem } from "../../node/node-state.ts";
-import type { NodeReport } from "../../node/nodes-answer.ts";
+import type { NodeReport } from "../../node/nodes-response.ts";
 import { nodes } from "../../node/nodes.ts";
 import { isStale, verdict } from "./current.ts";
 import { Mark } from "./mark.tsx";

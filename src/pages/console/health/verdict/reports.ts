@@ -1,10 +1,10 @@
-import { judge } from "../../../../health/judge.ts";
+import { assessHealth } from "../../../../health/assess.ts";
 import type { EndpointReport, Health } from "../../../../health/report.ts";
-import type { NodeReport, Nodes } from "../../node/nodes-answer.ts";
+import type { NodeReport, Nodes } from "../../node/nodes-response.ts";
 
 /** What `kv status` would say, by what one node heard from all of them. */
 export function healthOf({ nodes }: Nodes): Health {
-  return judge(nodes.map(reportOf));
+  return assessHealth(nodes.map(reportOf));
 }
 
 function reportOf({ node, reason, state, status }: NodeReport): EndpointReport {

@@ -43,7 +43,7 @@ export interface Listed {
   readonly keysRead: number;
   readonly isBusy: boolean;
   /** There is nothing behind these rows. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   /** Why the last page is missing; undefined: none is. */
   readonly error: unknown;
 }
@@ -55,7 +55,7 @@ export class Listing {
     rowsBefore: 0,
     keysRead: 0,
     isBusy: false,
-    isWhole: false,
+    isComplete: false,
     error: undefined,
   });
   readonly #read: ReadPage;
@@ -74,15 +74,15 @@ export class Listing {
 
   /** Reads on. It ends after some pages even if they bring nothing, so that a look at a folder never reads all of it. */
   async more(): Promise<void> {
-    const { isBusy, isWhole, rows } = this.#listed.value;
-    if (isBusy || isWhole) return;
+    const { isBusy, isComplete, rows } = this.#listed.value;
+    if (isBusy || isComplete) return;
     if (rows.length >= ROWS_MAX) this.#dropRows();
     this.#set({ isBusy: true, error: undefined });
     try {
       const enough = this.#listed.value.rows.length + ROWS_AT_ONCE;
       for (let pages = 1; pages <= PAGES_AT_ONCE; pages++) {
         await this.#readPage();
-        if (this.#listed.value.isWhole || this.#listed.value.rows.length >= enough) break;
+        if (this.#listed.value.isComplete || this.#listed.value.rows.length >= enough) break;
       }
     } catch (error) {
       if (!this.#end.signal.aborted) this.#set({ error });
@@ -110,7 +110,7 @@ export class Listing {
     this.#set({
       rows: skipped?.rows ?? rows,
       keysRead: keysRead + page.keys.length,
-      isWhole: page.cursor === undefined,
+      isComplete: page.cursor === undefined,
     });
   }
 

@@ -6,7 +6,7 @@ import type { Listing } from "./listing.ts";
 /** Reads on: when it is pressed, or as soon as it comes into sight. */
 export function More({ listing, isEndless }: { listing: Listing; isEndless: boolean }) {
   const button = useRef<HTMLButtonElement>(null);
-  const { rows, isBusy, isWhole, error } = listing.listed.value;
+  const { rows, isBusy, isComplete, error } = listing.listed.value;
   const isFull = rows.length >= ROWS_MAX;
   // Without news it would read on and on, while somebody looks at a list that does not grow.
   const rowsSeen = useRef(0);
@@ -24,7 +24,7 @@ export function More({ listing, isEndless }: { listing: Listing; isEndless: bool
     return () => observer.disconnect();
   }, [listing, isEndless, isBusy, isFull, rows.length, error]);
   useEffect(() => againLater(error, () => void listing.more()), [listing, error]);
-  if (isWhole || isBusy) return null;
+  if (isComplete || isBusy) return null;
   return (
     <button ref={button} type="button" class="more" onClick={() => void listing.more()}>
       {error !== undefined ? "Try again" : isFull ? "Show the next ones" : "Read on"}

@@ -1,11 +1,11 @@
-import { askJson } from "../../../parts/ask.ts";
+import { requestJson } from "../../../parts/request.ts";
 import { byteTextOf, percentOf } from "../names/byte-text.ts";
 import type { ByteText, NamedKey } from "../names/byte-text.ts";
 import { PATIENCE_MS } from "../patience.ts";
 import { PAGE_KEYS } from "./listing.ts";
 import type { ReadPage } from "./listing.ts";
 
-interface ListAnswer {
+interface ListResponse {
   readonly keys: readonly NamedKey[];
   readonly cursor: string | null;
 }
@@ -17,9 +17,12 @@ export function pagesOf(bucket: string, prefix: ByteText): ReadPage {
     if (start !== undefined) {
       query.push("from" in start ? `from=${percentOf(start.from)}` : `cursor=${start.cursor}`);
     }
-    const { keys, cursor } = await askJson<ListAnswer>(`v1/kv/${bucket}/?${query.join("&")}`, {
-      signal,
-    });
+    const { keys, cursor } = await requestJson<ListResponse>(
+      `v1/kv/${bucket}/?${query.join("&")}`,
+      {
+        signal,
+      },
+    );
     return { keys: keys.map(byteTextOf), cursor: cursor ?? undefined };
   };
 }

@@ -24,13 +24,13 @@ interface RowsProps {
 
 export function Rows({ bucket, folder, open, listing, nothing, isEndless = false }: RowsProps) {
   const listed = listing.listed.value;
-  const { rows, isWhole, error } = listed;
+  const { rows, isComplete, error } = listed;
   const groups = Array.from({ length: Math.ceil(rows.length / GROUP_ROWS) }, (_, index) =>
     rows.slice(index * GROUP_ROWS, (index + 1) * GROUP_ROWS),
   );
   return (
     <>
-      {rows.length === 0 && isWhole && <p class="nothing soft">{nothing}</p>}
+      {rows.length === 0 && isComplete && <p class="nothing soft">{nothing}</p>}
       <ul class="rows" onKeyDown={moveByArrows}>
         {groups.map((group, index) => (
           <Group key={index} bucket={bucket} folder={folder} rows={group} open={open} />
@@ -68,14 +68,14 @@ function Group({ bucket, folder, rows, open }: GroupProps) {
   return <>{drawn}</>;
 }
 
-function countText({ rows, rowsBefore, keysRead, isBusy, isWhole }: Listed): string {
+function countText({ rows, rowsBefore, keysRead, isBusy, isComplete }: Listed): string {
   const read = `${keysRead.toLocaleString("en")} ${keysRead === 1 ? "key" : "keys"} read`;
   if (isBusy) return keysRead === 0 ? "Reading…" : `${read} so far…`;
   if (keysRead === 0) return "";
   const last = rowsBefore + rows.length;
   const first = rowsBefore === 0 ? "" : `${(rowsBefore + 1).toLocaleString("en")} to `;
   const shown = `${first}${last.toLocaleString("en")} shown, ${read}`;
-  return isWhole ? `${shown}: that is all` : `${shown}, and there is more`;
+  return isComplete ? `${shown}: that is all` : `${shown}, and there is more`;
 }
 
 /** The arrows go from row to row, as in any list of files. */

@@ -1,6 +1,6 @@
 import { signal } from "@preact/signals";
 import type { Bucket, BucketList } from "../../../../client/calls/bucket-calls.ts";
-import { askJson } from "../../../parts/ask.ts";
+import { requestJson } from "../../../parts/request.ts";
 
 /** Those that the user may use; undefined: no node has told yet. */
 export const buckets = signal<readonly Bucket[] | undefined>(undefined);
@@ -9,7 +9,7 @@ export const bucketsError = signal<unknown>(undefined);
 
 export async function refreshBuckets(): Promise<void> {
   try {
-    buckets.value = (await askJson<BucketList>("v1/buckets")).buckets;
+    buckets.value = (await requestJson<BucketList>("v1/buckets")).buckets;
     bucketsError.value = undefined;
   } catch (error) {
     bucketsError.value = error;

@@ -1,4 +1,4 @@
-import { heldIn } from "../../../../client/answers/value-fields.ts";
+import { heldIn } from "../../../../client/responses/value-fields.ts";
 import { utf8Text } from "../../../../core/encoding/bytes.ts";
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
 import { byteTextOf } from "../names/byte-text.ts";

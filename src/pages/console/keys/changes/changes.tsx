@@ -8,9 +8,9 @@ import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { useVisible } from "../use-visible.ts";
 import { ChangeRow } from "./change-row.tsx";
-import { CHANGES_MAX } from "./follower.ts";
+import { CHANGES_MAX } from "./subscriber.ts";
 import { TurnOn } from "./turn-on.tsx";
-import { useFollower } from "./use-follower.ts";
+import { useSubscriber } from "./use-subscriber.ts";
 
 interface ChangesProps {
   readonly bucket: Bucket;
@@ -30,7 +30,7 @@ export function Changes({ bucket, prefix }: ChangesProps) {
 function Followed({ bucket: { name }, prefix }: ChangesProps) {
   const [isPaused, setPaused] = useState(false);
   const isVisible = useVisible();
-  const { follower, error } = useFollower(name, prefix, isVisible && !isPaused);
+  const { follower, error } = useSubscriber(name, prefix, isVisible && !isPaused);
   const changes = follower.changes.value;
   const where = prefix === "" ? name : `${name}, below ${labelOf(prefix)}`;
   return (

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { askJson, Refusal } from "../../../parts/ask.ts";
+import { requestJson, Refusal } from "../../../parts/request.ts";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { refreshBuckets } from "../buckets/buckets.ts";
@@ -14,7 +14,7 @@ export function TurnOn({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucke
     setBusy(true);
     setError(undefined);
     try {
-      await askJson(`v1/buckets/${name}`, {
+      await requestJson(`v1/buckets/${name}`, {
         method: "PUT",
         body: JSON.stringify({ changes: "on" }),
         headers: { "If-Match": "*" },

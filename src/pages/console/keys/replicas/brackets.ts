@@ -2,7 +2,7 @@ import type {
   ExplainedRead,
   ExplainedReplica,
   KeyExplanation,
-} from "../../../../client/answers/key-explanation.ts";
+} from "../../../../client/responses/key-explanation.ts";
 
 /** Of one result so many sets of replicas are drawn; there may be thousands. In a long row they would hide each other. */
 const SETS_MAX = 4;

@@ -2,8 +2,8 @@ import "./figure.css";
 import type {
   ExplainedReplica,
   KeyExplanation,
-} from "../../../../client/answers/key-explanation.ts";
-import { reasonText } from "../../../../core/answer.ts";
+} from "../../../../client/responses/key-explanation.ts";
+import { reasonText } from "../../../../core/response.ts";
 import type { VersionLabels } from "../../../../health/key/version-labels.ts";
 import { MANY, readLines } from "./brackets.ts";
 import { Chips, colourOf } from "./chips.tsx";

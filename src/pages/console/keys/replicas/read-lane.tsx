@@ -1,4 +1,4 @@
-import type { KeyExplanation } from "../../../../client/answers/key-explanation.ts";
+import type { KeyExplanation } from "../../../../client/responses/key-explanation.ts";
 import { hasProperty } from "../../../../core/buckets/bucket-properties.ts";
 import type { VersionLabels } from "../../../../health/key/version-labels.ts";
 import type { Bracket, ReadLine, ReadResult } from "./brackets.ts";

@@ -1,6 +1,6 @@
-import type { KeyExplanation } from "../../../../client/answers/key-explanation.ts";
+import type { KeyExplanation } from "../../../../client/responses/key-explanation.ts";
 import { isRepairing, repairOf } from "../../../../health/key/repair.ts";
-import { ask, askJson } from "../../../parts/ask.ts";
+import { sendRequest, requestJson } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import type { KeyAddress } from "../value/read-key.ts";
 
@@ -13,7 +13,7 @@ const LOOK_TIMEOUT_MS = 3_000;
 
 /** What each replica holds. @throws Refusal `forbidden`: only operators may know */
 export function explainKey(address: KeyAddress, signal?: AbortSignal): Promise<KeyExplanation> {
-  return askJson(`${pathOf(address)}?explain&timeout=${LOOK_TIMEOUT_MS}`, {
+  return requestJson(`${pathOf(address)}?explain&timeout=${LOOK_TIMEOUT_MS}`, {
     signal: signal ?? null,
   });
 }
@@ -25,10 +25,10 @@ export async function repairKey(
 ): Promise<KeyExplanation> {
   const repair = repairOf(before);
   if (repair.kind === "read") {
-    await ask(`${pathOf(address)}?r=${repair.r}`, { method: "HEAD", fine: [404] });
+    await sendRequest(`${pathOf(address)}?r=${repair.r}`, { method: "HEAD", fine: [404] });
   } else if (repair.kind === "propose") {
     const headers = { "If-Match": '"none"' };
-    await ask(pathOf(address), { method: "PUT", body: "", headers, fine: [412] });
+    await sendRequest(pathOf(address), { method: "PUT", body: "", headers, fine: [412] });
   }
   for (let looks = 1; ; looks += 1) {
     const after = await explainKey(address);

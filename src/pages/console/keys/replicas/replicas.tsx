@@ -1,13 +1,13 @@
 import { useEffect, useState } from "preact/hooks";
-import type { KeyExplanation } from "../../../../client/answers/key-explanation.ts";
+import type { KeyExplanation } from "../../../../client/responses/key-explanation.ts";
 import { findings } from "../../../../health/key/findings.ts";
 import { changedReplicas, repairOf } from "../../../../health/key/repair.ts";
 import { VersionLabels } from "../../../../health/key/version-labels.ts";
-import { Refusal } from "../../../parts/ask.ts";
+import { Refusal } from "../../../parts/request.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { Prose } from "../../../parts/prose.tsx";
 import type { ByteText } from "../names/byte-text.ts";
-import { useAnswer } from "../use-answer.ts";
+import { useResponse } from "../use-response.ts";
 import { useVisible } from "../use-visible.ts";
 import { Figure } from "./figure.tsx";
 import { explainKey, repairKey } from "./repair-key.ts";
@@ -19,7 +19,7 @@ const LOOK_EVERY_MS = 3_000;
 /** What each replica has of a key, and what that means for reads. */
 export function Replicas({ bucket, keyName: key }: { bucket: string; keyName: ByteText }) {
   const isVisible = useVisible();
-  const { value, error, again } = useAnswer(
+  const { value, error, again } = useResponse(
     (signal) => explainKey({ bucket, key }, signal),
     [bucket, key],
   );

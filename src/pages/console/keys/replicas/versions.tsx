@@ -1,7 +1,7 @@
 import type {
   ExplainedVersion,
   KeyExplanation,
-} from "../../../../client/answers/key-explanation.ts";
+} from "../../../../client/responses/key-explanation.ts";
 import type { VersionLabels } from "../../../../health/key/version-labels.ts";
 import { useNow } from "../use-now.ts";
 import { sizeText, whenText } from "../value/words.ts";

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Conflict } from "../../../../client/answers/reading.ts";
+import type { Conflict } from "../../../../client/responses/reading.ts";
 import { Notice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { EditText } from "../write/edit-text.tsx";

@@ -1,4 +1,4 @@
-import type { Sibling } from "../../../../client/answers/reading.ts";
+import type { Sibling } from "../../../../client/responses/reading.ts";
 import { formattedJson } from "../value/content/json-parts.ts";
 import { seen } from "../value/content/kind.ts";
 import type { Seen } from "../value/content/kind.ts";

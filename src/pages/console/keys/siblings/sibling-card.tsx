@@ -1,4 +1,4 @@
-import type { Sibling } from "../../../../client/answers/reading.ts";
+import type { Sibling } from "../../../../client/responses/reading.ts";
 import { useNow } from "../use-now.ts";
 import { Content } from "../value/content/content.tsx";
 import { ValueFacts } from "../value/value-facts.tsx";

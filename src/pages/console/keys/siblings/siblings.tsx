@@ -1,6 +1,6 @@
 import "./siblings.css";
 import { useMemo } from "preact/hooks";
-import type { Conflict, Sibling } from "../../../../client/answers/reading.ts";
+import type { Conflict, Sibling } from "../../../../client/responses/reading.ts";
 import { Notice } from "../../../parts/notice.tsx";
 import { listChanged } from "../browse/list-changed.ts";
 import type { AboutValue } from "../value/about-value.ts";

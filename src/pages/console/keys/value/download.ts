@@ -1,4 +1,4 @@
-import type { Found } from "../../../../client/answers/reading.ts";
+import type { Found } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 

@@ -1,15 +1,15 @@
 import { useEffect, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Reading } from "../../../../client/answers/reading.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { Failed } from "../failed.tsx";
 import { Siblings } from "../siblings/siblings.tsx";
-import { useAnswer } from "../use-answer.ts";
+import { useResponse } from "../use-response.ts";
 import { useVisible } from "../use-visible.ts";
 import { isSame } from "../write/guard.ts";
 import type { AboutValue, Action } from "./about-value.ts";
-import { followKey } from "./follow-key.ts";
+import { watchKey } from "./watch-key.ts";
 import { NoValue } from "./no-value.tsx";
 import { readKey } from "./read-key.ts";
 import { SingleValue } from "./single-value.tsx";
@@ -23,7 +23,7 @@ interface KeyValueProps {
 export function KeyValue({ bucket, keyName }: KeyValueProps) {
   const { name } = bucket;
   const isVisible = useVisible();
-  const { value, error, again } = useAnswer(
+  const { value, error, again } = useResponse(
     (signal) => readKey({ bucket: name, key: keyName }, signal),
     [name, keyName],
   );
@@ -32,7 +32,7 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
   useEffect(() => {
     if (value === undefined || !isVisible) return undefined;
     const end = new AbortController();
-    void followKey({ bucket: name, key: keyName }, value, end.signal).then(
+    void watchKey({ bucket: name, key: keyName }, value, end.signal).then(
       (isNews) => isNews && again(),
     );
     return () => end.abort();

@@ -1,4 +1,4 @@
-import type { Absent } from "../../../../client/answers/reading.ts";
+import type { Absent } from "../../../../client/responses/reading.ts";
 import { Notice } from "../../../parts/notice.tsx";
 import { listChanged } from "../browse/list-changed.ts";
 import { ReplaceValue } from "../write/replace-value.tsx";

@@ -1,9 +1,9 @@
-import { refusalOfProblem } from "../../../../client/answers/answer.ts";
-import { absentOf } from "../../../../client/answers/reading.ts";
-import type { Reading } from "../../../../client/answers/reading.ts";
-import { readingIn } from "../../../../client/answers/value-fields.ts";
+import { refusalOfProblem } from "../../../../client/responses/response.ts";
+import { absentOf } from "../../../../client/responses/reading.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
+import { readingIn } from "../../../../client/responses/value-fields.ts";
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
-import { askJson, Refusal } from "../../../parts/ask.ts";
+import { requestJson, Refusal } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { PATIENCE_MS } from "../patience.ts";
@@ -14,7 +14,7 @@ export interface KeyAddress {
   readonly key: ByteText;
 }
 
-interface BatchAnswer {
+interface BatchResponse {
   readonly results: readonly unknown[];
 }
 
@@ -22,14 +22,14 @@ interface BatchAnswer {
  * What a key holds. It is asked for in a batch, because a browser would unpack a compressed value by itself, and fail at one
  * that only says that it is compressed.
  *
- * @throws Refusal, NoAnswer
+ * @throws Refusal, NoResponse
  */
 export async function readKey(
   { bucket, key }: KeyAddress,
   signal: AbortSignal | null = null,
 ): Promise<Reading> {
   const operations = [{ op: "get", bucket, key64: base64urlOf(key) }];
-  const { results } = await askJson<BatchAnswer>(`v1/batch?timeout=${PATIENCE_MS}`, {
+  const { results } = await requestJson<BatchResponse>(`v1/batch?timeout=${PATIENCE_MS}`, {
     method: "POST",
     body: JSON.stringify({ operations }),
     signal,

@@ -1,4 +1,4 @@
-import type { Found } from "../../../../client/answers/reading.ts";
+import type { Found } from "../../../../client/responses/reading.ts";
 import { listChanged } from "../browse/list-changed.ts";
 import { DeleteKey } from "../write/delete-key.tsx";
 import { EditText } from "../write/edit-text.tsx";

@@ -1,4 +1,4 @@
-import type { Found, Sibling } from "../../../../client/answers/reading.ts";
+import type { Found, Sibling } from "../../../../client/responses/reading.ts";
 import { useNow } from "../use-now.ts";
 import { Facts } from "./facts.tsx";
 import type { Fact } from "./facts.tsx";

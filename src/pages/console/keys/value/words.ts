@@ -1,4 +1,4 @@
-import type { Absent } from "../../../../client/answers/reading.ts";
+import type { Absent } from "../../../../client/responses/reading.ts";
 
 const UNITS = ["KiB", "MiB", "GiB"] as const;
 const SECONDS: readonly (readonly [unit: string, seconds: number])[] = [

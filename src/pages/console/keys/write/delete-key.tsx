@@ -1,6 +1,6 @@
 import { useMemo } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Reading } from "../../../../client/answers/reading.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { contentsOf } from "../../../../client/answers/reading.ts";
-import type { Conflict, Found } from "../../../../client/answers/reading.ts";
+import { contentsOf } from "../../../../client/responses/reading.ts";
+import type { Conflict, Found } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { jsonProblem } from "../value/content/json-parts.ts";
 import { ContentTypeField } from "./content-type-field.tsx";

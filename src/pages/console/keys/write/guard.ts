@@ -1,4 +1,4 @@
-import type { Reading } from "../../../../client/answers/reading.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
 
 /**
  * What a write says of what its writer has seen, so that it never goes over something unseen.

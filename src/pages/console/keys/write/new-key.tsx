@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Reading } from "../../../../client/answers/reading.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { leaveFor } from "../../frame/place.ts";

@@ -1,5 +1,5 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Reading } from "../../../../client/answers/reading.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { useWrite } from "./use-write.ts";
 import { ValueForm } from "./value-form.tsx";

@@ -1,5 +1,5 @@
 import { hex } from "../../../../core/encoding/bytes.ts";
-import { ask, NoAnswer, Refusal } from "../../../parts/ask.ts";
+import { sendRequest, NoResponse, Refusal } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import { PATIENCE_MS } from "../patience.ts";
 import { readKey } from "../value/read-key.ts";
@@ -16,7 +16,7 @@ const CALLS: WriteCalls = {
       sent.set("Content-Encoding", content.contentEncoding);
     }
     try {
-      await ask(`v1/kv64/${bucket}/${base64urlOf(key)}?timeout=${PATIENCE_MS}${ttl}`, {
+      await sendRequest(`v1/kv64/${bucket}/${base64urlOf(key)}?timeout=${PATIENCE_MS}${ttl}`, {
         method: content === undefined ? "DELETE" : "PUT",
         body: content === undefined ? null : new Uint8Array(content.value),
         headers: sent,
@@ -33,7 +33,7 @@ export function startWrite(plan: WritePlan): Write {
 }
 
 function kindOf(error: unknown): Exclude<Attempt["kind"], "written"> {
-  if (error instanceof NoAnswer) return "in-doubt";
+  if (error instanceof NoResponse) return "in-doubt";
   if (!(error instanceof Refusal)) return "failed";
   if (error.code === "condition-unmet") return "unmet";
   return error.problem["outcome"] === "unknown" ? "in-doubt" : "failed";

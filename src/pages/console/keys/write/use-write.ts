@@ -1,5 +1,5 @@
 import { useRef, useState } from "preact/hooks";
-import type { Reading } from "../../../../client/answers/reading.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
 import { startWrite } from "./start-write.ts";
 import { Overtaken } from "./write.ts";
 import type { Write, WritePlan } from "./write.ts";

@@ -1,9 +1,9 @@
 import { useMemo, useState } from "preact/hooks";
 import type { ComponentChildren } from "preact";
-import type { Found } from "../../../../client/answers/reading.ts";
+import type { Found } from "../../../../client/responses/reading.ts";
 import { Choice } from "../value/choice.tsx";
 import { seen } from "../value/content/kind.ts";
-import { useAnswer } from "../use-answer.ts";
+import { useResponse } from "../use-response.ts";
 import { sizeText } from "../value/words.ts";
 import { ContentTypeField } from "./content-type-field.tsx";
 import { bytesDraft, guessContentType, textDraft } from "./draft.ts";
@@ -26,7 +26,7 @@ export function useValueSource(bytesMax: number, previous?: Found): ValueSource 
   const [text, setText] = useState("");
   const [file, setFile] = useState<File>();
   const [typedType, setTypedType] = useState<string>();
-  const loaded = useAnswer(async () => file && loadFile(file, bytesMax), [file, bytesMax]).value;
+  const loaded = useResponse(async () => file && loadFile(file, bytesMax), [file, bytesMax]).value;
   const textType = useMemo(() => previous && typeForText(previous), [previous]);
   const proposedType =
     source === "Text"

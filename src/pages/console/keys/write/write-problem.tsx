@@ -1,5 +1,5 @@
-import type { Reading } from "../../../../client/answers/reading.ts";
-import { Refusal } from "../../../parts/ask.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
+import { Refusal } from "../../../parts/request.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { Content } from "../value/content/content.tsx";
 import { ValueFacts } from "../value/value-facts.tsx";

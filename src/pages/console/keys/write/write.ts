@@ -1,4 +1,4 @@
-import type { Reading } from "../../../../client/answers/reading.ts";
+import type { Reading } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { guardOf, isSame } from "./guard.ts";
 

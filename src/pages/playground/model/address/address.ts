@@ -81,8 +81,8 @@ function recordingIn(fields: URLSearchParams): Recording | undefined {
   const steps = texts.flatMap((text) => takenIn(text, settings) ?? []);
   const moments = [...steps.map(({ atMs }) => atMs), untilMs];
   const isInOrder = moments.every((atMs, i) => i === 0 || atMs >= (moments[i - 1] ?? 0));
-  const isWhole = steps.length === texts.length && steps.length <= STEPS_MAX;
-  return isInOrder && isWhole && sum !== null ? { settings, steps, untilMs, sum } : undefined;
+  const isComplete = steps.length === texts.length && steps.length <= STEPS_MAX;
+  return isInOrder && isComplete && sum !== null ? { settings, steps, untilMs, sum } : undefined;
 }
 
 function settingsIn(fields: URLSearchParams): Settings | undefined {

@@ -1,9 +1,9 @@
 import { DEFAULT_BUCKET } from "../../../../core/buckets/bucket.ts";
 import { parseNodeId } from "../../../../core/ids.ts";
 import type { NodeId } from "../../../../core/ids.ts";
-import type { ClusterDocument } from "../../../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { partitionOfRecordKey } from "../../../../core/record-key.ts";
-import { documentOf } from "../../../../simulation/founders.ts";
+import { clusterConfigOf } from "../../../../simulation/founders.ts";
 import { InProcessNetwork } from "../../../../testing/in-process-network.ts";
 import type { Message } from "../../../../testing/in-process-network.ts";
 import { SeededRng } from "../../../../testing/seeded-rng.ts";
@@ -48,7 +48,7 @@ export class Cluster {
     this.#network.fate = (message) => this.#carry(message);
     const ids = Array.from({ length: settings.nodes }, (_, i) => parseNodeId(`n${i + 1}`));
     const { mode, n, r, w } = settings;
-    const document = documentOf(ids, { mode, n, r, w, blindWrites: "sibling" });
+    const document = clusterConfigOf(ids, { mode, n, r, w, blindWrites: "sibling" });
     this.machines = ids.map((id) => {
       const { rng, time } = this;
       const modules = { document, network: this.#network, rng: rng.fork(id), time };
@@ -131,7 +131,7 @@ export class Cluster {
   }
 }
 
-function replicasIn({ buckets, layout }: ClusterDocument): readonly NodeId[] {
+function replicasIn({ buckets, layout }: ClusterConfig): readonly NodeId[] {
   const bucket = buckets.get(DEFAULT_BUCKET);
   return layout.preferenceList(partitionOfRecordKey(ADDRESS), bucket?.n ?? 0);
 }

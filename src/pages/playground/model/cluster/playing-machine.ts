@@ -1,5 +1,5 @@
 import { messageOf } from "../../../../core/errors.ts";
-import type { ClusterDocument } from "../../../../core/layout/cluster-document.ts";
+import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { Node } from "../../../../node/node.ts";
 import { FIRST_WORDS_MS } from "../../../../node/resync/resync.ts";
 import { sleep } from "../../../../ports/clock.ts";
@@ -17,12 +17,12 @@ const REQUEST_MS_MAX = 1_000;
 export type NodeState = "serving" | "starting" | "copying" | "paused" | "down";
 
 interface PlayingMachineModules extends MachineModules {
-  readonly document: ClusterDocument;
+  readonly document: ClusterConfig;
 }
 
 /** A machine of the playground: it runs until somebody does something to it. */
 export class PlayingMachine extends Machine {
-  readonly #document: ClusterDocument;
+  readonly #document: ClusterConfig;
   /** What waits for an answer of the present process. */
   readonly #bereaved = new Set<() => void>();
   #isPaused = false;
@@ -36,7 +36,7 @@ export class PlayingMachine extends Machine {
     if (!this.isUp) return "down";
     if (this.#isPaused) return "paused";
     if (this.node === undefined || !this.node.isInformed) return "starting";
-    return this.isWhole ? "serving" : "copying";
+    return this.isInSync ? "serving" : "copying";
   }
 
   start(): void {

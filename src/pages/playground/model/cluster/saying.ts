@@ -1,12 +1,12 @@
-import type { Answer } from "../../../../core/answer.ts";
+import type { ReplicaResponse } from "../../../../core/response.ts";
 import {
-  decodeDigestAnswer,
-  decodeLearnAnswer,
-  decodeMintAnswer,
-  decodeReadAnswer,
-  decodeVoteAnswer,
-  decodeWriteAnswer,
-} from "../../../../core/messages/answer.ts";
+  decodeDigestResponse,
+  decodeTimestampQueryResponse,
+  decodeSequencerResponse,
+  decodeReadResponse,
+  decodeVoteResponse,
+  decodeWriteResponse,
+} from "../../../../core/messages/response.ts";
 import { equalBytes } from "../../../../core/encoding/bytes.ts";
 import { decodeRequest } from "../../../../core/messages/request.ts";
 import type { PeerRequest } from "../../../../core/messages/request.ts";
@@ -77,7 +77,7 @@ function questionOf(request: PeerRequest): Saying | undefined {
 }
 
 function isGranted({ kind }: PeerRequest, payload: Uint8Array): boolean {
-  const answer = answerOf(kind, payload);
+  const answer = responseOf(kind, payload);
   if (answer?.kind !== "ok") return answer === undefined;
   const { value } = answer;
   if (typeof value !== "object" || value === null || !("kind" in value)) return true;
@@ -85,22 +85,25 @@ function isGranted({ kind }: PeerRequest, payload: Uint8Array): boolean {
 }
 
 /** @returns undefined: an answer that refuses nothing */
-function answerOf(kind: PeerRequest["kind"], payload: Uint8Array): Answer<unknown> | undefined {
+function responseOf(
+  kind: PeerRequest["kind"],
+  payload: Uint8Array,
+): ReplicaResponse<unknown> | undefined {
   switch (kind) {
     case "read":
-      return decodeReadAnswer(payload, ADDRESS);
+      return decodeReadResponse(payload, ADDRESS);
     case "digest":
-      return decodeDigestAnswer(payload);
+      return decodeDigestResponse(payload);
     case "learn":
-      return decodeLearnAnswer(payload);
+      return decodeTimestampQueryResponse(payload);
     case "write":
     case "repair":
-      return decodeWriteAnswer(payload);
+      return decodeWriteResponse(payload);
     case "promise":
     case "accept":
-      return decodeVoteAnswer(payload, ADDRESS);
+      return decodeVoteResponse(payload, ADDRESS);
     case "mint":
-      return decodeMintAnswer(payload, ADDRESS);
+      return decodeSequencerResponse(payload, ADDRESS);
     case "attend":
     case "document":
     case "heartbeat":

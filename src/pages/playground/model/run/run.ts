@@ -89,14 +89,14 @@ export class Run {
   }
 
   /** For how long nothing has been under way; undefined: something is. */
-  get calmMs(): number | undefined {
+  get idleMs(): number | undefined {
     return this.isBusy ? undefined : this.nowMs - this.#busyUntilMs;
   }
 
   /** Takes a step now. Does nothing once the run is full. */
   async take(step: Step): Promise<void> {
     if (this.isFull) return;
-    this.steps.push({ atMs: this.nowMs, step, calmMs: this.calmMs });
+    this.steps.push({ atMs: this.nowMs, step, idleMs: this.idleMs });
     this.log.trace(this.nowMs, JSON.stringify(step));
     const text = this.#do(step);
     if (text !== undefined) this.log.note(this.nowMs, text);

@@ -28,9 +28,9 @@ export class Script {
     return next.step;
   }
 
-  #isDue({ atMs, calmMs }: Taken, run: Run): boolean {
+  #isDue({ atMs, idleMs }: Taken, run: Run): boolean {
     if (this.#isExact) return run.nowMs >= atMs;
-    if (calmMs !== undefined) return run.calmMs !== undefined && run.calmMs >= calmMs;
+    if (idleMs !== undefined) return run.idleMs !== undefined && run.idleMs >= idleMs;
     const beforeMs = this.#steps[this.#taken - 1]?.atMs ?? 0;
     return run.nowMs - (run.steps.at(-1)?.atMs ?? 0) >= atMs - beforeMs;
   }

@@ -19,7 +19,7 @@ export interface Taken {
   readonly atMs: number;
   readonly step: Step;
   /** For how long nothing had been under way; undefined: something was. */
-  readonly calmMs?: number | undefined;
+  readonly idleMs?: number | undefined;
 }
 
 export const NODE_ACTIONS: readonly NodeAction[] = ["pause", "resume", "kill", "start", "break"];

@@ -29,7 +29,7 @@ const LINGER_MS = 1_200;
 export function rests(scene: Scene, run: Run): boolean {
   if (scene.kind === "recording") return run.nowMs >= scene.untilMs;
   if (run.steps.length === 0 && scene.kind === "free") return true;
-  if (scene.kind !== "story") return (run.calmMs ?? 0) >= LINGER_MS;
+  if (scene.kind !== "story") return (run.idleMs ?? 0) >= LINGER_MS;
   const chapter = scene.story.chapters[scene.begun - 1];
   return chapter === undefined || isOver(chapter, run, scene.begunMs);
 }

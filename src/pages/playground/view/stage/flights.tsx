@@ -66,9 +66,9 @@ function placeOf(name: string, { clients, nodes }: Geometry): Point {
 }
 
 /** How far the node or the client reaches from its middle. */
-function reachOf(name: string, { isRoomy, radius }: Geometry): number {
+function reachOf(name: string, { hasFreeSpace, radius }: Geometry): number {
   if (!name.startsWith("c")) return radius + 2;
-  return isRoomy ? CLIENT_REACH : 0;
+  return hasFreeSpace ? CLIENT_REACH : 0;
 }
 
 /** Sets off and arrives gently. */

@@ -11,7 +11,7 @@ export interface Geometry {
   readonly nodes: readonly Point[];
   readonly clients: readonly Point[];
   /** There is room for the buttons of the clients beside their nodes. */
-  readonly isRoomy: boolean;
+  readonly hasFreeSpace: boolean;
 }
 
 const ROOMY_WIDTH = 640;
@@ -28,10 +28,10 @@ const WIDTH_MAX = 880;
 
 /** Puts the nodes around the middle, the first one at the top, and each client outside of its node. */
 export function geometryOf(count: number, width: number): Geometry {
-  const isRoomy = width >= ROOMY_WIDTH;
-  const height = isRoomy ? ROOMY_HEIGHT : NARROW_HEIGHT;
-  const radius = radiusOf(count, isRoomy);
-  const margin = isRoomy ? BUTTONS : DOT;
+  const hasFreeSpace = width >= ROOMY_WIDTH;
+  const height = hasFreeSpace ? ROOMY_HEIGHT : NARROW_HEIGHT;
+  const radius = radiusOf(count, hasFreeSpace);
+  const margin = hasFreeSpace ? BUTTONS : DOT;
   const rays = Array.from({ length: count }, (_, i) => {
     const angle = (2 * Math.PI * i) / count - Math.PI / 2;
     return { x: Math.cos(angle), y: Math.sin(angle) };
@@ -43,17 +43,17 @@ export function geometryOf(count: number, width: number): Geometry {
     x: (Math.min(width, WIDTH_MAX) / 2 - margin.x) / widest,
     y: (height - 2 * margin.y) / (1 + lowest),
   };
-  const inner = isRoomy
+  const inner = hasFreeSpace
     ? { x: outer.x * (1 - OUTSIDE.x), y: outer.y * (1 - OUTSIDE.y) }
     : { x: outer.x - radius - DOT_GAP, y: outer.y - radius - DOT_GAP };
   const middle = { x: width / 2, y: margin.y + outer.y };
   const around = (reach: Point): readonly Point[] =>
     rays.map(({ x, y }) => ({ x: middle.x + reach.x * x, y: middle.y + reach.y * y }));
-  return { width, height, radius, nodes: around(inner), clients: around(outer), isRoomy };
+  return { width, height, radius, nodes: around(inner), clients: around(outer), hasFreeSpace };
 }
 
-function radiusOf(count: number, isRoomy: boolean): number {
-  if (isRoomy) return count > 5 ? 34 : 42;
+function radiusOf(count: number, hasFreeSpace: boolean): number {
+  if (hasFreeSpace) return count > 5 ? 34 : 42;
   return count > 5 ? 25 : 34;
 }
 

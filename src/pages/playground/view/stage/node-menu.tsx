@@ -71,8 +71,8 @@ function actionsOf(
   { aheadMs, number: node, state }: NodePicture,
   links: readonly LinkPicture[],
 ): readonly Action[] {
-  const isCutOff = links.every(({ isCut }) => isCut);
-  const concerned = links.filter(({ isCut }) => isCut === isCutOff);
+  const isIsolated = links.every(({ isCut }) => isCut);
+  const concerned = links.filter(({ isCut }) => isCut === isIsolated);
   const process: readonly Action[] =
     state === "down"
       ? [{ label: "Start", steps: [{ kind: "start", node }] }]
@@ -90,8 +90,8 @@ function actionsOf(
       steps: [{ kind: "clock", node, aheadMs: aheadMs === 0 ? AHEAD_MS : 0 }],
     },
     {
-      label: isCutOff ? "Mend its links" : "Cut it off",
-      steps: concerned.map(({ nodes }) => ({ kind: isCutOff ? "join" : "cut", nodes })),
+      label: isIsolated ? "Mend its links" : "Cut it off",
+      steps: concerned.map(({ nodes }) => ({ kind: isIsolated ? "join" : "cut", nodes })),
     },
   ];
 }

@@ -5,7 +5,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { afterEach, expect, test } from "vitest";
 import { latin1Text } from "../../../../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import { readDirectly } from "../../../../../src/node/io/http/direct/direct-connection.ts";
 import type { HttpApi, HttpApiOptions } from "../../../../../src/node/io/http/http-api.ts";
@@ -14,7 +14,7 @@ import { openApi } from "../api.ts";
 
 const HOST = "Host: n1\r\n";
 const WRITTEN: WriteResult = {
-  version: { stamp: stampOfMs(5), writeId: parseWriteId("w") },
+  version: { stamp: timestampOfMs(5), writeId: parseWriteId("w") },
   context: undefined,
   quorum: { needed: 2, acked: 2, epoch: 1 },
 };

@@ -5,7 +5,7 @@ import { text } from "node:stream/consumers";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { latin1Text } from "../../../../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import type { Content } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
@@ -24,12 +24,12 @@ function openStore(): Promise<HttpApi> {
       write: async ({ key, content, writeId = parseWriteId("w") }) => {
         if (content === undefined) stored.delete(latin1Text(key));
         else stored.set(latin1Text(key), content);
-        return { version: { stamp: stampOfMs(5), writeId }, context: undefined, quorum };
+        return { version: { stamp: timestampOfMs(5), writeId }, context: undefined, quorum };
       },
       read: async ({ key, session }) => {
         const content = stored.get(latin1Text(key));
         const version = {
-          stamp: stampOfMs(5),
+          stamp: timestampOfMs(5),
           writeId: parseWriteId("w"),
           actor: parseActorId("a".repeat(24)),
           content,

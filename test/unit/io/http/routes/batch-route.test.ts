@@ -1,14 +1,14 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../../src/core/errors.ts";
-import { stampOfMs } from "../../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { BatchRequest, BatchResult } from "../../../../../src/ports/operations.ts";
 import { fetchFrom, openApi } from "../api.ts";
 
 const quorum = { needed: 2, acked: 3, epoch: 1 };
-const identity = { stamp: stampOfMs(1_700_000_000_000), writeId: parseWriteId("w-1") };
+const identity = { stamp: timestampOfMs(1_700_000_000_000), writeId: parseWriteId("w-1") };
 const actor = parseActorId("a".repeat(24));
 
 function found(value: Uint8Array): BatchResult {

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../../src/core/ids.ts";
-import { changedDocument } from "../../../../../src/core/layout/document-change.ts";
+import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { changes, fetchFrom, FIRST, openApi, statusOf } from "../api.ts";
 
@@ -124,8 +124,8 @@ test.each(["/v1/buckets", "/v1/buckets/default", "/v1/members"])(
 );
 
 test("GET /v1/buckets lists them; HEAD has no body; what was removed is named", async () => {
-  const removed = changedDocument(
-    changedDocument(FIRST, {
+  const removed = changedConfig(
+    changedConfig(FIRST, {
       kind: "put",
       name: parseBucketName("gone"),
       given: {},

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
-import { stampOfMs } from "../../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseKey } from "../../../../../src/core/ids.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
@@ -8,7 +8,7 @@ import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/p
 import { longestChangesRequest } from "../../../../support/longest-changes-request.ts";
 import { fetchFrom, openApi, statusOf } from "../api.ts";
 
-const STAMP = stampOfMs(1_700_000_000_000);
+const STAMP = timestampOfMs(1_700_000_000_000);
 
 function version(text: string | Uint8Array | undefined, n = 0): Version {
   const value = typeof text === "string" ? Buffer.from(text) : text;

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { defaultBucketProperties } from "../../../../../src/core/buckets/bucket-properties.ts";
 import { utf8Text } from "../../../../../src/core/encoding/bytes.ts";
-import { stampOfMs } from "../../../../../src/core/hlc.ts";
-import type { Stamp } from "../../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseNodeId, parseWriteId, parseZone } from "../../../../../src/core/ids.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type {
@@ -16,7 +16,7 @@ const [N1, N2, N3] = [parseNodeId("n1"), parseNodeId("n2"), parseNodeId("n3")];
 const AT_MS = Date.UTC(2026, 10, 25);
 const VERSION = {
   actor: parseActorId("a".repeat(24)),
-  stamp: (stampOfMs(AT_MS) + 3) as Stamp,
+  stamp: (timestampOfMs(AT_MS) + 3) as HlcTimestamp,
   writeId: parseWriteId("w1"),
   content: { bytes: 5, contentType: "text/plain", contentEncoding: undefined },
   expiresAt: AT_MS + 1_000,
@@ -36,13 +36,13 @@ const PLACEMENT: Placement = {
 };
 
 const EXPLAINED: ExplainResult = {
-  clock: stampOfMs(AT_MS + 2_000),
+  clock: timestampOfMs(AT_MS + 2_000),
   newest: [VERSION],
   replicas: [
     {
       node: N2,
       failure: undefined,
-      clock: stampOfMs(AT_MS + 2_001),
+      clock: timestampOfMs(AT_MS + 2_001),
       relation: "equal",
       inSync: true,
       record: { bytes: 99, digest: "d1", recentWrites: 2, versions: [VERSION] },
@@ -50,7 +50,7 @@ const EXPLAINED: ExplainResult = {
     {
       node: N1,
       failure: undefined,
-      clock: stampOfMs(AT_MS),
+      clock: timestampOfMs(AT_MS),
       relation: "absent",
       inSync: false,
       record: undefined,

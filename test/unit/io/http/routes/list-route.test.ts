@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
-import { stampOfMs } from "../../../../../src/core/hlc.ts";
+import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseKey, parseWriteId } from "../../../../../src/core/ids.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
@@ -67,7 +67,7 @@ describe("GET /v1/kv/{bucket}/", () => {
 
   test("with values each key has what it holds, as a batch would tell it", async () => {
     const version = (value: Uint8Array | undefined, expiresAt?: number): Version => ({
-      stamp: stampOfMs(1_700_000_000_000),
+      stamp: timestampOfMs(1_700_000_000_000),
       actor: parseActorId("1".repeat(24)),
       writeId: parseWriteId("w"),
       expiresAt,

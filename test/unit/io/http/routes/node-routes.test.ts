@@ -3,8 +3,8 @@ import { parsePeers } from "../../../../../src/core/config/config.ts";
 import { ERROR_DOCS } from "../../../../../src/core/error-docs.ts";
 import { ERRORS } from "../../../../../src/core/errors.ts";
 import { FINAL_RELEASE } from "../../../../../src/core/releases/features.ts";
-import { changedDocument } from "../../../../../src/core/layout/document-change.ts";
-import { finaliseChange } from "../../../../../src/core/layout/finality.ts";
+import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
+import { finaliseChange } from "../../../../../src/core/layout/finalisation.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { NodeView } from "../../../../../src/ports/node-view.ts";
 import { fetchFrom, FIRST, openApi, PROGRAMS } from "../api.ts";
@@ -97,7 +97,7 @@ describe("/v1/cluster", () => {
     await api?.drain();
     const [n4] = parsePeers("n4=h4:4");
     if (n4 === undefined) throw new Error("there is one peer");
-    const document = changedDocument(FIRST, { kind: "add-member", member: n4 });
+    const document = changedConfig(FIRST, { kind: "add-member", member: n4 });
     const moving = (await (await ask("/v1/cluster", { document, arriving: 57 })).json()) as object;
     const [from, to] = [
       ["n1", "n2", "n3"],
@@ -129,7 +129,7 @@ describe("/v1/cluster", () => {
     const programs = [n1, { ...n2, release: "0.1.0", since: undefined }];
     const mixed = await tell({ upgrade: { programs, finalAtMs: undefined } });
     expect(mixed["upgrade"]).toEqual({ ...common, awaited: "n2 runs 0.1.0", finalAt: null });
-    const document = changedDocument(FIRST, finaliseChange(new Uint8Array(8)));
+    const document = changedConfig(FIRST, finaliseChange(new Uint8Array(8)));
     const final = await tell({ document, upgrade: { programs: PROGRAMS, finalAtMs } });
     expect(final["upgrade"]).toEqual({
       release: FINAL_RELEASE,

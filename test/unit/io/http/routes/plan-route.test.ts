@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "vitest";
-import { changedDocument } from "../../../../../src/core/layout/document-change.ts";
-import type { DocumentChange } from "../../../../../src/core/layout/document-change.ts";
-import type { ClusterDocument } from "../../../../../src/core/layout/cluster-document.ts";
+import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
+import type { ConfigChange } from "../../../../../src/core/layout/config-change.ts";
+import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { decidedDocument, fetchFrom, FIRST, openApi, statusOf } from "../api.ts";
 
@@ -11,12 +11,12 @@ let api: HttpApi | undefined;
 afterEach(() => api?.drain());
 
 /** A node that makes each change of this document, and tells which ones it was asked for. */
-async function open(document: ClusterDocument = decidedDocument(FOUR)) {
-  const asked: DocumentChange[] = [];
+async function open(document: ClusterConfig = decidedDocument(FOUR)) {
+  const asked: ConfigChange[] = [];
   const opened = await openApi({
     change: async (change) => {
       asked.push(change);
-      return changedDocument(document, change);
+      return changedConfig(document, change);
     },
     view: { document },
   });
@@ -37,8 +37,8 @@ test("GET tells what is under way, and null if nothing is", async () => {
     plan: null,
   });
   await api?.drain();
-  const change = { kind: "remove-member", id: "n4" } as DocumentChange;
-  const busy = await open(changedDocument(decidedDocument(FOUR), change));
+  const change = { kind: "remove-member", id: "n4" } as ConfigChange;
+  const busy = await open(changedConfig(decidedDocument(FOUR), change));
   const { plan } = (await (await busy.ask("GET")).json()) as { plan: { holdings: unknown } };
   expect(plan).toMatchObject({ stage: "planned", join: [], leave: ["n4"], dead: [], adjust: [] });
   const held = { n: 3, nextN: 3, buckets: ["default"] };

@@ -8,7 +8,7 @@ import { formattedJson, jsonParts } from "./json-parts.ts";
 import type { JsonPart } from "./json-parts.ts";
 import { seen } from "./kind.ts";
 import type { Seen } from "./kind.ts";
-import { unpacked } from "./unpack.ts";
+import { decompressed } from "./decompress.ts";
 import { sizeText } from "../words.ts";
 
 /** Of a longer value only the beginning is shown at first. */
@@ -33,7 +33,7 @@ export function Content({ value, contentType, contentEncoding }: ContentProps) {
       return undefined;
     }
     let isOver = false;
-    void unpacked(new Uint8Array(value), contentEncoding).then((found) => {
+    void decompressed(new Uint8Array(value), contentEncoding).then((found) => {
       if (isOver) return;
       setPlain(found?.value ?? value);
       setNote(noteOf(contentEncoding, found));
@@ -51,7 +51,7 @@ export function Content({ value, contentType, contentEncoding }: ContentProps) {
   );
 }
 
-function noteOf(encoding: string, found: Awaited<ReturnType<typeof unpacked>>): string {
+function noteOf(encoding: string, found: Awaited<ReturnType<typeof decompressed>>): string {
   if (found === undefined) return `Its encoding is ${encoding}; this shows it as it is stored.`;
   const part = found.isCut ? "the beginning of it" : "it";
   return `It is stored with the encoding ${encoding}; this shows ${part} unpacked.`;
@@ -61,18 +61,18 @@ function Plain({ value, contentType }: Pick<ContentProps, "value" | "contentType
   const found = useMemo(() => seen(value, contentType), [value, contentType]);
   const forms = formsOf(found);
   const [chosen, setChosen] = useState<Form>();
-  const [isWhole, setWhole] = useState(false);
+  const [isExpanded, setExpanded] = useState(false);
   const form = forms.find((one) => one === chosen) ?? forms[0] ?? "Bytes";
   if (found.kind === "empty")
     return <p class="nothing soft">The value is empty: it has no bytes.</p>;
   return (
     <div class="content">
       <Choice label="Show it as" options={forms} chosen={form} onChoose={setChosen} />
-      <Shown form={form} found={found} value={value} isWhole={isWhole} />
-      {!isWhole && isLong(form, found, value) && (
+      <Shown form={form} found={found} value={value} isExpanded={isExpanded} />
+      {!isExpanded && isLong(form, found, value) && (
         <p class="cut">
           This is only the beginning.{" "}
-          <button type="button" onClick={() => setWhole(true)}>
+          <button type="button" onClick={() => setExpanded(true)}>
             Show all {sizeText(value.length)}
           </button>
         </p>
@@ -105,29 +105,31 @@ interface ShownProps {
   readonly form: Form;
   readonly found: Seen;
   readonly value: Uint8Array;
-  readonly isWhole: boolean;
+  readonly isExpanded: boolean;
 }
 
-function Shown({ form, found, value, isWhole }: ShownProps): ComponentChildren {
+function Shown({ form, found, value, isExpanded }: ShownProps): ComponentChildren {
   const { text = "", imageType = "" } = found;
   switch (form) {
     case "Formatted":
-      return <Json text={text} isWhole={isWhole} />;
+      return <Json text={text} isExpanded={isExpanded} />;
     case "Text":
-      return <pre>{isWhole ? text : text.slice(0, TEXT_LENGTH)}</pre>;
+      return <pre>{isExpanded ? text : text.slice(0, TEXT_LENGTH)}</pre>;
     case "Image":
       return <Image value={value} type={imageType} />;
     case "Bytes":
       return (
-        <pre class="hex">{hexLines(isWhole ? value : value.subarray(0, HEX_BYTES)).join("\n")}</pre>
+        <pre class="hex">
+          {hexLines(isExpanded ? value : value.subarray(0, HEX_BYTES)).join("\n")}
+        </pre>
       );
   }
 }
 
-function Json({ text, isWhole }: { text: string; isWhole: boolean }) {
+function Json({ text, isExpanded }: { text: string; isExpanded: boolean }) {
   const parts = jsonParts(text);
   // A whole long one in colours would take the browser seconds.
-  if (isWhole && text.length > TEXT_LENGTH) return <pre>{formattedJson(text)}</pre>;
+  if (isExpanded && text.length > TEXT_LENGTH) return <pre>{formattedJson(text)}</pre>;
   return (
     <pre class="json">
       {firstOf(parts).map((part, index) =>

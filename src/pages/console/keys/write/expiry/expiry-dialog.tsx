@@ -1,6 +1,6 @@
 import { useMemo, useState } from "preact/hooks";
 import type { Bucket } from "../../../../../client/calls/bucket-calls.ts";
-import type { Found } from "../../../../../client/answers/reading.ts";
+import type { Found } from "../../../../../client/responses/reading.ts";
 import { Dialog } from "../../../../parts/dialog.tsx";
 import type { ByteText } from "../../names/byte-text.ts";
 import { ExpiryFields } from "./expiry-fields.tsx";

@@ -1,0 +1,152 @@
+import { KvError } from "../../core/errors.ts";
+import type { BucketChange } from "../../core/layout/bucket-change.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { changedConfig } from "../../core/layout/config-change.ts";
+import type { ConfigChange } from "../../core/layout/config-change.ts";
+import { clusterConfigText, propertiesJson } from "../../core/layout/config-json.ts";
+import type { RequestedChange, ConfigHistory, SeenConfig } from "../config-history.ts";
+import { Evidence } from "../evidence.ts";
+import type { Finding, History } from "../history.ts";
+
+/**
+ * There is one cluster document, and no acknowledged change of it is lost.
+ *
+ * - Documents of one version are equal, whichever nodes went by them, and whenever.
+ * - The answer to a change is a document that has it.
+ * - From one version to the next a bucket changes only as somebody had asked, in an attempt that could still take
+ *   effect, or because a transfer to another N has ended. So a version that was made of an older one than the last is found: it undoes what came between.
+ * - In the end all members go by one document, which is no older than any that was acknowledged.
+ */
+export function oneConfig({ documents }: History): Finding {
+  const evidence = new Evidence("one-document");
+  if (documents === undefined) return evidence.finding();
+  const versions = versionsIn(documents, evidence);
+  for (const asked of documents.asked) checkResponse(asked, versions, evidence);
+  for (const [number, next] of versions) {
+    const before = versions.get(number - 1);
+    if (before !== undefined) checkStep(before, next, documents.asked, evidence);
+  }
+  checkLast(documents, evidence);
+  return evidence.finding();
+}
+
+type Versions = ReadonlyMap<number, SeenConfig>;
+
+/** By number, who was the first to go by a version. */
+function versionsIn({ seen }: ConfigHistory, evidence: Evidence): Versions {
+  const versions = new Map<number, SeenConfig>();
+  for (const one of seen) {
+    const { version } = one.document;
+    const first = versions.get(version);
+    if (first === undefined) versions.set(version, one);
+    else checkSame(first, one, evidence);
+  }
+  return versions;
+}
+
+function checkSame(one: SeenConfig, other: SeenConfig, evidence: Evidence): void {
+  evidence.examine();
+  const [a, b] = [clusterConfigText(one.document), clusterConfigText(other.document)];
+  if (a === b) return;
+  evidence.violation(
+    `version ${one.document.version}`,
+    [],
+    () => `${one.node} went by ${a} from ${one.at} on, and ${other.node} by ${b} from ${other.at}.`,
+  );
+}
+
+function checkResponse(asked: RequestedChange, versions: Versions, evidence: Evidence): void {
+  const { change, document, call } = asked;
+  if (document === undefined) return;
+  const first = versions.get(document.version);
+  if (first !== undefined) checkSame(first, { node: "the answer", at: call, document }, evidence);
+  if (!isOfBucket(change)) return;
+  evidence.examine();
+  if (changed(document, change) === document) return;
+  evidence.violation(
+    `version ${document.version}`,
+    [],
+    () => `It answers ${JSON.stringify(change)}, called at ${call}, and does not have it.`,
+  );
+}
+
+function checkStep(
+  { document: before }: SeenConfig,
+  next: SeenConfig,
+  asked: readonly RequestedChange[],
+  evidence: Evidence,
+): void {
+  const { version, buckets } = next.document;
+  for (const name of new Set([...before.buckets.keys(), ...buckets.keys()])) {
+    const after = bucketText(next.document, name);
+    if (bucketText(before, name) === after || bucketText(settled(before), name) === after) continue;
+    evidence.examine();
+    const isAsked = asked.some(
+      (it) =>
+        isOfBucket(it.change) &&
+        it.change.name === name &&
+        mayMake(it, next) &&
+        bucketText(changed(before, it.change), name) === after,
+    );
+    if (isAsked) continue;
+    evidence.violation(
+      `version ${version}`,
+      [],
+      () => `The bucket ${name} was ${bucketText(before, name)} and is ${after}: nobody asked.`,
+    );
+  }
+}
+
+/** The document as it is when its transfer has ended. */
+function settled(document: ClusterConfig): ClusterConfig {
+  const buckets = [...document.buckets].map(
+    ([name, bucket]) => [name, { ...bucket, ...bucket.next }] as const,
+  );
+  return { ...document, buckets: new Map(buckets) };
+}
+
+/** Whether the attempt may have made this version. */
+function mayMake({ call, outcome, document }: RequestedChange, { at, document: made }: SeenConfig) {
+  if (call > at || outcome === "not-applied") return false;
+  return document === undefined || document.version >= made.version;
+}
+
+function checkLast({ asked, last }: ConfigHistory, evidence: Evidence): void {
+  const [first, ...others] = last;
+  if (first === undefined) return;
+  for (const other of others) {
+    if (other.document.version === first.document.version) checkSame(first, other, evidence);
+  }
+  const newest = Math.max(
+    ...last.map(({ document }) => document.version),
+    ...asked.map(({ document }) => document?.version ?? 0),
+  );
+  for (const { node, document } of last) {
+    evidence.examine();
+    if (document.version === newest) continue;
+    evidence.violation(
+      `version ${newest}`,
+      [],
+      () => `In the end ${node} still goes by version ${document.version}.`,
+    );
+  }
+}
+
+function isOfBucket(change: ConfigChange): change is BucketChange {
+  return change.kind === "put" || change.kind === "remove";
+}
+
+/** The same document if it has the change; undefined if it cannot take it. */
+function changed(document: ClusterConfig, change: BucketChange): ClusterConfig | undefined {
+  try {
+    return changedConfig(document, change);
+  } catch (error) {
+    if (error instanceof KvError) return undefined;
+    throw error;
+  }
+}
+
+function bucketText(document: ClusterConfig | undefined, name: string): string {
+  const found = [...(document?.buckets ?? [])].find(([bucket]) => bucket === name);
+  return found === undefined ? "absent" : JSON.stringify(propertiesJson(found[1]));
+}

@@ -1,0 +1,105 @@
+import { Evidence } from "../evidence.ts";
+import type { Finding, History, Operation } from "../history.ts";
+import { indexed } from "../indexed/indexed-history.ts";
+import type { KeyHistory } from "../indexed/key-history.ts";
+import type { LogicalWrite } from "../indexed/logical-writes.ts";
+import { Peaks } from "../searches/peaks.ts";
+import { precedes } from "../indexed/version-history.ts";
+import type { VersionHistory } from "../indexed/version-history.ts";
+import { quoted, wording } from "../wording.ts";
+
+/**
+ * Writes of one key that do not overlap are ordered as they happened, whatever the clocks say.
+ *
+ * - A version whose write was called after another write had been acknowledged has the greater
+ *   stamp, wherever both stamps are known, even if only from a get. (It minted after it had learned,
+ *   so this holds even if its own acknowledgement is missing.)
+ * - What the replicas hold in the end had not been acknowledged before another acknowledged write was called.
+ * - An attempt mints once, so a write has no more stamps than attempts. Otherwise reads could see v, z, v.
+ */
+export function writeOrder(history: History): Finding {
+  const evidence = new Evidence("write-order");
+  const { keys, writes } = indexed(history);
+  for (const key of keys.values()) {
+    checkTimestamps(key, evidence);
+    checkFinal(key, evidence);
+    for (const version of key.versions.values()) checkOneTimestamp(key, version, evidence);
+  }
+  for (const [key, ofKey] of writes) {
+    for (const write of ofKey.values()) checkAssignedOnce(key, write, evidence);
+  }
+  return evidence.finding();
+}
+
+function checkTimestamps(key: KeyHistory, evidence: Evidence): void {
+  const { acknowledgements } = key;
+  const stamped = [...key.versions.values()].filter((it) => it.stamp !== undefined);
+  stamped.sort((a, b) => a.call - b.call);
+  const timestamps = new Peaks<Operation>();
+  let next = 0;
+  for (const version of stamped) {
+    for (let ack = acknowledgements[next]; ack !== undefined; ack = acknowledgements[++next]) {
+      const { by, version: earlier } = ack;
+      if (!((by.end ?? Infinity) < version.call)) break;
+      if (earlier.stamp !== undefined)
+        timestamps.note({ reach: by.w, floor: 0 }, earlier.stamp, by);
+    }
+    evidence.examine();
+    const greatest = timestamps.highest({ reach: version.queriesFrom, floor: Infinity });
+    if (greatest === undefined || greatest.height < (version.stamp ?? Infinity)) continue;
+    const { by: earlier, height: stamp } = greatest;
+    evidence.violation(
+      key.key,
+      [earlier, version.attempted, version.stampedBy],
+      () =>
+        `${wording(earlier)} had been acknowledged with stamp ${stamp} before ` +
+        `${wording(version.attempted)} was called, but the later stamp is not greater: ${version.stamp}.`,
+    );
+  }
+}
+
+function checkFinal(key: KeyHistory, evidence: Evidence): void {
+  const { final } = key;
+  if (final === undefined) return;
+  const overwritten = key.acknowledged.find((later) => precedes(final.version, later));
+  if (overwritten === undefined) return;
+  evidence.violation(
+    key.key,
+    [final.version.ackedBy, overwritten.ackedBy],
+    () =>
+      `Replica ${final.node} holds ${quoted(final.version.id)} in the end: ${wording(final.version.ackedBy)} had been ` +
+      `acknowledged before ${wording(overwritten.ackedBy)} was called.`,
+  );
+}
+
+function checkOneTimestamp(key: KeyHistory, version: VersionHistory, evidence: Evidence): void {
+  const { stamp, stampedBy } = version;
+  if (stamp === undefined) return;
+  const differs = (it: { readonly stamp: number | undefined }): boolean =>
+    it.stamp !== undefined && it.stamp !== stamp;
+  const other = version.attempts.find(differs) ?? version.reads.find(differs);
+  const held = key.finals.find((it) => it.version === version && differs(it.record));
+  if (other === undefined && held === undefined) return;
+  evidence.violation(
+    key.key,
+    [stampedBy, other],
+    () =>
+      `${quoted(version.id)} has two stamps: ${stamp} (${wording(stampedBy)}) and ` +
+      (other === undefined
+        ? `${held?.record.stamp} at replica ${held?.node}.`
+        : `${wording(other)}.`),
+  );
+}
+
+/** Checks a write that was attempted again. Refused attempts are left to `outcome-honesty`. */
+function checkAssignedOnce(key: string, write: LogicalWrite, evidence: Evidence): void {
+  const { attempts, effective, unclaimed, unstamped } = write;
+  if (attempts.length < 2 || effective.length === 0 || unclaimed.length <= unstamped.length) return;
+  evidence.violation(
+    key,
+    attempts,
+    () =>
+      `${quoted(write.id)} was minted more often than it was attempted: stamps ${unclaimed.join(", ")} besides ` +
+      `those of ${attempts.map((it) => wording(it)).join(", ")}.`,
+  );
+}

@@ -1,0 +1,77 @@
+import type { Command } from "commander";
+import type { KvClient } from "../../client/client.ts";
+import type { CallOptions } from "../../client/calls/call-options.ts";
+import { openClient } from "../open-client.ts";
+import { keyFields, keyName } from "../output/json-bytes.ts";
+import { addKey, keyOf } from "../key-options.ts";
+import type { KeyFlags } from "../key-options.ts";
+import type { KvCommand } from "../kv-command.ts";
+import type { Output } from "../output/output.ts";
+import { shellWord } from "../output/quoting.ts";
+import type { SettingName } from "../settings/table.ts";
+import type { Exits } from "../exits.ts";
+import type { Shell } from "../shell.ts";
+
+/** Longest wait for a look at a key. If a replica hangs, the look takes all of it. */
+const LOOK_TIMEOUT_MS = 3_000;
+
+/** A key, and one node that is asked about it. */
+export interface Inspection {
+  readonly client: KvClient;
+  readonly key: Uint8Array;
+  readonly options: CallOptions;
+  /** How JSON names it. */
+  readonly named: { readonly bucket: string } & ReturnType<typeof keyFields>;
+  /** How people read it. */
+  readonly title: string;
+  /** The command that would repair it. */
+  readonly repair: string;
+}
+
+/** What all commands that look at a key share: the key's options, and the client while they look. */
+export function inspectKey(
+  command: KvCommand,
+  { shell, exits }: { readonly shell: Shell; readonly exits: Exits },
+  look: (output: Output, look: Inspection) => Promise<number>,
+): void {
+  addKey(command).action(
+    exits(async (output, text: string, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<KeyFlags>();
+      const { bucket, keyEncoding, timeout: timeoutMs = LOOK_TIMEOUT_MS } = flags;
+      const key = keyOf(text, keyEncoding);
+      await using client = await openClient(flags);
+      return await look(output, {
+        client,
+        key,
+        options: { bucket, timeoutMs, signal: shell.signal },
+        named: { bucket, ...keyFields(key) },
+        title: `${keyName(key)} in bucket ${bucket}`,
+        repair: repairCommand(text, self),
+      });
+    }),
+  );
+}
+
+/** Flags that say which key is meant, in which cluster, and who asks. */
+const FLAGS: Readonly<
+  Record<Exclude<SettingName, "timeout" | "output"> | "profile" | "keyEncoding", string>
+> = {
+  endpoints: "-e",
+  ca: "--ca",
+  cert: "--cert",
+  key: "--key",
+  tokenFile: "--token-file",
+  profile: "--profile",
+  bucket: "-b",
+  keyEncoding: "--key-encoding",
+};
+
+/** Repeats the flags that were given. Variables and the profile in use apply to the command anyway. */
+function repairCommand(text: string, command: Command): string {
+  const values = new Map(Object.entries(command.optsWithGlobals()));
+  const flags = Object.entries(FLAGS)
+    .filter(([name]) => command.getOptionValueSourceWithGlobals(name) === "cli")
+    .flatMap(([name, flag]) => [flag, String(values.get(name))]);
+  const key = text.startsWith("-") ? ["--", text] : [text];
+  return ["kv key repair", ...[...flags, ...key].map(shellWord)].join(" ");
+}

@@ -1,0 +1,17 @@
+import { KvError } from "../../core/errors.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+
+/** Awaits a node's answer. If the endpoint does not know the question, the error says whom to ask instead. */
+export async function queryNode<T>(question: Promise<T>): Promise<T> {
+  try {
+    return await question;
+  } catch (error) {
+    if (!(error instanceof KvError)) throw error;
+    if (error.code !== "route-not-found" && error.code !== "parameter-invalid") throw error;
+    throw new CliError(
+      EXIT.usage,
+      `this endpoint cannot show where a key is stored: ${error.message}`,
+      "Proxies do not forward this request, and older nodes do not know it: pass the client port of a node with -e.",
+    );
+  }
+}

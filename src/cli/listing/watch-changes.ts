@@ -1,0 +1,126 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Change, ChangedValue, ChangesPage, KvClient } from "../../client/client.ts";
+import type { ChangesPageOptions } from "../../client/calls/call-options.ts";
+import { subscribe } from "../../client/updating/subscribe.ts";
+import type { Followed } from "../../client/updating/subscribe.ts";
+import { utf8 } from "../../core/encoding/bytes.ts";
+import { hasCode } from "../../core/errors.ts";
+import { isPassing } from "../exit-code.ts";
+import { keyOf } from "../key-options.ts";
+import type { KeyFlags } from "../key-options.ts";
+import { keyFields } from "../output/json-bytes.ts";
+import { errorLine } from "../output/output.ts";
+import type { Output } from "../output/output.ts";
+import { readingJson } from "../output/reading-json.ts";
+import { PlainNames } from "./plain-names.ts";
+import { PlainValues } from "./plain-values.ts";
+
+const PAUSE_MS = 1_000;
+
+export interface WatchChangesFlags extends KeyFlags {
+  readonly prefix?: string;
+  readonly since?: string;
+  /** false: only the keys are printed. */
+  readonly values: boolean;
+}
+
+export interface WatchChangesModules {
+  readonly client: KvClient;
+  readonly output: Output;
+  readonly signal: AbortSignal;
+}
+
+/** Prints each key of a bucket that changes, one a line, until the signal aborts. */
+export async function watchChanges(
+  flags: WatchChangesFlags,
+  modules: WatchChangesModules,
+): Promise<never> {
+  const { bucket, keyEncoding, since } = flags;
+  const { output } = modules;
+  const prefix = keyOf(flags.prefix ?? "", keyEncoding);
+  const [names, values] = [new PlainNames(), new PlainValues()];
+  let cursor = since;
+  let isPrinted = false;
+  const ask = lasting(flags, modules);
+  const pageOf = async (asked: ChangesPageOptions): Promise<ChangesPage<Change | ChangedValue>> => {
+    const page = await ask(asked);
+    if (page.changes.length === 0) ({ cursor } = page);
+    return page;
+  };
+  try {
+    for await (const change of subscribe({ prefix, since }, pageOf)) {
+      const line = output.forPrograms
+        ? JSON.stringify({ bucket, ...changeJson(change), cursor: change.cursor ?? null })
+        : `${names.of(change.key)}${plain(change, values)}`;
+      await output.piece(`${line}\n`);
+      ({ cursor } = change);
+      isPrinted ||= output.forPrograms && cursor !== undefined;
+    }
+    throw new Error("changes have no end");
+  } catch (error) {
+    // The nodes would refuse this cursor again, so it is not offered.
+    if (hasCode(error, "cursor-too-old", "cursor-invalid", "changes-off")) cursor = undefined;
+    throw error;
+  } finally {
+    await names.tell(output);
+    await values.tell(output);
+    if (!isPrinted && cursor !== undefined && cursor !== since) {
+      await output.note(`to go on from here, add --since ${cursor}`);
+    }
+  }
+}
+
+/** Asks again after a failure, unless it is the first thing that happens, or one that lasts. */
+function lasting(
+  { bucket, timeout: timeoutMs, values }: WatchChangesFlags,
+  { client, output, signal }: WatchChangesModules,
+): (asked: ChangesPageOptions) => Promise<ChangesPage<Change | ChangedValue>> {
+  let hasBegun = false;
+  let isDown = false;
+  return async (asked) => {
+    for (;;) {
+      try {
+        // The client retries a long poll for as long as it may wait, which would hide that no node is running.
+        const options = {
+          ...asked,
+          waitMs: hasBegun ? asked.waitMs : undefined,
+          timeoutMs,
+          signal,
+        };
+        const page = await (values
+          ? client.changesPage(bucket, { ...options, values: true })
+          : client.changesPage(bucket, options));
+        hasBegun = true;
+        isDown = false;
+        return page;
+      } catch (error) {
+        if (!hasBegun || signal.aborted || !isPassing(error)) throw error;
+        if (!isDown) await output.note(`${errorLine(error)}; the watch goes on`);
+        isDown = true;
+      }
+      await sleep(PAUSE_MS, undefined, { signal });
+    }
+  };
+}
+
+function changeJson(change: Followed<Change | ChangedValue>): object {
+  const { key, etag = null, writeId = null, lastModified = null, deleted, expired } = change;
+  return {
+    ...keyFields(typeof key === "string" ? utf8(key) : key),
+    ...("kind" in change && readingJson(change)),
+    // Only a read of the key tells it.
+    context: undefined,
+    etag,
+    writeId,
+    lastModified,
+    deleted,
+    expired,
+  };
+}
+
+/** What a line says behind the key. */
+function plain(change: Change | ChangedValue, values: PlainValues): string {
+  if (change.deleted) return "\t(deleted)";
+  if (change.expired) return "\t(expired)";
+  return "kind" in change && change.kind !== "absent" ? `\t${values.of(change)}` : "";
+}

@@ -1,0 +1,53 @@
+import { pipeline } from "node:stream";
+import type { Duplex } from "node:stream";
+import * as zlib from "node:zlib";
+import { CliError, EXIT } from "../../exit-code.ts";
+import type { Peeked } from "./peeked.ts";
+
+interface Packing {
+  readonly name: string;
+  /** The first bytes of such a file. */
+  readonly magic: Buffer;
+  /** undefined: this Node.js cannot unpack it. */
+  readonly open: (() => Duplex) | undefined;
+}
+
+/** Node.js has it from 22.15 on. */
+const zstd = (zlib as { createZstdDecompress?: () => Duplex }).createZstdDecompress;
+const PACKINGS: readonly Packing[] = [
+  { name: "gzip", magic: Buffer.from([0x1f, 0x8b]), open: () => zlib.createGunzip() },
+  { name: "zstd", magic: Buffer.from([0x28, 0xb5, 0x2f, 0xfd]), open: zstd },
+];
+const MAGIC_BYTES_MAX = 4;
+
+/** @returns how the stream is packed; undefined: not at all, or in a way that this Node.js cannot unpack */
+export async function compressionOf(peeked: Peeked): Promise<Packing | undefined> {
+  const begin = await peeked.look((head, isAll) =>
+    head.length >= MAGIC_BYTES_MAX || isAll ? head : undefined,
+  );
+  return PACKINGS.find(
+    ({ magic, open }) =>
+      open !== undefined && begin?.subarray(0, magic.length).equals(magic) === true,
+  );
+}
+
+/** @throws CliError when the data is damaged */
+export async function* decompressed(
+  chunks: AsyncIterable<Uint8Array>,
+  { name, open }: Packing,
+): AsyncGenerator<Uint8Array> {
+  if (open === undefined) throw new Error(`${name} cannot be unpacked`);
+  try {
+    yield* through(chunks, open());
+  } catch (error) {
+    if (!(error instanceof Error && "errno" in error && "code" in error)) throw error;
+    if (!/^(?:Z_|ZSTD_)/.test(String(error.code))) throw error;
+    throw new CliError(EXIT.usage, `the ${name} data is damaged or cut off (${error.message})`);
+  }
+}
+
+/** An error of either stream ends the reading. */
+export function through<T>(chunks: AsyncIterable<Uint8Array>, stream: Duplex): AsyncIterable<T> {
+  pipeline(chunks, stream, () => undefined);
+  return stream as AsyncIterable<T>;
+}

@@ -1,0 +1,56 @@
+import type { Command } from "commander";
+import { CliError, EXIT } from "../exit-code.ts";
+import { endpointsOf } from "./global-flags.ts";
+import type { GlobalFlags } from "./global-flags.ts";
+import { chainOf } from "./apply.ts";
+
+/** How a node is reached, and who asks. */
+const CONNECTION = ["endpoints", "ca", "cert", "key", "tokenFile", "profile"];
+/** Without https these prove nothing to anybody. */
+const FOR_TLS = ["ca", "cert", "key"];
+/** Whoever gives these to a node believes that it encrypts, or asks who somebody is. */
+const FOR_SAFETY = [...FOR_TLS, "tokenFile"];
+const WITHOUT_NODES = new Set(["serve", "dev", "version", "user", "check", "completion"]);
+const OF_FILES = ["backup ls", "backup verify"];
+
+/**
+ * Tells of flags that somebody typed and that change nothing here.
+ * @returns undefined when each has an effect
+ * @throws CliError for `kv serve`: the node would run without the safety that they seem to give it
+ */
+export function ineffectiveFlags(command: Command): string | undefined {
+  const names = chainOf(command).map((one) => one.name());
+  const [name = "", group = ""] = names;
+  const path = names.toReversed().slice(1).join(" ");
+  const typed = (flags: readonly string[]): string =>
+    flags
+      .filter((flag) => command.getOptionValueSourceWithGlobals(flag) === "cli")
+      .map(flagOf)
+      .join(", ");
+  if (names.some((one) => WITHOUT_NODES.has(one)) || OF_FILES.includes(path)) {
+    const idle = typed(CONNECTION);
+    if (idle === "") return undefined;
+    const isMistaken = name === "serve" && typed(FOR_SAFETY) !== "";
+    if (!isMistaken) return `${idle} has no effect on \`kv ${path}\`, which asks no node`;
+    throw new CliError(
+      EXIT.usage,
+      `${typed(FOR_SAFETY)} has no effect on \`kv ${path}\``,
+      "`kv help serve` lists the options of a node, such as --tls-cert.",
+    );
+  }
+  if (group === "profile") {
+    const idle = typed(name === "save" ? ["profile"] : CONNECTION);
+    return idle === "" ? undefined : `${idle} has no effect on \`kv ${path}\``;
+  }
+  const idle = typed(FOR_TLS);
+  const isPlain = endpointsOf(command.optsWithGlobals<GlobalFlags>()).every(
+    (endpoint) => !endpoint.startsWith("https:"),
+  );
+  return idle === "" || !isPlain
+    ? undefined
+    : `${idle} has no effect: no endpoint begins with https://, so nothing is encrypted`;
+}
+
+function flagOf(name: string): string {
+  return `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}

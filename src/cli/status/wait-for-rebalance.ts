@@ -1,0 +1,68 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { KvClient } from "../../client/client.ts";
+import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { PLAN_CONTINUES, withConsequence } from "../interrupted-change.ts";
+import type { Output } from "../output/output.ts";
+import { examine } from "./examine.ts";
+import { supportsPlans } from "../../health/plan-support.ts";
+import { newestOf, progressOf, progressText } from "../../health/progress.ts";
+
+const LOOK_EVERY_MS = 1_000;
+/** Longest wait for one endpoint. */
+const LOOK_MS_MAX = 2_000;
+const CONTINUES = "The change continues by itself; `kv status` shows the progress.";
+
+interface FollowOptions {
+  readonly endpoints: readonly string[];
+  /** Version of the cluster document with the change. */
+  readonly since: number;
+  /** On the clock of `performance.now()`. */
+  readonly deadline: number;
+  readonly signal: AbortSignal;
+  /** People have seen what the change is to achieve. */
+  readonly isBrief?: boolean;
+}
+
+/** Waits until no member joins or leaves any more, and notes each step. @returns what is known then. */
+export async function waitForRebalance(
+  client: KvClient,
+  output: Output,
+  { endpoints, since, deadline, signal, isBrief = false }: FollowOptions,
+): Promise<ClusterStatus> {
+  let noted = "";
+  let hasPlans = true;
+  try {
+    for (;;) {
+      const statuses = await look(client, endpoints, signal);
+      const newest = newestOf(statuses);
+      if (newest !== undefined) hasPlans = supportsPlans(newest);
+      const progress = isBrief ? progressOf(statuses)?.standing : progressText(statuses);
+      if (newest !== undefined && newest.documentVersion >= since && progress === undefined) {
+        return newest;
+      }
+      const news = progress ?? "no endpoint that answers knows of the change";
+      if (news !== noted) await output.note(news);
+      noted = news;
+      if (performance.now() + LOOK_EVERY_MS > deadline) {
+        throw new CliError(EXIT.unknown, `--timeout has passed: ${news}`, CONTINUES);
+      }
+      await sleep(LOOK_EVERY_MS, undefined, { signal });
+    }
+  } catch (error) {
+    throw withConsequence(error, hasPlans ? PLAN_CONTINUES : CONTINUES);
+  }
+}
+
+/** What the endpoints that answer say. */
+export async function look(
+  client: KvClient,
+  endpoints: readonly string[],
+  signal: AbortSignal,
+): Promise<readonly ClusterStatus[]> {
+  const options = { timeoutMs: LOOK_MS_MAX, signal };
+  const reports = await Promise.all(
+    endpoints.map((endpoint) => examine(client, endpoint, options)),
+  );
+  return reports.flatMap(({ status }) => status ?? []);
+}

@@ -1,0 +1,163 @@
+import { fromBase64 } from "../../core/encoding/bytes.ts";
+import { KvError } from "../../core/errors.ts";
+import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
+import { jsonOf, quorumOf, refusalOf } from "./response.ts";
+import type { HttpResponse, QuorumFacts, Refusal } from "./response.ts";
+import { readable } from "./readable.ts";
+import type { HasNone, HasSeveral, HasValue, MayHaveValue } from "./readable.ts";
+
+/** The type of a value that was stored without one. */
+export const UNTYPED = "application/octet-stream";
+
+/** What a read found. Only buckets of mode `siblings` can answer `siblings`, and only they send a context. */
+export type Reading = Found | Conflict | Absent;
+
+interface Read {
+  /**
+   * Opaque token of what this answer showed of the key: a write that sends it back supersedes exactly that.
+   * undefined in buckets that keep a single version.
+   */
+  readonly context: string | undefined;
+}
+
+/** One value. */
+export interface Found extends Read, HasValue {
+  readonly kind: "value";
+  readonly value: Uint8Array;
+  readonly contentType: string | undefined;
+  readonly contentEncoding: string | undefined;
+  readonly etag: string | undefined;
+  /** ISO 8601; from `get` only to the second. */
+  readonly lastModified: string | undefined;
+  /** ISO 8601; undefined: the value does not expire. */
+  readonly expiresAt: string | undefined;
+  readonly writeId: string | undefined;
+  readonly quorum: QuorumFacts;
+}
+
+/** Concurrent writes, none of which had seen the others, for the caller to merge. */
+export interface Conflict extends Read, HasSeveral {
+  readonly kind: "siblings";
+  /** Two or more, the newest first; at least one of them has a value. */
+  readonly siblings: readonly Sibling[];
+  /** One ETag for all of them together. */
+  readonly etag: string | undefined;
+  readonly quorum: QuorumFacts;
+}
+
+/** R replicas answered and none holds a value. */
+export interface Absent extends Read, HasNone {
+  readonly kind: "absent";
+  /** The key had a value that was deleted. False too once the nodes have forgotten the delete. */
+  readonly deleted: boolean;
+  /** Why there is no value, as text for people. */
+  readonly detail: string;
+  /** Write id of the delete. */
+  readonly writeId: string | undefined;
+}
+
+/** What one write stored, as a merge receives it. */
+export interface SiblingContent extends MayHaveValue {
+  /** null comes from older nodes only: it is a delete, or a value that has expired. */
+  readonly value: Uint8Array | null;
+  readonly contentType: string | undefined;
+  readonly contentEncoding: string | undefined;
+}
+
+export interface Sibling extends SiblingContent {
+  /** Identifies it among its siblings. */
+  readonly version: string;
+  readonly lastModified: string;
+  readonly expiresAt: string | undefined;
+  readonly writeId: string;
+}
+
+export function interpretReading(answer: HttpResponse): { readonly value: Reading } | Refusal {
+  const { status, headers, body } = answer;
+  const quorum = quorumOf(answer);
+  const context = headers.get("kv-context");
+  if (status === 200 && quorum !== undefined) {
+    const value = readable<Found>({
+      kind: "value",
+      value: body,
+      contentType: headers.get("content-type"),
+      contentEncoding: headers.get("content-encoding"),
+      etag: headers.get("etag"),
+      lastModified: isoOf(headers.get("last-modified")),
+      expiresAt: headers.get("kv-expires-at"),
+      writeId: headers.get("kv-write-id"),
+      context,
+      quorum,
+    });
+    return { value };
+  }
+  if (status === 300 && quorum !== undefined) {
+    const siblings = siblingsOf(jsonOf(body));
+    const etag = headers.get("etag");
+    if (siblings !== undefined) {
+      return { value: readable<Conflict>({ kind: "siblings", siblings, etag, context, quorum }) };
+    }
+  }
+  const refusal = refusalOf(answer);
+  if (refusal.error.code !== "key-not-found") return refusal;
+  return { value: absentOf(refusal.error, context) };
+}
+
+/** @returns undefined for what is no date. */
+function isoOf(httpDate = ""): string | undefined {
+  const ms = Date.parse(httpDate);
+  return Number.isNaN(ms) ? undefined : new Date(ms).toISOString();
+}
+
+/** Makes a reading of an error that says that there is no value. */
+export function absentOf({ data, message }: KvError, context: string | undefined): Absent {
+  const { deleted = false, writeId } = data;
+  return readable({ kind: "absent", deleted, detail: message, writeId, context });
+}
+
+/** @throws KvError `answer-invalid` when there is none: nodes send an ETag with every value */
+export function etagOf({ etag }: Found | Conflict): string {
+  if (etag !== undefined) return etag;
+  const detail = "a value arrived without its ETag: something in between removed it";
+  throw new KvError("answer-invalid", detail);
+}
+
+/** What the key holds: nothing, one value, or several siblings. */
+export function contentsOf(reading: Reading): readonly (Found | Sibling)[] {
+  switch (reading.kind) {
+    case "siblings":
+      return reading.siblings;
+    case "value":
+      return [reading];
+    case "absent":
+      return [];
+  }
+}
+
+/** @returns undefined for anything that a Quorate node would not say. */
+export function siblingsOf(items: unknown): readonly Sibling[] | undefined {
+  if (!Array.isArray(items) || items.length < 2) return undefined;
+  const siblings = items.map(siblingOf);
+  return siblings.every((sibling) => sibling !== undefined) ? siblings : undefined;
+}
+
+function siblingOf(item: unknown): Sibling | undefined {
+  const fields = fieldsOf(item);
+  if (fields === undefined) return undefined;
+  const text = (name: string): string | undefined => textIn(fields, name);
+  const [version, lastModified, writeId] = [text("version"), text("lastModified"), text("writeId")];
+  const encoded = fields.get("value");
+  const value = typeof encoded === "string" ? fromBase64(encoded) : encoded;
+  if (version === undefined || lastModified === undefined || writeId === undefined)
+    return undefined;
+  if (value !== null && !(value instanceof Uint8Array)) return undefined;
+  return readable({
+    version,
+    value,
+    contentType: text("contentType") ?? (value === null ? undefined : UNTYPED),
+    contentEncoding: text("contentEncoding"),
+    lastModified,
+    expiresAt: text("expiresAt"),
+    writeId,
+  });
+}

@@ -1,0 +1,133 @@
+import { utf8Text } from "../../core/encoding/bytes.ts";
+import { ERRORS, KvError, isErrorCode } from "../../core/errors.ts";
+import type { ErrorData, Outcome, Retry } from "../../core/errors.ts";
+import { fieldsOf } from "../../core/encoding/json-fields.ts";
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: ReadonlyMap<string, string>;
+  readonly body: Uint8Array;
+}
+
+/** An error as a node reported it. `retry` is the node's advice, which may be better than that of the error table. */
+export interface Refusal {
+  readonly error: KvError;
+  readonly retry: Retry;
+}
+
+/** How many replicas had to answer, and how many did. */
+export interface QuorumFacts {
+  readonly needed: number;
+  readonly acked: number;
+  readonly epoch: number;
+}
+
+/** Only nodes send a quorum: a 200 or 204 without one comes from some other server. */
+export function quorumOf(answer: HttpResponse): QuorumFacts | undefined {
+  const text = answer.headers.get("kv-quorum") ?? "";
+  const [needed, acked, epoch] = ["needed", "acked", "epoch"].map((name) =>
+    Number(new RegExp(`(?:^|[ ,])${name}=(\\d+)`).exec(text)?.[1]),
+  ) as [number, number, number];
+  return Number.isNaN(needed + acked + epoch) ? undefined : { needed, acked, epoch };
+}
+
+/** Reads the error from an answer that is not the expected success. */
+export function refusalOf(answer: HttpResponse): Refusal {
+  const problem = problemOf(answer);
+  return problem === undefined ? foreignResponse(answer) : refusalOfProblem(problem, answer.status);
+}
+
+/** @param problem the fields of a problem document */
+export function refusalOfProblem(problem: ReadonlyMap<string, unknown>, status: number): Refusal {
+  const code = textOf(problem.get("code")) ?? "";
+  const detail = textOf(problem.get("detail")) ?? textOf(problem.get("title")) ?? "";
+  const retry = retryOf(problem.get("retry"));
+  const data = dataOf(problem);
+  if (!isErrorCode(code)) {
+    return {
+      error: new KvError("answer-invalid", `unknown error code '${code}': ${detail}`, data),
+      retry: retry ?? "no",
+    };
+  }
+  const atDeadline = status === 504 && ERRORS[code].status !== 504;
+  return {
+    error: new KvError(code, detail, atDeadline ? { ...data, atDeadline } : data),
+    retry: retry ?? ERRORS[code].retry,
+  };
+}
+
+function problemOf(answer: HttpResponse): ReadonlyMap<string, unknown> | undefined {
+  const type = answer.headers.get("content-type") ?? "";
+  if (!type.startsWith("application/problem+json")) return undefined;
+  return jsonObject(answer.body);
+}
+
+/** @returns undefined unless the bytes are one JSON object. */
+export function jsonObject(body: Uint8Array): ReadonlyMap<string, unknown> | undefined {
+  return fieldsOf(jsonOf(body));
+}
+
+/** @returns undefined unless the bytes are JSON. */
+export function jsonOf(body: Uint8Array): unknown {
+  try {
+    return JSON.parse(utf8Text(body) ?? "");
+  } catch {
+    return undefined;
+  }
+}
+
+/** An answer that no node sent. A proxy that lost its upstream may work a moment later; other servers will not. */
+function foreignResponse({ status, headers, body }: HttpResponse): Refusal {
+  const type = headers.get("content-type") ?? "no content type";
+  const begin = (utf8Text(body.subarray(0, 120)) ?? "").replace(/\s+/g, " ").trim();
+  const detail = `status ${status}, ${type}${begin === "" ? "" : `: ${begin}`}`;
+  if (status === 401 || status === 403) {
+    return { error: new KvError("forbidden", detail), retry: "no" };
+  }
+  return {
+    error: new KvError("answer-invalid", detail),
+    retry: status === 429 || status >= 502 ? "same-write-id" : "no",
+  };
+}
+
+function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
+  const outcome = outcomeOf(problem.get("outcome"));
+  const writeId = textOf(problem.get("writeId"));
+  const needed = numberOf(problem.get("needed"));
+  const acked = numberOf(problem.get("acked"));
+  const retryAfterMs = numberOf(problem.get("retryAfterMs"));
+  const siblings = textsOf(problem.get("siblings"));
+  const etag = textOf(problem.get("etag"));
+  return {
+    ...(outcome !== undefined && { outcome }),
+    ...(writeId !== undefined && { writeId }),
+    ...(needed !== undefined && { needed }),
+    ...(acked !== undefined && { acked }),
+    ...(retryAfterMs !== undefined && { retryAfterMs }),
+    ...(problem.get("deleted") === true && { deleted: true }),
+    ...(siblings !== undefined && { siblings }),
+    ...(etag !== undefined && { etag }),
+  };
+}
+
+function outcomeOf(value: unknown): Outcome | undefined {
+  return value === "not-applied" || value === "unknown" ? value : undefined;
+}
+
+function retryOf(value: unknown): Retry | undefined {
+  return value === "no" || value === "same-write-id" || value === "after" ? value : undefined;
+}
+
+function textOf(value: unknown): string | undefined {
+  return typeof value === "string" ? value : undefined;
+}
+
+function textsOf(value: unknown): readonly string[] | undefined {
+  return Array.isArray(value) && value.every((item) => typeof item === "string")
+    ? value
+    : undefined;
+}
+
+function numberOf(value: unknown): number | undefined {
+  return typeof value === "number" && Number.isFinite(value) && value >= 0 ? value : undefined;
+}

@@ -1,0 +1,199 @@
+import {
+  cursorText,
+  cursorTooOld,
+  isSnapshotCursor,
+  parseCursor,
+} from "../../core/changes/change-cursor.ts";
+import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
+import { KvError } from "../../core/errors.ts";
+import { timestampOfMs } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Admission, AdmissionModules } from "../admission/admission.ts";
+import { checkLease } from "../admission/lease-check.ts";
+import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
+import type { ReadValuesModules } from "../batching/read-values.ts";
+import { propertiesOf } from "../target.ts";
+import { snapshotStart, canSnapshot, snapshotPage } from "./snapshot.ts";
+import { ChangeValues } from "./change-values.ts";
+import type { WaitingSubscribers } from "./waiting-subscribers.ts";
+import { planOf } from "./plan.ts";
+import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
+import { readLogs } from "./read-logs.ts";
+import { SharedResponses } from "./shared-responses.ts";
+import { LogTailers } from "./log-tailers.ts";
+
+/** How many followers may wait on this node. */
+const FOLLOWERS_MAX = 10_000;
+/** Pages made at a time: each may ask every member for a thousand keys. Other subscribers wait. */
+const LOG_PAGES_MAX = 64;
+/**
+ * Pages of snapshots have a queue of their own. A replica lists four pages at a time, so further ones would only use up
+ * their timeout waiting there.
+ */
+const SNAPSHOT_PAGES_MAX = 4;
+/** All replicas get a write within moments. Who waits for them hears of it once. */
+const GATHER_MS = 20;
+/** A member that restarts is back by then. One that is away for longer is done without. */
+const RESTART_MS_MAX = 60_000;
+/** Nodes may disagree by so much on what has been forgotten. */
+const FORGOTTEN_MARGIN_MS = 60_000;
+
+interface FollowersModules extends Omit<ChangesModules, "settle">, ReadValuesModules {
+  readonly admission: Admission;
+  readonly document: () => ClusterConfig;
+  readonly news: WaitingSubscribers;
+  readonly rightToAct: AdmissionModules["rightToAct"];
+  readonly settle: ChangesModules["settle"];
+  readonly telemetry: Telemetry;
+  /** The node is stopping. */
+  readonly isEnding: () => boolean;
+}
+
+/** Tells clients what changes in a bucket, and remembers nothing from one answer to the next: they carry the cursor. */
+export class ChangeFeed {
+  readonly #modules: FollowersModules;
+  readonly #slots: ConcurrencyLimit;
+  readonly #logPages: SharedResponses;
+  readonly #snapshotPages: SharedResponses;
+  readonly #tails: LogTailers;
+  readonly #values: ChangeValues;
+  /** Since when members have been silent. */
+  readonly #silentSince = new Map<NodeId, Instant>();
+
+  constructor(modules: FollowersModules) {
+    this.#modules = modules;
+    this.#slots = new ConcurrencyLimit(
+      { bound: "followersMax", max: FOLLOWERS_MAX, what: "followers" },
+      modules,
+    );
+    this.#logPages = new SharedResponses(LOG_PAGES_MAX, modules);
+    this.#snapshotPages = new SharedResponses(SNAPSHOT_PAGES_MAX, modules);
+    this.#tails = new LogTailers(modules);
+    this.#values = new ChangeValues(modules);
+  }
+
+  changes(request: ChangesRequest): Promise<ChangesResult> {
+    return this.#slots.run(() => this.#follow(request));
+  }
+
+  async #follow(request: ChangesRequest): Promise<ChangesResult> {
+    const { clock, isEnding, news } = this.#modules;
+    const { bucket, prefix, waitMs } = request;
+    const until = clock.now() + waitMs;
+    const heard = news.begin({ bucket, prefix });
+    let { since } = request;
+    let startCursor: string | undefined;
+    let gatherMs = 0;
+    try {
+      for (;;) {
+        // Before the logs are read, which may not show what changes meanwhile.
+        heard.reset();
+        const asked = { ...request, since };
+        const isSnapshot = since === undefined || (since !== "now" && isSnapshotCursor(since));
+        const pages = isSnapshot ? this.#snapshotPages : this.#logPages;
+        const page = await pages.answer(asked, gatherMs, () => this.#page(asked));
+        startCursor ??= page.startCursor;
+        const result = { ...page, startCursor };
+        const leftMs = until - clock.now();
+        if (result.changes.length > 0 || isEnding()) return result;
+        if (result.isCurrent && leftMs <= 0) return result;
+        since = result.cursor;
+        if (!result.isCurrent) continue;
+        this.#tails.wake(bucket);
+        // Whatever changed in the last second is told when the client asks again.
+        if (!(await heard.wait(clock, leftMs))) return result;
+        gatherMs = GATHER_MS;
+      }
+    } finally {
+      heard.end();
+    }
+  }
+
+  async #page(request: ChangesRequest): Promise<ChangesResult> {
+    const { admission, clock, document } = this.#modules;
+    const { bucket, timeoutMs } = request;
+    const begun = clock.now();
+    const until = admission.endOf(begun, timeoutMs);
+    const wanted = { op: "changes", bucket } as const;
+    await admission.caughtUp("not-applied", until, wanted);
+    await admission.rightToAct("not-applied", until, wanted);
+    const { mode } = propertiesOf(document(), bucket);
+    const facts = { op: "changes", mode, key: undefined } as const;
+    const asked = { ...facts, request, timeoutMs, begun, refused: "not-applied" } as const;
+    return admission.run(asked, async (deadline) => {
+      const followed = { bucket, prefix: request.prefix };
+      const { version } = document();
+      const fill: ChangesPlan["fill"] = async (changes) =>
+        request.withValues
+          ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs))
+          : changes;
+      const plan = planOf(document(), { followed, limit: request.limit, deadline, fill });
+      const { changes, cursor, start, isCurrent } = await this.#next(request.since, plan);
+      const outcome = "not-applied";
+      await checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
+      const startCursor = start && cursorText(plan, start);
+      return { changes, cursor: cursorText(plan, cursor), startCursor, isCurrent };
+    });
+  }
+
+  async #next(since: string | undefined, plan: ChangesPlan): Promise<ChangesPage> {
+    const isNow = since === "now";
+    if (since === undefined || isNow) {
+      const cursor = await snapshotStart({ plan, hasCopy: false, isNow }, this.#modules);
+      if (isNow) return { changes: [], cursor, isCurrent: true };
+      return { ...(await this.#goOn(cursor, plan)), start: cursor };
+    }
+    const cursor = parseCursor(plan, since);
+    if (cursor.since !== plan.since)
+      throw cursorTooOld("the changes could not be followed for a while");
+    return this.#goOn(cursor, plan);
+  }
+
+  async #goOn(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+    const { anew } = cursor;
+    if (anew !== undefined) {
+      if (anew.hasCopy) this.#checkAge(cursor, plan);
+      if (canSnapshot(cursor, plan)) return snapshotPage({ ...cursor, anew }, plan, this.#modules);
+      // Partitions have moved away from those that were asked so far.
+      return this.#beginAgain(anew.hasCopy ? cursor : { ...cursor, fence: anew.fence }, plan);
+    }
+    const page = await readLogs(cursor, plan, this.#modules);
+    const silent = "partitions" in page ? page.silent : [];
+    const isBack = this.#mayComeBack(silent, plan.members);
+    if (!("partitions" in page)) return page;
+    if (isBack) {
+      const detail = `too few members can tell what has changed (${silent.join(", ")} cannot be reached)`;
+      throw new KvError("read-unavailable", detail);
+    }
+    return this.#beginAgain(cursor, plan);
+  }
+
+  /** The follower keeps its fence until it has heard everything, because deletes are forgotten meanwhile. */
+  async #beginAgain(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+    this.#checkAge(cursor, plan);
+    const again = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
+    return this.#goOn({ ...again, fence: cursor.fence }, plan);
+  }
+
+  /** Whether one of the silent members was there a moment ago. */
+  #mayComeBack(silent: readonly NodeId[], members: readonly NodeId[]): boolean {
+    const now = this.#modules.clock.now();
+    for (const node of members) if (!silent.includes(node)) this.#silentSince.delete(node);
+    for (const node of silent) {
+      if (!this.#silentSince.has(node)) this.#silentSince.set(node, now);
+    }
+    return silent.some((node) => now - (this.#silentSince.get(node) ?? now) < RESTART_MS_MAX);
+  }
+
+  /** Whoever has a copy has to hear of every delete since. @throws KvError `cursor-too-old` */
+  #checkAge({ fence }: ChangeCursor, { deletesKeptMs }: ChangesPlan): void {
+    const { clock, clusterWatermark } = this.#modules;
+    const kept = timestampOfMs(clock.wallMs() + FORGOTTEN_MARGIN_MS - deletesKeptMs);
+    const forgotten = Math.min(clusterWatermark(), kept);
+    if (fence < forgotten) throw cursorTooOld("deletes since then may have been forgotten");
+  }
+}

@@ -1,0 +1,71 @@
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { LogResponse, LogPosition, LogRequest } from "../../core/messages/changes.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Replicas } from "../../ports/replicas.ts";
+import { Deadline } from "../rounds/deadline.ts";
+import { queryMembers } from "./query-members.ts";
+import type { WaitingSubscribers } from "./waiting-subscribers.ts";
+
+/** How soon a follower hears of a change that this node's own replica does not have. */
+const ASK_EVERY_MS = 1_000;
+const NAMES_MAX = 256;
+
+interface TailsModules {
+  readonly clock: Clock;
+  readonly document: () => ClusterConfig;
+  readonly news: WaitingSubscribers;
+  readonly replicas: Replicas;
+}
+
+/** Asks the other members what has changed, once for all followers of a bucket on this node. */
+export class LogTailers {
+  readonly #modules: TailsModules;
+  readonly #running = new Set<BucketName>();
+
+  constructor(modules: TailsModules) {
+    this.#modules = modules;
+  }
+
+  /** Called when somebody waits for a change of the bucket. */
+  wake(bucket: BucketName): void {
+    if (this.#running.has(bucket)) return;
+    this.#running.add(bucket);
+    void this.#run(bucket).finally(() => this.#running.delete(bucket));
+  }
+
+  async #run(bucket: BucketName): Promise<void> {
+    const { clock, document, news, replicas } = this.#modules;
+    const positions = new Map<NodeId, LogPosition>();
+    while (news.isAwaited(bucket)) {
+      const { buckets, layout } = document();
+      const since = buckets.get(bucket)?.changesSince;
+      // Whoever follows it has to hear of this.
+      if (since === undefined) return news.tell(bucket, undefined);
+      const deadline = new Deadline(clock, ASK_EVERY_MS);
+      const range = { bucket, prefix: new Uint8Array(), since, fence: NO_TIMESTAMP };
+      const answers = await queryMembers<LogResponse>(
+        {
+          nodes: layout.others(replicas.self),
+          deadline,
+          ask: (replica, node, onResponse) => {
+            const bounds = { entriesMax: NAMES_MAX, withMetadata: false };
+            const position: LogRequest["position"] = positions.get(node) ?? "end";
+            replica.log({ ...range, ...bounds, position }, deadline.at, onResponse);
+          },
+          isEnough: () => true,
+        },
+        this.#modules,
+      );
+      deadline.cancel();
+      for (const [node, { directory, entries, ended, through }] of answers) {
+        for (const { key } of entries) news.tell(bucket, key);
+        if (!ended) news.tell(bucket, undefined);
+        if (!ended || through === undefined) positions.delete(node);
+        else positions.set(node, { directory, number: through });
+      }
+      await new Promise<void>((resolve) => void clock.after(ASK_EVERY_MS, resolve));
+    }
+  }
+}

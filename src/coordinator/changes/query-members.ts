@@ -1,0 +1,79 @@
+import type { ReplicaResponse, Failure } from "../../core/response.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import type { PeerHandler } from "../../ports/peer-handler.ts";
+import type { Replicas } from "../../ports/replicas.ts";
+import type { Deadline } from "../rounds/deadline.ts";
+
+const STRAGGLER_MS = 200;
+const RETRY_MS = 25;
+
+interface Asked<T> {
+  readonly nodes: readonly NodeId[];
+  readonly deadline: Deadline;
+  readonly ask: (
+    replica: PeerHandler,
+    node: NodeId,
+    onResponse: (answer: ReplicaResponse<T>) => void,
+  ) => void;
+  /** A member that is silent for longer is not waited for, if the others are enough. */
+  readonly stragglerMs?: number;
+  /** Whether a member that fails like this is asked again. Until it responds, it counts as silent. */
+  readonly isRetried?: (failure: Failure) => boolean;
+  /** Whether these answers would do. */
+  readonly isEnough: (answers: ReadonlyMap<NodeId, T>) => boolean;
+}
+
+/**
+ * A member refuses to read its change log until it has the configuration that switched `changes` on, and has synced
+ * the start of the log. That may be a moment after the change was acknowledged.
+ */
+export function isLogStarting({ reason }: Failure): boolean {
+  return reason === "epoch-mismatch";
+}
+
+/** Asks all of these members at once. @returns what they told until the deadline, or until the rest may be left out */
+export function queryMembers<T>(
+  { nodes, deadline, stragglerMs = STRAGGLER_MS, ask, isRetried, isEnough }: Asked<T>,
+  { clock, replicas }: { readonly clock: Clock; readonly replicas: Replicas },
+): Promise<ReadonlyMap<NodeId, T>> {
+  const answers = new Map<NodeId, T>();
+  const open = new Set(nodes);
+  const retries = new Map<NodeId, Timer>();
+  let isLate = false;
+  let isEnded = false;
+  return new Promise((resolve) => {
+    const timer = clock.after(stragglerMs, () => {
+      isLate = true;
+      look();
+    });
+    const end = (): void => {
+      isEnded = true;
+      timer.cancel();
+      for (const retry of retries.values()) retry.cancel();
+      deadline.onPass(undefined);
+      resolve(answers);
+    };
+    const look = (): void => {
+      if (open.size === 0 || (isLate && isEnough(answers))) end();
+    };
+    deadline.onPass(end);
+    if (deadline.passed || nodes.length === 0) return end();
+    const send = (node: NodeId): void => {
+      ask(replicas.of(node), node, (answer) => {
+        if (isEnded) return;
+        if (answer.kind !== "ok" && isRetried?.(answer) === true) {
+          retries.set(
+            node,
+            clock.after(RETRY_MS, () => send(node)),
+          );
+          return;
+        }
+        open.delete(node);
+        if (answer.kind === "ok") answers.set(node, answer.value);
+        look();
+      });
+    };
+    for (const node of nodes) send(node);
+  });
+}

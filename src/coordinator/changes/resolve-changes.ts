@@ -1,0 +1,79 @@
+import { holdersNeeded } from "../../core/changes/coverage.ts";
+import { covers, isSettled, mergedOf } from "../../core/changes/replica-versions.ts";
+import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
+import { KvError } from "../../core/errors.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { ReplicaSet } from "../../core/layout/replica-set.ts";
+import { keyOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import { withoutValue } from "../../core/version/record-metadata.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import { needsValues, viewOf } from "../../core/version/view.ts";
+import type { Change } from "../../ports/operations.ts";
+
+/** Keys read at a time because their replicas differ. */
+const READS_MAX = 16;
+
+export interface ResolveModules {
+  /** Reads the key from this many replicas, which brings them together. @throws KvError as a read does */
+  readonly settle: (key: RecordKey, replicas: number) => Promise<KvRecord | undefined>;
+}
+
+interface TellPlan {
+  readonly replicasOf: (partition: number) => ReplicaSet;
+  /** The greatest reading of the clocks of those who told. */
+  readonly now: HlcTimestamp;
+}
+
+export interface ResolvedChanges {
+  readonly changes: readonly Change[];
+  /** Keys of which nobody can say at present what they hold, and why. */
+  readonly open: ReadonlyMap<RecordKey, KvError>;
+}
+
+/** Finds out what the keys hold, so that it stays true: as a reader would find it, and never older than any replica told. */
+export async function resolveChanges(
+  helds: readonly ReplicaVersions[],
+  { replicasOf, now }: TellPlan,
+  { settle }: ResolveModules,
+): Promise<ResolvedChanges> {
+  const changes = new Map<RecordKey, Change>();
+  const open = new Map<RecordKey, KvError>();
+  const due: (ReplicaVersions & { readonly holders: number })[] = [];
+  const changeOf = ({ key }: ReplicaVersions, record: KvRecord | undefined): Change => {
+    const { version, expired, siblings } = viewOf(record, now);
+    return {
+      key: keyOfRecordKey(key),
+      version: version && withoutValue(version),
+      expired,
+      siblings: siblings.map(withoutValue),
+    };
+  };
+  for (const held of helds) {
+    const holders = holdersNeeded(replicasOf(partitionOfRecordKey(held.key)));
+    const merged = mergedOf(held);
+    const isKnown = isSettled(held, holders, now) && !needsValues(merged, now);
+    if (isKnown) changes.set(held.key, changeOf(held, merged));
+    else due.push({ ...held, holders });
+  }
+  const read = async (held: (typeof due)[number]): Promise<void> => {
+    const { key, holders, outlines } = held;
+    try {
+      // Fewer would do for a reader, but what they agree on may be on their disks alone.
+      const found = await settle(key, Math.max(outlines.length, holders));
+      if (!covers(found, held)) {
+        throw new KvError("read-unconfirmed", "a replica that cannot be read has a newer version");
+      }
+      changes.set(key, changeOf(held, found));
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      open.set(key, error);
+    }
+  };
+  const rest = due.values();
+  const work = async (): Promise<void> => {
+    for (const held of rest) await read(held);
+  };
+  await Promise.all(Array.from({ length: Math.min(READS_MAX, due.length) }, work));
+  return { changes: helds.flatMap(({ key }) => changes.get(key) ?? []), open };
+}

@@ -1,0 +1,170 @@
+import type { SnapshotProgress, ChangeCursor } from "../../core/changes/change-cursor.ts";
+import { membersNeeded, partitionsMissed } from "../../core/changes/coverage.ts";
+import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
+import { mergedOf } from "../../core/changes/replica-versions.ts";
+import { KvError } from "../../core/errors.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
+import { LIST_ENTRIES_MAX, mergePages } from "../../core/listing/merge-pages.ts";
+import type { OrderedPage } from "../../core/listing/merge-pages.ts";
+import { replicaGroups } from "../../core/listing/replica-groups.ts";
+import type { ReplicaGroup } from "../../core/listing/replica-groups.ts";
+import type { LogResponse } from "../../core/messages/changes.ts";
+import type { ListResponse } from "../../core/messages/list.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import { recordKey } from "../../core/record-key.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import { isLive } from "../../core/version/view.ts";
+import { queryMembers, isLogStarting } from "./query-members.ts";
+import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
+import { countsIn } from "./read-logs.ts";
+import { resolveChanges } from "./resolve-changes.ts";
+
+/** A group is asked for more entries than its share, because keys are spread by hash. */
+const ENTRIES_MIN = 16;
+/** A member that is left out is heard again later, but tells some things twice. */
+const STRAGGLER_MS = 1_000;
+
+/**
+ * The cursor of a follower that is to be told everything, or that wants to hear only of what changes from now on.
+ * @throws KvError `read-unavailable`
+ */
+export async function snapshotStart(
+  { plan, hasCopy, isNow }: { readonly plan: ChangesPlan; hasCopy: boolean; isNow: boolean },
+  modules: ChangesModules,
+): Promise<ChangeCursor> {
+  const { followed, since, members: nodes, replicasOf, deadline } = plan;
+  const known = modules.clusterWatermark();
+  const request = { ...followed, since, fence: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
+  const answers = await queryMembers<LogResponse>(
+    {
+      isRetried: isLogStarting,
+      nodes,
+      deadline,
+      ask: (replica, _, onResponse) =>
+        replica.log({ ...request, position: "end" }, deadline.at, onResponse),
+      isEnough: (answers) => partitionsMissed(replicasOf, countsIn(answers)).length === 0,
+    },
+    modules,
+  );
+  const missed = partitionsMissed(replicasOf, countsIn(answers));
+  if (missed.length > 0) throw tooFew(missed.length);
+  const horizons = [...answers.values()].map(({ clusterWatermark }) => clusterWatermark);
+  const fence = Math.max(known, ...horizons) as HlcTimestamp;
+  const members = new Map(
+    [...answers].flatMap(([node, { directory, through }]) =>
+      through === undefined ? [] : [[node, { directory, number: through }] as const],
+    ),
+  );
+  if (isNow) return { since, fence, members };
+  return { since, fence: NO_TIMESTAMP, members, anew: { fence, after: undefined, hasCopy } };
+}
+
+/** Whether the members in the cursor are still enough for every partition. */
+export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPlan): boolean {
+  const everywhere = new Set(Array.from({ length: PARTITION_COUNT }, (_, at) => at));
+  const asked = new Map([...members.keys()].map((node) => [node, everywhere] as const));
+  return partitionsMissed(replicasOf, asked).length === 0;
+}
+
+/**
+ * The next keys of a follower that is being told everything. All members in its cursor are asked for each key, and one that
+ * fails is left out from then on.
+ *
+ * @throws KvError `read-unavailable`, or why a key could not be read
+ */
+export async function snapshotPage(
+  cursor: ChangeCursor & { readonly anew: SnapshotProgress },
+  plan: ChangesPlan,
+  modules: ChangesModules,
+): Promise<ChangesPage> {
+  const { anew, since } = cursor;
+  const { bucket } = plan.followed;
+  const { replicasOf, limit } = plan;
+  const asked = (partition: number): readonly NodeId[] =>
+    replicasOf(partition).list.filter((node) => cursor.members.has(node));
+  const groups = replicaGroups(asked, (partition) => replicasOf(partition).n);
+  const pages = await Promise.all(
+    groups.map((group) => queryGroup(group, { anew, plan }, modules)),
+  );
+  const failed = new Set(pages.flatMap((page) => page.failed));
+  const members = new Map([...cursor.members].filter(([node]) => !failed.has(node)));
+  const { entries, through } = mergePages(pages);
+  const some = entries.slice(0, limit);
+  const now = modules.timestamps.latest(
+    Math.max(...pages.map(({ clock }) => clock)) as HlcTimestamp,
+  );
+  const helds = some.flatMap(({ key, values }) =>
+    values.map((outlines): ReplicaVersions => ({ key: recordKey(bucket, key), outlines })),
+  );
+  // To somebody who has nothing a key that is gone is no news.
+  const isNews = (held: ReplicaVersions): boolean => {
+    const merged = mergedOf(held);
+    return anew.hasCopy || (merged !== undefined && isLive(merged, now));
+  };
+  const { changes: all, open } = await resolveChanges(
+    helds.filter(isNews),
+    { replicasOf, now },
+    modules,
+  );
+  const [failure] = open.values();
+  if (failure !== undefined) throw failure;
+  const changes = await plan.fill(all);
+  const lastListed = some.length < entries.length ? some.at(-1)?.key : through;
+  const after = changes.length < all.length ? changes.at(-1)?.key : lastListed;
+  const isOver = after === undefined;
+  return {
+    changes,
+    cursor: isOver
+      ? { since, fence: anew.fence, members }
+      : { ...cursor, members, anew: { ...anew, after } },
+    isCurrent: false,
+  };
+}
+
+interface GroupPage extends OrderedPage<readonly (KvRecord | undefined)[]> {
+  readonly clock: HlcTimestamp;
+  readonly failed: readonly NodeId[];
+}
+
+/** @throws KvError `read-unavailable` */
+async function queryGroup(
+  { replicas: nodes, partitions }: ReplicaGroup,
+  { anew, plan }: { readonly anew: SnapshotProgress; readonly plan: ChangesPlan },
+  modules: ChangesModules,
+): Promise<GroupPage> {
+  const { deadline, followed, limit, replicasOf } = plan;
+  const share = Math.ceil((1.5 * limit * partitions.length) / PARTITION_COUNT);
+  const entriesMax = Math.min(LIST_ENTRIES_MAX, Math.max(ENTRIES_MIN, share));
+  const range = { ...followed, after: anew.after };
+  const needed = membersNeeded(replicasOf(partitions[0] ?? 0));
+  const answers = await queryMembers<ListResponse>(
+    {
+      nodes,
+      deadline,
+      stragglerMs: STRAGGLER_MS,
+      ask: (replica, _, onResponse) =>
+        replica.list({ range, partitions, entriesMax, withRecent: false }, deadline.at, onResponse),
+      isEnough: ({ size }) => size >= needed,
+    },
+    modules,
+  );
+  if (answers.size < needed) throw tooFew(partitions.length);
+  const { entries, through } = mergePages([...answers.values()]);
+  return {
+    entries: entries.map(({ key, values }) => ({
+      key,
+      value: [...values, ...Array.from({ length: answers.size - values.length }, () => undefined)],
+    })),
+    ended: through === undefined,
+    through,
+    clock: Math.max(...[...answers.values()].map(({ clock }) => clock)) as HlcTimestamp,
+    failed: nodes.filter((node) => !answers.has(node)),
+  };
+}
+
+function tooFew(partitions: number): KvError {
+  const detail = `too few members can tell what ${partitions} of ${PARTITION_COUNT} partitions hold`;
+  return new KvError("read-unavailable", detail);
+}

@@ -1,0 +1,53 @@
+import { latin1Text } from "../../core/encoding/bytes.ts";
+import type { BucketName, Key } from "../../core/ids.ts";
+import { bucketOfRecordKey, keyOfRecordKey } from "../../core/record-key.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import { Watch } from "../watching/watches.ts";
+
+interface Waiting {
+  readonly watch: Watch;
+  /** As latin1 text. */
+  readonly prefix: string;
+}
+
+/** Followers on this node that wait for something to change. */
+export class WaitingSubscribers {
+  readonly #byBucket = new Map<BucketName, Set<Waiting>>();
+
+  /** Called when this node's record of the key has changed. */
+  changed(key: RecordKey): void {
+    // Every commit passes here, so the common case has to be quick.
+    if (this.#byBucket.size === 0) return;
+    const bucket = bucketOfRecordKey(key);
+    if (this.#byBucket.has(bucket)) this.tell(bucket, keyOfRecordKey(key));
+  }
+
+  /** The key has changed on some node. undefined: nobody knows which. */
+  tell(bucket: BucketName, key: Key | undefined): void {
+    const name = key && latin1Text(key);
+    for (const { watch, prefix } of this.#byBucket.get(bucket) ?? []) {
+      if (name === undefined || name.startsWith(prefix)) watch.notify();
+    }
+  }
+
+  begin({ bucket, prefix }: { readonly bucket: BucketName; readonly prefix: Uint8Array }): Watch {
+    const ofBucket = this.#byBucket.get(bucket) ?? new Set();
+    this.#byBucket.set(bucket, ofBucket);
+    const watch = new Watch(() => {
+      ofBucket.delete(waiting);
+      if (ofBucket.size === 0) this.#byBucket.delete(bucket);
+    });
+    const waiting = { watch, prefix: latin1Text(prefix) };
+    ofBucket.add(waiting);
+    return watch;
+  }
+
+  isAwaited(bucket: BucketName): boolean {
+    return this.#byBucket.has(bucket);
+  }
+
+  /** The node is stopping: nobody may wait any longer. */
+  end(): void {
+    for (const bucket of this.#byBucket.keys()) this.tell(bucket, undefined);
+  }
+}

@@ -1,0 +1,46 @@
+import type { NodeId } from "../../core/ids.ts";
+import type { TimestampQueryResponse } from "../../core/messages/response.ts";
+import { queryQuorumMin, queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
+import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
+import { writeFailure } from "./replicate.ts";
+import type { WritePlan } from "./replicate.ts";
+import { Round } from "./round.ts";
+import type { RoundModules } from "./round.ts";
+
+/**
+ * The first round of a write, which asks the replicas in this order. Nothing is minted before L of them
+ * have told the newest stamp of the key and whether they know the write.
+ *
+ * @throws KvError `write-unavailable`, or `write-unknown` for a further attempt.
+ */
+export async function queryTimestamp(
+  plan: WritePlan,
+  order: readonly NodeId[],
+  modules: RoundModules,
+): Promise<Pick<QueryQuorum, "newest" | "seen" | "recent" | "witnesses">> {
+  const { key, deadline, extra, identity, r, w } = plan;
+  const size = { n: order.length - extra, r, w };
+  const needed = queryQuorumSize(size) + extra;
+  const least = queryQuorumMin(size) + extra;
+  const quorum = new QueryQuorum({ replicas: order, needed, least });
+  const question = { key, idHash: identity.idHash };
+  const round = new Round<TimestampQueryResponse>(
+    {
+      name: "learn",
+      replicas: order,
+      first: needed,
+      quorum,
+      deadline,
+      ask: (replica, onResponse) => replica.learn(question, deadline.at, onResponse),
+    },
+    modules,
+  );
+  const end = await round.run();
+  if (end === "met") return quorum;
+  throw writeFailure(plan, {
+    outcome: "not-applied",
+    needed,
+    acked: quorum.acked,
+    detail: `${round.failure(end, { acked: quorum.acked, needed, did: "answered" })}; nothing was written`,
+  });
+}

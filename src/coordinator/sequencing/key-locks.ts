@@ -1,0 +1,74 @@
+import { latin1Text } from "../../core/encoding/bytes.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { Clock, Instant, Timer } from "../../ports/clock.ts";
+
+/** A turn takes two rounds and two fsyncs. One that lasts longer than this is stuck, even on a slow disk. */
+const TURN_MS_MAX = 2_000;
+
+interface Patience {
+  /** Any one turn before the caller's may last as long as it is from the start of the wait until this instant. */
+  readonly halfAt: Instant;
+  readonly until: Instant;
+}
+
+interface Turns {
+  /** When the present turn began. */
+  begunAt: Instant;
+  /** In order of arrival. */
+  readonly waiting: Set<() => void>;
+}
+
+/** Lets one operation at a time work on a key. How many may wait is bounded by the caller. */
+export class KeyLocks {
+  readonly #clock: Clock;
+  readonly #turns = new Map<string, Turns>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Waits for the caller's turn, if another operation has the key. The caller stays in a long queue as long as
+   * the queue moves: if it left, it would be the last in the queue of another replica.
+   *
+   * @returns the function that ends the turn, to be called exactly once; undefined when the turn does not come
+   * in time, or an earlier turn is stuck.
+   */
+  take(key: RecordKey, patience: Patience): (() => void) | Promise<(() => void) | undefined> {
+    const id = latin1Text(key);
+    const turns = this.#turns.get(id);
+    if (turns !== undefined) return this.#wait(id, turns, patience);
+    const first = { begunAt: this.#clock.now(), waiting: new Set<() => void>() };
+    this.#turns.set(id, first);
+    return () => this.#end(id, first);
+  }
+
+  #wait(id: string, turns: Turns, { halfAt, until }: Patience): Promise<(() => void) | undefined> {
+    const turnMsMax = Math.min(halfAt - this.#clock.now(), TURN_MS_MAX);
+    return new Promise((resolve) => {
+      let timer: Timer | undefined;
+      const leave = (endTurn: (() => void) | undefined): void => {
+        timer?.cancel();
+        turns.waiting.delete(next);
+        resolve(endTurn);
+      };
+      const next = (): void => {
+        turns.begunAt = this.#clock.now();
+        leave(() => this.#end(id, turns));
+      };
+      const look = (): void => {
+        const leftMs = Math.min(until, turns.begunAt + turnMsMax) - this.#clock.now();
+        if (leftMs <= 0) leave(undefined);
+        else timer = this.#clock.after(leftMs, look);
+      };
+      turns.waiting.add(next);
+      look();
+    });
+  }
+
+  #end(id: string, { waiting }: Turns): void {
+    const [next] = waiting;
+    if (next === undefined) this.#turns.delete(id);
+    else next();
+  }
+}

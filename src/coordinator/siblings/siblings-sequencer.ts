@@ -1,0 +1,149 @@
+import { reasonText } from "../../core/response.ts";
+import type { ReplicaResponse, Refusal } from "../../core/response.ts";
+import { assert } from "../../core/assert.ts";
+import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
+import { timestampAfter } from "../../core/hlc.ts";
+import type { ReadResponse } from "../../core/messages/response.ts";
+import type { SequencerResponse } from "../../core/messages/sequencer.ts";
+import { recentOf } from "../../core/version/recent-writes.ts";
+import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
+import {
+  checkSiblings,
+  newestKnown,
+  seenBy,
+  successor,
+} from "../../core/version/siblings/successor.ts";
+import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
+import { sleep } from "../../ports/clock.ts";
+import { notSequenced } from "../key-sequencer.ts";
+import type { KeySequencer, SequencerPlan } from "../key-sequencer.ts";
+import type { Forwarded } from "../rounds/forward.ts";
+import { confirmKnown } from "../rounds/known-write.ts";
+import { queryTimestamp } from "../rounds/query-timestamp.ts";
+import { beforeAssigning, assignTimestamp, versionOf } from "../rounds/assign-timestamp.ts";
+import type { WriteModules } from "../rounds/assign-timestamp.ts";
+import { checkConnected, replicate } from "../rounds/replicate.ts";
+import { queryOrder } from "../rounds/round.ts";
+import { ActorTrust } from "./actor-trust.ts";
+
+export interface SiblingsSequencerModules extends WriteModules {
+  /** Why this node's disk would refuse this record now; undefined: it would not. */
+  readonly refusalOf: (record: SiblingsRecord) => Refusal | undefined;
+  /** Every peer has said what it remembers of this node's disk. */
+  readonly hasHeardAll: () => boolean;
+  /** Gives this node a new actor, as which it mints from then on. */
+  readonly renewActor: () => Promise<void>;
+}
+
+/**
+ * Writes versions beside others: learn → mint → write. A replica that holds a version of this actor must hold, or
+ * have discarded, every earlier version of that actor. So each record is sent whole, and the next version is minted
+ * from the record that is on this node's disk by then. When that record may lack a version of this actor, the node
+ * becomes a new actor first.
+ */
+export class SiblingsSequencer implements KeySequencer {
+  readonly #modules: SiblingsSequencerModules;
+  readonly #trust: ActorTrust;
+
+  constructor(modules: SiblingsSequencerModules) {
+    this.#modules = modules;
+    this.#trust = new ActorTrust(modules.renewActor);
+  }
+
+  /** Every version that this node's actor minted is on its disk. */
+  get isTrusted(): boolean {
+    return this.#trust.isTrusted;
+  }
+
+  /** The turn ends when this node's disk has answered, which may be after the operation has ended. */
+  async mint(plan: SequencerPlan, endTurn: () => void): Promise<SequencerResponse> {
+    let own: Promise<ReplicaResponse<"applied">> | undefined;
+    try {
+      const { version, acked, context } = await this.#write(plan, (answer) => {
+        own = answer;
+      });
+      return { kind: "written", stamp: version.stamp, acked, context };
+    } finally {
+      if (own === undefined) endTurn();
+      else {
+        void own.then((answer) => {
+          if (answer.kind !== "ok") this.#trust.lose();
+          endTurn();
+        });
+      }
+    }
+  }
+
+  async #write(
+    plan: SequencerPlan,
+    watchOwn: (answer: Promise<ReplicaResponse<"applied">>) => void,
+  ): Promise<Forwarded> {
+    const modules = this.#modules;
+    const { blindWrites, siblingsMax } = plan.properties;
+    const order = queryOrder(modules.replicas, plan.preferenceList);
+    const { newest, seen, witnesses } = await queryTimestamp(plan, order, modules);
+    if (witnesses.length > 0) {
+      plan.deadline.extend();
+      const known = await confirmKnown(plan, order, witnesses, modules);
+      return { ...known, context: plan.context ?? NOTHING_SEEN };
+    }
+    checkConnected(plan, modules);
+    if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
+    // A peer that has not spoken may remember versions of this actor that the disk has lost.
+    if (!modules.hasHeardAll()) this.#trust.doubt();
+    if (!this.#trust.isTrusted) {
+      const named = this.#trust.restored();
+      await beforeAssigning(plan, named, { phase: "renewal", what: "its new name" });
+    }
+    const { writeId } = plan.identity;
+    const minted = await assignTimestamp(plan, modules.timestamps);
+    // Minting has checked the clock. It may jump during the read, and what has expired by it is gone for good.
+    const clock = modules.timestamps.reading();
+    const before = await ownRecord(plan, modules);
+    const context = plan.context ?? (blindWrites === "overwrite" ? seen : NOTHING_SEEN);
+    if (plan.content !== undefined) {
+      checkSiblings(before, { context, siblingsMax, writeId, clock: minted.latest });
+    }
+    const stamp = timestampAfter({
+      own: minted.stamp,
+      newest: newestKnown(newest, before, context),
+    });
+    const version = versionOf(plan, {
+      stamp,
+      latest: minted.latest,
+      actor: modules.timestamps.actor,
+    });
+    const recent = recentOf(stamp, plan.identity);
+    const record = successor(plan.key, before, { version, context, recent, clock });
+    // Otherwise only other replicas would hold the record, and this node would have to become a new actor. Busy keys
+    // remember every actor that has minted for them.
+    const reason = modules.refusalOf(record);
+    if (reason !== undefined) {
+      throw notSequenced(plan, reasonText(reason));
+    }
+    const written = { record, stamp, purpose: "client", watchOwn } as const;
+    plan.deadline.extend();
+    const acked = await replicate(plan, order, written, modules);
+    return { version, acked, context: seenBy(version, { context, before, record }) };
+  }
+}
+
+/** What this node holds of the key. When the node cannot vouch for that, nothing is minted here. */
+async function ownRecord(
+  plan: SequencerPlan,
+  { replicas }: WriteModules,
+): Promise<SiblingsRecord | undefined> {
+  const { deadline, key } = plan;
+  const read = new Promise<ReplicaResponse<ReadResponse>>((resolve) => {
+    replicas.of(replicas.self).read(key, deadline.at, resolve);
+  });
+  const answer = await deadline.race(read, "own record");
+  if (answer === "deadline" || answer.kind !== "ok") {
+    const reason = answer === "deadline" ? answer : answer.reason;
+    throw notSequenced(plan, reasonText(reason));
+  }
+  const { record } = answer.value;
+  if (record === undefined) return undefined;
+  assert(record.mode === "siblings", "a key has one mode");
+  return record;
+}

@@ -1,0 +1,56 @@
+import type { ReplicaResponse } from "../../core/response.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
+import { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { Deadline } from "../rounds/deadline.ts";
+import { queryOrder, Round } from "../rounds/round.ts";
+import type { RoundEnd, RoundModules } from "../rounds/round.ts";
+
+export interface RegisterPlan {
+  readonly key: RecordKey;
+  readonly preferenceList: readonly NodeId[];
+  /** Replicas beyond N, as in `Target`. */
+  readonly extra: number;
+  /** Replicas that must agree, at least a majority. */
+  readonly w: number;
+  readonly deadline: Deadline;
+}
+
+export interface RegisterQuery {
+  readonly quorum: RegisterQuorum;
+  readonly end: RoundEnd;
+  /** Why replicas failed, as in `Round`. */
+  readonly failures: string;
+}
+
+/** Asks the replicas of a register what they have accepted, until `w` agree or no longer can. Writes nothing. */
+export async function queryRegister(
+  plan: RegisterPlan,
+  modules: RoundModules,
+): Promise<RegisterQuery> {
+  const { key, deadline } = plan;
+  const needed = plan.w + plan.extra;
+  const replicas = queryOrder(modules.replicas, plan.preferenceList);
+  const quorum = new RegisterQuorum({ replicas, needed });
+  let asked = 0;
+  const round = new Round<ReadResponse | DigestResponse>(
+    {
+      name: "read",
+      replicas,
+      first: needed,
+      quorum,
+      deadline,
+      ask: (replica, onResponse) => {
+        asked += 1;
+        const judged = (answer: ReplicaResponse<ReadResponse | DigestResponse>): void =>
+          onResponse(quorum.judge(answer));
+        if (asked === 1 || asked > needed) replica.read(key, deadline.at, judged);
+        else replica.digest(key, deadline.at, judged);
+      },
+    },
+    modules,
+  );
+  const end = await round.run();
+  return { quorum, end, failures: round.failures };
+}

@@ -1,0 +1,35 @@
+import type { Mode } from "./bucket.ts";
+import { KvError } from "../errors.ts";
+import type { BucketName } from "../ids.ts";
+import type { Condition } from "../version/strong/condition.ts";
+
+/** What a request can ask for that not every mode offers. */
+export interface ModeChoices {
+  readonly r?: unknown;
+  readonly w?: unknown;
+  readonly durability?: unknown;
+  readonly context?: string | undefined;
+  readonly condition?: Condition | undefined;
+}
+
+/**
+ * Refuses a request for anything that a bucket of this mode would ignore, or do only in part.
+ *
+ * @throws KvError `bucket-mode-unfit`, `conditional-needs-strong-bucket`
+ */
+export function checkModeCompatibility(bucket: BucketName, mode: Mode, asked: ModeChoices): void {
+  if (asked.context !== undefined && mode !== "siblings") {
+    const detail = `bucket '${bucket}' keeps a single version of each key, so it takes no causal context`;
+    throw new KvError("bucket-mode-unfit", detail);
+  }
+  if (mode !== "strong") {
+    if (asked.condition === undefined) return;
+    const detail = `bucket '${bucket}' has mode ${mode}, which cannot check and write in one step`;
+    throw new KvError("conditional-needs-strong-bucket", detail);
+  }
+  const { r, w, durability } = asked;
+  if (r === undefined && w === undefined && durability === undefined) return;
+  const name = r === undefined ? (w === undefined ? "durability" : "w") : "r";
+  const detail = `bucket '${bucket}' is strong and takes no '${name}': a majority decides each request and stores each write on disk`;
+  throw new KvError("bucket-mode-unfit", detail);
+}

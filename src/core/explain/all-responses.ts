@@ -1,0 +1,31 @@
+import type { ReplicaResponse } from "../response.ts";
+import { assert } from "../assert.ts";
+import type { NodeId } from "../ids.ts";
+import type { Verdict } from "../quorum/tally.ts";
+
+/** Waits for every replica, whatever it says: an explanation tells of those that fail, too. */
+export class AllResponses<T> {
+  readonly #replicas: readonly NodeId[];
+  readonly #answers = new Map<NodeId, ReplicaResponse<T>>();
+
+  constructor(replicas: readonly NodeId[]) {
+    this.#replicas = replicas;
+  }
+
+  add(node: NodeId, answer: ReplicaResponse<T>): void {
+    assert(this.#replicas.includes(node), `${node} is not in the preference list`);
+    assert(!this.#answers.has(node), `second answer of ${node}`);
+    this.#answers.set(node, answer);
+  }
+
+  verdict(): Verdict {
+    return this.#answers.size === this.#replicas.length ? "met" : "pending";
+  }
+
+  /** In the order of the preference list. A replica that is still silent at this moment has missed the deadline. */
+  all(): ReadonlyMap<NodeId, ReplicaResponse<T>> {
+    return new Map(this.#replicas.map((node) => [node, this.#answers.get(node) ?? SILENT]));
+  }
+}
+
+const SILENT = { kind: "unknown", reason: "deadline" } as const;

@@ -1,0 +1,135 @@
+import { parseNodeId } from "../ids.ts";
+import type { NodeId } from "../ids.ts";
+import { changedBuckets, parseBucketChange, withoutNames } from "./bucket-change.ts";
+import type { BucketChange, NamesChange } from "./bucket-change.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
+import { propertiesJson } from "./config-json.ts";
+import { finalised, notFinal, parseFinalisation } from "./finalisation.ts";
+import type { FinaliseChange } from "./finalisation.ts";
+import { changedMembers, memberJson, parseMember } from "./member-change.ts";
+import type { MemberChange } from "./member-change.ts";
+import { advanced, NO_PLAN, planned, planCancelled } from "./plan.ts";
+import type { PlanChange, CancelPlanChange } from "./plan.ts";
+import { parsePlan, planJson } from "./plan-json.ts";
+import {
+  changedVoters,
+  checkVotesWithout,
+  parseGone,
+  parseVoterChange,
+  parseVoters,
+  voterChangeJson,
+} from "./voters.ts";
+import type { VoterChange } from "./voters.ts";
+
+/** Changes that only a majority can decide: a member of release 0.2.0 does not know them. */
+type LaterChange = PlanChange | CancelPlanChange | VoterChange;
+
+export type ConfigChange = BucketChange | NamesChange | MemberChange | FinaliseChange | LaterChange;
+
+/**
+ * The document after the change, with the next version number; the same document if nothing differs. A change
+ * that is repeated after a failure therefore completes the first attempt, and makes no second change.
+ *
+ * @param away as for `planned`
+ * @throws KvError as `changedBuckets`, `changedMembers` and `planned` do; `upgrade-incomplete`
+ */
+export function changedConfig(
+  document: ClusterConfig,
+  change: ConfigChange,
+  away: readonly NodeId[] = [],
+): ClusterConfig {
+  switch (change.kind) {
+    case "forget-names":
+      return withoutNames(document, change);
+    case "finalise":
+      return finalised(document, change);
+    case "put":
+      return document.voters === undefined
+        ? changedBuckets(document, change)
+        : putBucket(document, change, away);
+    case "remove":
+      return changedBuckets(document, change);
+    case "add-member":
+      if (document.voters === undefined) return changedMembers(document, change);
+      return planned(document, { ...NO_PLAN, join: [change.member] }, away);
+    case "remove-member":
+      if (document.voters === undefined) return changedMembers(document, change);
+      return planned(document, { ...NO_PLAN, leave: [change.id] }, away);
+    case "advance":
+      return document.voters === undefined
+        ? changedMembers(document, change)
+        : advanced(document, change);
+    case "plan":
+    case "take-back":
+    case "introduce":
+    case "retire":
+    case "settle":
+      return changedLater(document, change, away);
+  }
+}
+
+function changedLater(
+  document: ClusterConfig,
+  change: LaterChange,
+  away: readonly NodeId[],
+): ClusterConfig {
+  if (document.voters === undefined) throw notFinal("plans work", "majority-decides");
+  if (change.kind === "plan") {
+    checkVotesWithout(change.dead, document);
+    return planned(document, change, away);
+  }
+  return change.kind === "take-back" ? planCancelled(document) : changedVoters(document, change);
+}
+
+/** Another N takes a transfer. All other properties change at once. */
+function putBucket(
+  document: ClusterConfig,
+  change: Extract<BucketChange, { readonly kind: "put" }>,
+  away: readonly NodeId[],
+): ClusterConfig {
+  const { name, given, expect } = change;
+  const before = document.buckets.get(name);
+  const { n, r, w, ...others } = given;
+  const isResized =
+    before !== undefined && expect !== "absent" && n !== undefined && n !== before.n;
+  if (!isResized) return changedBuckets(document, change);
+  const changed = changedBuckets(document, { ...change, given: others });
+  const sizes = { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) };
+  const resized = planned(changed, { ...NO_PLAN, sizes: new Map([[name, sizes]]) }, away);
+  return resized === document ? document : { ...resized, version: document.version + 1 };
+}
+
+export function changeJson(change: ConfigChange): unknown {
+  if (change.kind === "put") return { ...change, given: propertiesJson(change.given) };
+  if (change.kind === "add-member") return { ...change, member: memberJson(change.member) };
+  if (change.kind === "plan") return planJson(change);
+  if (change.kind === "introduce") return voterChangeJson(change);
+  return change;
+}
+
+/** @throws KvError if part of it cannot be read. @returns undefined if it is not a change at all. */
+export function parseChange(json: unknown): ConfigChange | undefined {
+  if (typeof json !== "object" || json === null) return undefined;
+  const { kind, member, id, epoch, gone: told } = json as Readonly<Record<string, unknown>>;
+  if (kind === "add-member") {
+    const parsed = parseMember(member);
+    return parsed && { kind, member: parsed };
+  }
+  if (kind === "remove-member") {
+    return typeof id === "string" ? { kind, id: parseNodeId(id) } : undefined;
+  }
+  if (kind === "finalise") {
+    const parsed = parseFinalisation(json);
+    const voters = parseVoters((json as Readonly<Record<string, unknown>>)["voters"]);
+    return parsed && { kind, ...parsed, ...(voters && { voters: Object.fromEntries(voters) }) };
+  }
+  if (kind === "advance") {
+    const gone = parseGone(told) ?? [];
+    if (typeof epoch !== "number") return undefined;
+    return { kind, epoch, ...(told !== undefined && { gone: [...gone] }) };
+  }
+  if (kind === "plan") return parsePlan(json);
+  if (kind === "take-back") return { kind };
+  if (kind === "introduce" || kind === "retire" || kind === "settle") return parseVoterChange(json);
+  return parseBucketChange(json);
+}

@@ -1,0 +1,260 @@
+import { isLeftOut, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
+import { DEFAULT_BUCKET } from "../buckets/bucket.ts";
+import { KvError } from "../errors.ts";
+import type { BucketProperties } from "../buckets/bucket.ts";
+import { parseBucketName, parseNodeId } from "../ids.ts";
+import { fieldsOf } from "../encoding/json-fields.ts";
+import { addressText } from "../address.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
+import { parseFinalisation } from "./finalisation.ts";
+import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
+import type { Member, Transfer } from "./layout.ts";
+import { memberJson, parseMember } from "./member-change.ts";
+import type { Bucket, ReplicaSizes } from "./replica-set.ts";
+import type { KeptOrders } from "./preference-lists.ts";
+import { parseSizes } from "./quorum-resize.ts";
+import { parseGone, parseVoters } from "./voters.ts";
+
+/** A cluster document as it is stored and sent in JSON. */
+export interface ClusterConfigJson {
+  readonly version: number;
+  /** Absent: the first layout, which every node derives from its peer list. */
+  readonly layout?: unknown;
+  readonly buckets: Readonly<Record<string, unknown>>;
+  readonly removed: readonly string[];
+  /** Absent until the cluster is final: the text is then the same as that of members that run release 0.1.0. */
+  readonly finality?: unknown;
+  /** These are absent until a majority decides changes: release 0.2.0 does not know them. */
+  readonly voters?: unknown;
+  readonly votedSince?: unknown;
+  readonly gone?: unknown;
+}
+
+export function clusterConfigJson({
+  version,
+  layout,
+  buckets,
+  removed,
+  finality,
+  voters,
+  votedSince,
+  gone = new Set(),
+}: ClusterConfig): ClusterConfigJson {
+  const jsonOf = remembered(bucketJson, (bucket: Bucket) => bucket);
+  const properties = [...buckets].map(([name, bucket]) => [name, jsonOf(bucket)]);
+  return {
+    version,
+    ...(layout.epoch.number > FIRST_EPOCH_NUMBER && { layout: layoutJson(layout, buckets) }),
+    buckets: Object.fromEntries(properties),
+    removed: [...removed],
+    ...(finality && { finality }),
+    ...(voters && { voters: Object.fromEntries(voters) }),
+    ...(votedSince !== undefined && { votedSince }),
+    ...(gone.size > 0 && { gone: [...gone] }),
+  };
+}
+
+/** Two documents are the same if their texts are. */
+export function clusterConfigText(document: ClusterConfig): string {
+  return JSON.stringify(clusterConfigJson(document));
+}
+
+/** A bucket as documents have it. */
+function bucketJson({ changesSince, ...bucket }: Bucket): unknown {
+  const entries = Object.entries(propertiesJson(bucket));
+  return {
+    ...Object.fromEntries(entries.filter(([name, value]) => !isLeftOut(name, value))),
+    ...(changesSince !== undefined && { changesSince }),
+  };
+}
+
+/** In the form that `parseProperties` reads: `null` is a property that is not set. */
+export function propertiesJson(
+  properties: Partial<BucketProperties>,
+): Readonly<Record<string, unknown>> {
+  const entries = Object.entries(properties).filter(
+    ([name]) => name !== "next" && name !== "changesSince",
+  );
+  return Object.fromEntries(
+    entries.map(([name, value]: [string, unknown]) => [name, value ?? null]),
+  );
+}
+
+/**
+ * @param known the layout to use if the document names none, and so has the first one, or names this one
+ * @throws KvError if any part cannot be read, `directory-refused` if only a later release can.
+ * @returns undefined if it is not a document at all.
+ */
+export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig | undefined {
+  const fields = fieldsOf(json);
+  const placed = fields?.has("layout") === true ? fieldsOf(fields.get("layout")) : undefined;
+  const layout = placed === undefined ? known : parseLayout(placed, known);
+  const buckets = fields && layout && parseBuckets(fields.get("buckets"), layout, placed);
+  const [version, removed] = ["version", "removed"].map((name) => fields?.get(name));
+  if (typeof version !== "number" || !Number.isSafeInteger(version) || version < 1)
+    return undefined;
+  if (layout === undefined || buckets === undefined || !Array.isArray(removed)) return undefined;
+  const decided = parseDecided(fields ?? new Map());
+  if (decided === undefined) return undefined;
+  return {
+    version,
+    layout,
+    buckets,
+    removed: new Set(removed.map((name: unknown) => parseBucketName(String(name)))),
+    ...decided,
+  };
+}
+
+/** What later releases have added, each with its field. @returns undefined if a field cannot be read */
+function parseDecided(
+  fields: ReadonlyMap<string, unknown>,
+): Pick<ClusterConfig, "finality" | "voters" | "votedSince" | "gone"> | undefined {
+  const finality = parseFinalisation(fields.get("finality"));
+  const voters = parseVoters(fields.get("voters"));
+  const gone = parseGone(fields.get("gone"));
+  if (finality === undefined && fields.has("finality")) return undefined;
+  if (voters === undefined && fields.has("voters")) return undefined;
+  if (gone === undefined && fields.has("gone")) return undefined;
+  const votedSince = fields.get("votedSince");
+  return {
+    ...(finality && { finality }),
+    ...(voters && { voters }),
+    ...(typeof votedSince === "number" && { votedSince }),
+    ...(gone && { gone }),
+  };
+}
+
+function parseBuckets(
+  json: unknown,
+  { fullMembers }: Layout,
+  placed: ReadonlyMap<string, unknown> | undefined,
+): ClusterConfig["buckets"] | undefined {
+  const named = fieldsOf(json);
+  // The default bucket always exists: a document without it would take it from everybody.
+  if (named?.has(DEFAULT_BUCKET) !== true) return undefined;
+  const sizes = parseSizes(fieldsOf(placed?.get("transfer"))?.get("sizes"));
+  if (sizes === undefined) return undefined;
+  const members = fullMembers.length;
+  const bucketOf = remembered(
+    ([given, next]: readonly [unknown, ReplicaSizes | undefined]): Bucket => {
+      const { changesSince, ...properties } = Object.fromEntries(fieldsOf(given) ?? []);
+      return {
+        ...newBucket(parseProperties(properties), members),
+        ...(typeof changesSince === "number" && { changesSince }),
+        ...(next && { next: { ...next } }),
+      };
+    },
+    (given) => JSON.stringify(given),
+  );
+  const entries = [...named].map(([text, given]) => {
+    const name = parseBucketName(text);
+    return [name, bucketOf([given, sizes.get(name)])] as const;
+  });
+  return new Map(entries);
+}
+
+/**
+ * Thousands of buckets have a few sets of properties between them. Each set is one object, and is checked and written
+ * once for a document.
+ */
+function remembered<I, O>(convert: (input: I) => O, keyOf: (input: I) => unknown): (input: I) => O {
+  const known = new Map<unknown, O>();
+  return (input) => {
+    const key = keyOf(input);
+    const before = known.get(key);
+    if (before !== undefined) return before;
+    const output = convert(input);
+    known.set(key, output);
+    return output;
+  };
+}
+
+/** Includes the hash of the placement that follows from it, so that the reader can compare its own. */
+function layoutJson(
+  { epoch, fullMembers, kept, transfer }: Layout,
+  buckets: ClusterConfig["buckets"],
+): unknown {
+  return {
+    ...epoch,
+    members: fullMembers.map(memberJson),
+    ...(kept.size > 0 && { kept: Object.fromEntries(kept) }),
+    ...(transfer && { transfer: transferJson(transfer, buckets) }),
+  };
+}
+
+function transferJson(
+  { stage, to, dead, kept }: Transfer,
+  buckets: ClusterConfig["buckets"],
+): unknown {
+  const sizes = [...buckets].flatMap(([name, { next }]) => (next ? [[name, next] as const] : []));
+  return {
+    stage,
+    to: to.map(memberJson),
+    ...(dead && { dead }),
+    ...(kept && { kept: Object.fromEntries(kept) }),
+    ...(sizes.length > 0 && { sizes: Object.fromEntries(sizes) }),
+  };
+}
+
+/**
+ * @throws KvError `directory-refused` if this version of the program places keys differently from the one that
+ * wrote it
+ */
+function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layout | undefined {
+  const number = fields.get("number");
+  const members = parseMembers(fields.get("members"));
+  const isMoved = fields.has("transfer");
+  const transfer = isMoved ? parseTransfer(fields.get("transfer")) : undefined;
+  if (typeof number !== "number" || !Number.isSafeInteger(number) || members === undefined)
+    return undefined;
+  if (isMoved && transfer === undefined) return undefined;
+  const hash = fields.get("hash");
+  // To place all keys takes a while, and most documents differ in something else.
+  const isPlaced = known.epoch.number === number && known.epoch.hash === hash;
+  if (isPlaced && isReachedAlike(known, [...members, ...(transfer?.to ?? [])])) return known;
+  const kept = parseKept(fields.get("kept"));
+  const layout = new Layout({ number, members, kept, transfer });
+  if (layout.epoch.hash === hash) return layout;
+  const ids = layout.members.map(({ id }) => id).join(", ");
+  throw new KvError("directory-refused", `this version places keys differently on ${ids}`);
+}
+
+/** The hash is not of addresses. */
+function isReachedAlike(known: Layout, members: readonly Member[]): boolean {
+  const addresses = new Map(known.members.map(({ id, address }) => [id, addressText(address)]));
+  return members.every(({ id, address }) => addresses.get(id) === addressText(address));
+}
+
+function parseTransfer(json: unknown): Transfer | undefined {
+  const fields = fieldsOf(json);
+  const stage = fields?.get("stage");
+  const to = parseMembers(fields?.get("to"));
+  const dead = fields?.get("dead");
+  if (to === undefined || (stage !== "planned" && stage !== "moving")) return undefined;
+  if (dead !== undefined && !Array.isArray(dead)) return undefined;
+  const kept = parseKept(fields?.get("kept"));
+  return {
+    stage,
+    to,
+    ...(dead && { dead: dead.map((id) => parseNodeId(String(id))) }),
+    ...(kept.size > 0 && { kept }),
+  };
+}
+
+/** Whoever reads something else here than was written finds another hash. */
+export function parseKept(json: unknown): KeptOrders {
+  const entries = [...(fieldsOf(json) ?? [])].map(
+    ([partition, order]) =>
+      [
+        Number(partition),
+        Array.isArray(order) ? order.map((id) => parseNodeId(String(id))) : [],
+      ] as const,
+  );
+  return new Map(entries);
+}
+
+function parseMembers(json: unknown): readonly Member[] | undefined {
+  if (!Array.isArray(json) || json.length === 0) return undefined;
+  const members = json.flatMap((item: unknown) => parseMember(item) ?? []);
+  return members.length === json.length ? members : undefined;
+}

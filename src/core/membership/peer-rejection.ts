@@ -1,0 +1,99 @@
+import type { Introduction } from "../releases/features.ts";
+import type { NodeId } from "../ids.ts";
+import type { ClusterConfig, Finalisation } from "../layout/cluster-config.ts";
+import { isEarlier, SILENT_RELEASE } from "../releases/release.ts";
+import { refusalKindOf } from "./refusal-kind.ts";
+
+/** What a node knows when a peer introduces itself. */
+interface Host extends Pick<Introduction, "directoryId" | "remembered"> {
+  readonly id: NodeId;
+  readonly finality: Finalisation | undefined;
+  /** The directory with which the peer has shown a document that is not of this cluster. */
+  readonly strangeId?: string | undefined;
+}
+
+/**
+ * Why a node does not listen to a removed one: what it holds may have been deleted since, or is to be copied from others.
+ *
+ * @returns undefined: it was not removed
+ */
+export function removalOf(
+  { gone, layout }: Pick<ClusterConfig, "gone" | "layout">,
+  { peer, said }: { readonly peer: NodeId; readonly said: Introduction | undefined },
+): string | undefined {
+  const directory = said?.directoryId;
+  // A member that is leaving has its directory among the removed ones already.
+  const isGone = directory !== undefined && gone?.has(directory) === true;
+  if (!layout.isDead(peer) && (!isGone || layout.isFullMember(peer))) return undefined;
+  return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;
+}
+
+/** Whether that is the reason, and this node is the removed one: between two nodes, either may refuse the other. */
+export function isRemovalOf(node: NodeId, reason: string): boolean {
+  return partsOfRefusal(reason)?.what === `'${node}' was removed from the cluster`;
+}
+
+/**
+ * Whether an unknown peer counts this node as an established member of its cluster. If so, this node may have lost its
+ * disk and restarted with a stale `--peers` list, and must stop serving. A mere invitation says nothing about this node:
+ * `kv member add` accepts any address, including that of a node in another cluster.
+ */
+export function claimsAsMember(said: Introduction | undefined): boolean {
+  if (said?.established !== undefined) return said.established;
+  // Releases up to 0.5.0 do not say, but they remember the data directory of every member that they have met.
+  return said?.identity === undefined || said.remembered !== undefined;
+}
+
+/** Whether a node that is not a member is told this reason, which is more specific than "not a member". */
+export function isToldToStranger(node: NodeId, reason: string): boolean {
+  return isRemovalOf(node, reason) || refusalKindOf(reason) === "other-cluster";
+}
+
+/**
+ * Why a node keeps no connection to a peer that says this of itself, as a sentence for the operators of both; undefined:
+ * it does.
+ */
+export function refusalOfPeer(
+  host: Host,
+  { peer, said }: { readonly peer: NodeId; readonly said: Introduction | undefined },
+): string | undefined {
+  const { id, finality } = host;
+  if (said !== undefined && isUnrecognised(host, said)) {
+    const [its, own] = [said.identity, finality?.identity].map((it) => it ?? "still to come");
+    return `'${peer}' belongs to another cluster of the same name (its identity is ${its}, that of '${id}' is ${own}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
+  }
+  if (finality === undefined) return undefined;
+  const { release } = finality;
+  const running = said?.release ?? SILENT_RELEASE;
+  if (!isEarlier(running, release)) return undefined;
+  return `'${peer}' runs release ${running}, and this cluster's upgrade to ${release} is final: start '${peer}' with ${release} or a later release`;
+}
+
+function isUnrecognised(host: Host, said: Introduction): boolean {
+  const identity = host.finality?.identity;
+  if (said.identity === identity) return false;
+  if (said.identity !== undefined && identity !== undefined) return true;
+  // One of the two is not final. It may have missed that its cluster is, or have an empty disk.
+  const isStrange = said.directoryId !== undefined && said.directoryId === host.strangeId;
+  return isStrange || (isNew(said.directoryId, host) && isNew(host.directoryId, said));
+}
+
+/**
+ * Whether the other side remembers the node only with other directories. If both do so, neither has lost its disk: they
+ * have never met.
+ */
+function isNew(
+  directoryId: string | undefined,
+  { remembered = [] }: Pick<Introduction, "remembered">,
+): boolean {
+  return directoryId !== undefined && remembered.length > 0 && !remembered.includes(directoryId);
+}
+
+/** Such a reason as either side tells it: what is wrong, and what to do. @returns undefined for any other reason */
+export function partsOfRefusal(reason: string): { what: string; advice: string } | undefined {
+  const [, what, advice] =
+    /^(?:refused: )?('[^']+' (?:belongs to another cluster|runs release|was removed).+?): (.+)$/.exec(
+      reason,
+    ) ?? [];
+  return what === undefined || advice === undefined ? undefined : { what, advice };
+}

@@ -1,0 +1,116 @@
+import type { ReplicaResponse, Failure } from "../response.ts";
+import { utf8 } from "../encoding/bytes.ts";
+import { ByteReader, DecodeError } from "../encoding/codec.ts";
+import type { ByteWriter } from "../encoding/codec.ts";
+import { KvError } from "../errors.ts";
+import { crc32 } from "../encoding/hash.ts";
+import { changeJson, parseChange } from "../layout/config-change.ts";
+import type { ConfigChange } from "../layout/config-change.ts";
+import { clusterConfigJson, parseClusterConfig } from "../layout/config-json.ts";
+import type { ClusterConfig } from "../layout/cluster-config.ts";
+import type { Layout } from "../layout/layout.ts";
+import { parseVote, parseVoteRequest } from "./config-vote.ts";
+import type { ConfigVote, VoteRequest } from "./config-vote.ts";
+import { errorBytes, parseError, parseJson } from "./error.ts";
+
+/** What members ask each other about the cluster document. All but the votes are answered with a document. */
+export type ConfigRequest =
+  | VoteRequest
+  /** Which document do you have? With `toTake` only a member answers that has room for another one. */
+  | { readonly ask: "tell"; readonly toTake?: boolean }
+  /** Take this one if it is newer, and answer when it is on your disk. */
+  | { readonly ask: "adopt"; readonly document: unknown }
+  /** Make this change: the receiver is the member that puts changes in order. */
+  | { readonly ask: "change"; readonly change: ConfigChange };
+
+/** Those that are no votes. */
+export type ConfigQuery = Exclude<ConfigRequest, VoteRequest>;
+
+export type ConfigResponse =
+  | { readonly kind: "document"; readonly document: unknown }
+  | { readonly kind: "vote"; readonly vote: ConfigVote }
+  | { readonly kind: "failed"; readonly error: KvError };
+
+const DOCUMENT = 3;
+const FAILED = 5;
+const VOTE = 6;
+
+export function adoptRequest(document: ClusterConfig): ConfigQuery {
+  return { ask: "adopt", document: clusterConfigJson(document) };
+}
+
+/** JSON with a CRC-32 before it. */
+export function encodeConfigRequest(writer: ByteWriter, request: ConfigRequest): void {
+  const json =
+    request.ask === "change" ? { ...request, change: changeJson(request.change) } : request;
+  writeSealed(writer, utf8(JSON.stringify(json)));
+}
+
+/** @throws DecodeError */
+export function decodeConfigRequest(reader: ByteReader): ConfigRequest {
+  const json = parseJson(readSealed(reader));
+  if (typeof json !== "object" || json === null) throw new DecodeError("no document request");
+  const { ask, toTake, document, change } = json as Readonly<Record<string, unknown>>;
+  const asked = parseVoteRequest(json);
+  if (asked !== undefined) return asked;
+  if (ask === "tell") return { ask, ...(toTake === true && { toTake }) };
+  if (ask === "adopt") return { ask, document };
+  const parsed = ask === "change" ? readable(() => parseChange(change)) : undefined;
+  if (parsed === undefined) throw new DecodeError("no document request");
+  return { ask: "change", change: parsed };
+}
+
+export function encodeConfigResponse(writer: ByteWriter, answer: ConfigResponse): void {
+  if (answer.kind === "failed") {
+    writer.u8(FAILED);
+    return writeSealed(writer, errorBytes(answer.error));
+  }
+  writer.u8(answer.kind === "document" ? DOCUMENT : VOTE);
+  const told = answer.kind === "document" ? answer.document : answer.vote;
+  writeSealed(writer, utf8(JSON.stringify(told)));
+}
+
+/** @throws DecodeError */
+export function decodeConfigResponse(
+  payload: Uint8Array,
+  decodeFailure: (reader: ByteReader, kind: number) => Failure,
+): ReplicaResponse<ConfigResponse> {
+  const reader = new ByteReader(payload);
+  const kind = reader.u8();
+  if (kind !== DOCUMENT && kind !== FAILED && kind !== VOTE) return decodeFailure(reader, kind);
+  const bytes = readSealed(reader);
+  if (kind === FAILED) return { kind: "ok", value: { kind: "failed", error: parseError(bytes) } };
+  const json = parseJson(bytes);
+  if (kind === DOCUMENT) return { kind: "ok", value: { kind: "document", document: json } };
+  const vote = parseVote(json);
+  if (vote === undefined) throw new DecodeError("no vote");
+  return { kind: "ok", value: { kind: "vote", vote } };
+}
+
+/** @throws DecodeError: a newer version may have written what this one cannot read. */
+export function readClusterConfig(json: unknown, layout: Layout): ClusterConfig {
+  const document = readable(() => parseClusterConfig(json, layout));
+  if (document === undefined) throw new DecodeError("no cluster document");
+  return document;
+}
+
+function readable<T>(parse: () => T): T {
+  try {
+    return parse();
+  } catch (error) {
+    if (error instanceof KvError) throw new DecodeError(error.message, { cause: error });
+    throw error;
+  }
+}
+
+function writeSealed(writer: ByteWriter, bytes: Uint8Array): void {
+  writer.u32(crc32(bytes));
+  writer.bytes(bytes);
+}
+
+function readSealed(reader: ByteReader): Uint8Array {
+  const stated = reader.u32();
+  const bytes = reader.rest();
+  if (stated !== crc32(bytes)) throw new DecodeError("damaged on the way");
+  return bytes;
+}

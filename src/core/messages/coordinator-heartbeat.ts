@@ -1,0 +1,34 @@
+import { DecodeError } from "../encoding/codec.ts";
+import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
+import { isNodeId } from "../ids.ts";
+import type { NodeId } from "../ids.ts";
+
+/** "I coordinate, hold no keys, and go by this cluster document." A member answers it like a heartbeat. */
+export interface CoordinatorHeartbeatMessage {
+  /** Names one process, and none after it. */
+  readonly from: NodeId;
+  readonly documentVersion: number;
+  /** It coordinates nothing any more. */
+  readonly isLeaving: boolean;
+}
+
+export function encodeCoordinatorHeartbeat(
+  writer: ByteWriter,
+  attendance: CoordinatorHeartbeatMessage,
+): void {
+  const { from, documentVersion, isLeaving } = attendance;
+  writer.shortText(from);
+  writer.u32(documentVersion);
+  writer.u8(isLeaving ? 1 : 0);
+}
+
+/** @throws DecodeError */
+export function decodeCoordinatorHeartbeat(reader: ByteReader): CoordinatorHeartbeatMessage {
+  const from = reader.shortText();
+  if (!isNodeId(from)) throw new DecodeError("no node id");
+  const documentVersion = reader.u32();
+  const leaving = reader.u8();
+  if (leaving > 1) throw new DecodeError("no flag");
+  reader.finish();
+  return { from, documentVersion, isLeaving: leaving === 1 };
+}

@@ -1,0 +1,193 @@
+import type { ReplicaResponse, Failure } from "../response.ts";
+import type { Durability } from "../buckets/bucket.ts";
+import { copyBytes, utf8 } from "../encoding/bytes.ts";
+import { CONTEXT_ENTRY_BYTES, decodeContext, encodeContext } from "../causal/causal-context.ts";
+import type { CausalContext } from "../causal/causal-context.ts";
+import { CHECKSUM_BYTES, isSound, writeChecksum } from "../encoding/checksum.ts";
+import { ByteReader, DecodeError } from "../encoding/codec.ts";
+import type { ByteWriter } from "../encoding/codec.ts";
+import type { KvError } from "../errors.ts";
+import type { HlcTimestamp } from "../hlc.ts";
+import type { WriteId } from "../ids.ts";
+import type { RecordKey } from "../record-key.ts";
+import { isRepair, REPAIR } from "../version/strong/condition.ts";
+import type { Condition } from "../version/strong/condition.ts";
+import type { StrongRecord } from "../version/strong/strong-record.ts";
+import type { Content } from "../version/version.ts";
+import { writeIdentity } from "../version/write-identity.ts";
+import type { WriteIdentity } from "../version/write-identity.ts";
+import { errorBytes, parseError, parseJson } from "./error.ts";
+import { lastRegister } from "./vote.ts";
+
+/**
+ * What a replica of the key is asked to do. A `read` and a `repair`, of strong buckets only, write nothing and tell what
+ * the key holds. A `read` proposes that anew only if no majority agrees on it, a `repair` in any case, to all replicas.
+ */
+export type Intent = "write" | "read" | "repair";
+
+/** A whole write to a siblings or strong bucket, sent to a replica of the key, which mints the version. */
+export interface SequencerRequest {
+  readonly intent: Intent;
+  readonly key: RecordKey;
+  readonly identity: WriteIdentity;
+  /** undefined: a delete. */
+  readonly content: Content | undefined;
+  readonly ttlSeconds: number | undefined;
+  readonly durability: Durability;
+  /** {@link USUAL_W}: that of the bucket, as the replica knows it. */
+  readonly w: number;
+  /** undefined: the client sent none. */
+  readonly context: CausalContext | undefined;
+  /** Of writes to strong buckets only. */
+  readonly condition: Condition | undefined;
+}
+
+/** How the write ended at the replica that coordinated it. */
+export type SequencerResponse =
+  | {
+      readonly kind: "written";
+      readonly stamp: HlcTimestamp;
+      readonly acked: number;
+      /** What the client has seen by now. It includes this write if a causal context can express that. */
+      readonly context: CausalContext;
+    }
+  /** The condition does not hold. `record`: what a majority holds, as a linearizable read would find it. */
+  | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
+  | { readonly kind: "failed"; readonly error: KvError };
+
+/** Only for replicas with the feature `usual-w`. */
+export const USUAL_W = 0;
+
+const FLAG_DELETE = 1;
+const FLAG_CONTENT_TYPE = 2;
+const FLAG_CONTENT_ENCODING = 4;
+const FLAG_TTL = 8;
+const FLAG_ASYNC = 16;
+const FLAG_CONTEXT = 32;
+const FLAG_CONDITION = 64;
+
+/** On the wire an intent other than a write is a condition that no key can meet. */
+const CONDITIONS: Readonly<Record<Exclude<Intent, "write">, Condition>> = {
+  read: { ifMatch: [] },
+  repair: REPAIR,
+};
+
+const MINT_WRITTEN = 3;
+const MINT_FAILED = 5;
+const MINT_UNMET = 6;
+
+/**
+ * Appends what follows the key: flags, W, write id, content headers, ttl, context, condition, value, and a
+ * CRC-32 of the key and all of these. The checksum is needed because the value is not yet part of a record,
+ * which has its own.
+ */
+export function encodeSequencerRequest(writer: ByteWriter, mint: SequencerRequest): void {
+  const { intent, content, ttlSeconds, context } = mint;
+  const condition = intent === "write" ? mint.condition : CONDITIONS[intent];
+  const start = writer.length;
+  writer.u8(
+    (content === undefined ? FLAG_DELETE : 0) |
+      (content?.contentType === undefined ? 0 : FLAG_CONTENT_TYPE) |
+      (content?.contentEncoding === undefined ? 0 : FLAG_CONTENT_ENCODING) |
+      (ttlSeconds === undefined ? 0 : FLAG_TTL) |
+      (mint.durability === "async" ? FLAG_ASYNC : 0) |
+      (context === undefined ? 0 : FLAG_CONTEXT) |
+      (condition === undefined ? 0 : FLAG_CONDITION),
+  );
+  writer.u8(mint.w);
+  writer.shortText(mint.identity.writeId);
+  if (content?.contentType !== undefined) writer.shortText(content.contentType);
+  if (content?.contentEncoding !== undefined) writer.shortText(content.contentEncoding);
+  if (ttlSeconds !== undefined) writer.u64(ttlSeconds);
+  if (context !== undefined) writeContext(writer, context);
+  if (condition !== undefined) writeCondition(writer, condition);
+  if (content !== undefined) writer.bytes(content.value);
+  writeChecksum(writer, mint.key, start);
+}
+
+/** @throws DecodeError */
+export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): SequencerRequest {
+  if (!isSound(key, bytes)) throw new DecodeError("mint damaged");
+  const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
+  const flags = reader.u8();
+  const w = reader.u8();
+  const writeId = reader.shortText() as WriteId;
+  const contentType = flags & FLAG_CONTENT_TYPE ? reader.shortText() : undefined;
+  const contentEncoding = flags & FLAG_CONTENT_ENCODING ? reader.shortText() : undefined;
+  const ttlSeconds = flags & FLAG_TTL ? reader.u64() : undefined;
+  const context = flags & FLAG_CONTEXT ? readContext(reader) : undefined;
+  const told = flags & FLAG_CONDITION ? readCondition(reader) : undefined;
+  const intent = told === undefined ? "write" : intentOf(told);
+  const condition = intent === "write" ? told : undefined;
+  if (flags & FLAG_DELETE) reader.finish();
+  const content =
+    flags & FLAG_DELETE
+      ? undefined
+      : { value: copyBytes(reader.rest()), contentType, contentEncoding };
+  const durability = flags & FLAG_ASYNC ? "async" : "sync";
+  const identity = writeIdentity({ writeId, content, ttlSeconds });
+  return { intent, key, identity, content, ttlSeconds, durability, w, context, condition };
+}
+
+export function encodeSequencerResult(writer: ByteWriter, answer: SequencerResponse): void {
+  if (answer.kind === "written") {
+    writer.u8(MINT_WRITTEN);
+    writer.u64(answer.stamp);
+    writer.u8(answer.acked);
+    return writeContext(writer, answer.context);
+  }
+  if (answer.kind === "unmet") {
+    writer.u8(MINT_UNMET);
+    writer.u8(answer.acked);
+    if (answer.record !== undefined) writer.bytes(answer.record.bytes);
+    return;
+  }
+  writer.u8(MINT_FAILED);
+  writer.bytes(errorBytes(answer.error));
+}
+
+/** @throws DecodeError */
+export function decodeSequencerResult(
+  reader: ByteReader,
+  key: RecordKey,
+  decodeFailure: (reader: ByteReader, kind: number) => Failure,
+): ReplicaResponse<SequencerResponse> {
+  const kind = reader.u8();
+  if (kind === MINT_WRITTEN) {
+    const stamp = reader.u64() as HlcTimestamp;
+    const acked = reader.u8();
+    const context = readContext(reader);
+    reader.finish();
+    return { kind: "ok", value: { kind: "written", stamp, acked, context } };
+  }
+  if (kind === MINT_UNMET) {
+    const acked = reader.u8();
+    return { kind: "ok", value: { kind: "unmet", acked, record: lastRegister(reader, key) } };
+  }
+  if (kind !== MINT_FAILED) return decodeFailure(reader, kind);
+  return { kind: "ok", value: { kind: "failed", error: parseError(reader.rest()) } };
+}
+
+function writeCondition(writer: ByteWriter, condition: Condition): void {
+  const bytes = utf8(JSON.stringify(condition));
+  writer.u16(bytes.length);
+  writer.bytes(bytes);
+}
+
+function readCondition(reader: ByteReader): Condition {
+  return parseJson(reader.bytes(reader.u16())) as Condition;
+}
+
+function intentOf(condition: Condition): Intent {
+  if (condition.ifMatch?.length === 0) return "read";
+  return isRepair(condition) ? "repair" : "write";
+}
+
+function writeContext(writer: ByteWriter, context: CausalContext): void {
+  writer.u16(context.size);
+  writer.bytes(encodeContext(context));
+}
+
+function readContext(reader: ByteReader): CausalContext {
+  return decodeContext(reader.bytes(reader.u16() * CONTEXT_ENTRY_BYTES));
+}

@@ -1,0 +1,41 @@
+import type { BucketName, NodeId } from "../ids.ts";
+import type { ClusterConfig } from "../layout/cluster-config.ts";
+import type { Member } from "../layout/layout.ts";
+import type { ReplicaSizes } from "../layout/replica-set.ts";
+
+/** What the transfer that is under way is to achieve, in the terms of a plan. */
+export interface RequestedChanges {
+  readonly join: readonly Member[];
+  /** Without the dead. */
+  readonly leave: readonly NodeId[];
+  readonly dead: readonly NodeId[];
+  /** Those that stay and get another zone or weight, as they will be. */
+  readonly adjust: readonly Member[];
+  readonly sizes: ReadonlyMap<BucketName, ReplicaSizes>;
+}
+
+/** @returns undefined if nothing is under way */
+export function requestedBy({ buckets, layout }: ClusterConfig): RequestedChanges | undefined {
+  const { fullMembers, transfer } = layout;
+  if (transfer === undefined) return undefined;
+  const { dead = [], to } = transfer;
+  const before = new Map(fullMembers.map((member) => [member.id, member]));
+  const after = new Set(to.map(({ id }) => id));
+  const left = fullMembers.map(({ id }) => id).filter((id) => !after.has(id));
+  const isAdjusted = (member: Member): boolean => {
+    const known = before.get(member.id);
+    if (known === undefined) return false;
+    return known.zone !== member.zone || weightOf(known) !== weightOf(member);
+  };
+  return {
+    join: to.filter(({ id }) => !before.has(id)),
+    leave: left.filter((id) => !dead.includes(id)),
+    dead,
+    adjust: to.filter(isAdjusted),
+    sizes: new Map([...buckets].flatMap(([name, { next }]) => (next ? [[name, next]] : []))),
+  };
+}
+
+function weightOf({ weight = 1 }: Pick<Member, "weight">): number {
+  return weight;
+}

@@ -1,0 +1,82 @@
+import type { ReplicaResponse } from "../response.ts";
+import { assert } from "../assert.ts";
+import { joinContexts, NOTHING_SEEN } from "../causal/causal-context.ts";
+import type { CausalContext } from "../causal/causal-context.ts";
+import { NO_TIMESTAMP } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
+import type { NodeId } from "../ids.ts";
+import type { TimestampQueryResponse } from "../messages/response.ts";
+import { EMPTY_BYTES } from "../encoding/bytes.ts";
+import type { KnownWrite, RecentWrites } from "../version/recent-writes.ts";
+import { Tally } from "./tally.ts";
+import type { QuorumSize, Verdict } from "./tally.ts";
+
+/** A replica that has already merged the write that is being attempted. */
+export interface Witness {
+  readonly node: NodeId;
+  readonly write: KnownWrite;
+}
+
+/**
+ * The first round of a write: finds the newest stamp that the key has seen, and the replicas that already know
+ * the write.
+ */
+export class QueryQuorum {
+  readonly #tally: Tally;
+  readonly #least: number;
+  readonly #witnesses: Witness[] = [];
+  #newest: HlcTimestamp = NO_TIMESTAMP;
+  #seen = NOTHING_SEEN;
+  #recent: RecentWrites = EMPTY_BYTES;
+  #hurried = false;
+
+  constructor({ replicas, needed, least = needed }: QuorumSize & { readonly least?: number }) {
+    assert(least >= 1 && least <= needed, `1 <= least <= L, got ${least} of L=${needed}`);
+    this.#tally = new Tally({ replicas, needed });
+    this.#least = least;
+  }
+
+  add(node: NodeId, answer: ReplicaResponse<TimestampQueryResponse>): void {
+    this.#tally.add(node, answer.kind);
+    if (answer.kind !== "ok") return;
+    const { newest, known, seen, recent } = answer.value;
+    if (newest > this.#newest) this.#newest = newest;
+    if (seen !== undefined) this.#seen = joinContexts(this.#seen, seen);
+    if (recent !== undefined) this.#recent = recent;
+    if (known !== undefined) this.#witnesses.push({ node, write: known });
+  }
+
+  /** Called when replicas have been silent for long: from now on the least number of answers will do. */
+  hurry(): void {
+    this.#hurried = true;
+  }
+
+  verdict(): Verdict {
+    const verdict = this.#tally.verdict();
+    if (verdict === "met" || (verdict === "pending" && !this.#hurried)) return verdict;
+    if (this.#tally.yes >= this.#least) return "met";
+    return this.#tally.yes + this.#tally.outstanding >= this.#least ? "pending" : "unreachable";
+  }
+
+  get acked(): number {
+    return this.#tally.yes;
+  }
+
+  get newest(): HlcTimestamp {
+    return this.#newest;
+  }
+
+  /** All that the answering replicas hold or have seen superseded, in a siblings bucket. */
+  get seen(): CausalContext {
+    return this.#seen;
+  }
+
+  /** What the coordinator's own replica remembers of the key's writes, in an `lww` bucket. */
+  get recent(): RecentWrites {
+    return this.#recent;
+  }
+
+  get witnesses(): readonly Witness[] {
+    return this.#witnesses;
+  }
+}

@@ -1,0 +1,55 @@
+import { msOfTimestamp } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
+import type { RecordKey } from "../record-key.ts";
+import { withoutDead } from "./siblings/dead-siblings.ts";
+import type { KvRecord } from "./record.ts";
+import { encodeSiblings } from "./siblings/siblings-record.ts";
+import type { SiblingsRecord } from "./siblings/siblings-record.ts";
+import type { Version } from "./version.ts";
+
+/**
+ * Whether a replica may drop the record once nothing stamped up to `horizon` can come back for its key. It may
+ * if the record is a tombstone, or a value that has expired by every clock. Records of siblings and strong
+ * buckets are kept, because they hold more than a version: a causal context, or promised ballots.
+ */
+export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
+  if (record.mode !== "lww" || record.stamp > clusterWatermark) return false;
+  return (
+    record.version.content === undefined || isExpiredEverywhere(record.version, clusterWatermark)
+  );
+}
+
+/** Whether a record that is kept has a value that {@link withoutExpired}, or a proposal, takes out of it. */
+export function hasExpired(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
+  if (record.mode === "lww") return false;
+  return record.versions.some(
+    (version) => version.content !== undefined && isExpiredEverywhere(version, clusterWatermark),
+  );
+}
+
+/** The record without the values of siblings that have expired by every clock. */
+export function withoutExpired(
+  key: RecordKey,
+  { entries, recent }: SiblingsRecord,
+  clusterWatermark: HlcTimestamp,
+): SiblingsRecord {
+  const left = withoutDead(entries, ({ version }) =>
+    isExpiredEverywhere(version, clusterWatermark),
+  );
+  return encodeSiblings(key, left, recent);
+}
+
+/**
+ * Whether the version had expired when the slowest clock showed `horizon`. If all clocks were ahead then, a value that
+ * was written since may expire before the horizon, but its stamp is above it.
+ */
+function isExpiredEverywhere(
+  { stamp, expiresAt }: Version,
+  clusterWatermark: HlcTimestamp,
+): boolean {
+  return (
+    expiresAt !== undefined &&
+    stamp <= clusterWatermark &&
+    expiresAt <= msOfTimestamp(clusterWatermark)
+  );
+}

@@ -1,0 +1,101 @@
+import { equalBytes, latin1Text } from "../encoding/bytes.ts";
+import { CHECKSUM_BYTES, checksumOf, isSound, writeChecksum } from "../encoding/checksum.ts";
+import { ByteReader, ByteWriter } from "../encoding/codec.ts";
+import type { RecordKey } from "../record-key.ts";
+import { metadataOf } from "./record-metadata.ts";
+import { decodeRecord, digestOf } from "./record.ts";
+import type { DamagedRecord, Digest, KvRecord, NewerRecord } from "./record.ts";
+import { decodeStored } from "./unconfirmed.ts";
+import type { UnconfirmedRecord } from "./unconfirmed.ts";
+
+/** No record begins with it, nor does an unconfirmed one. */
+const MARK = 0xfe;
+/** Mark, size, checksum. */
+const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
+
+/**
+ * What can be said of a stored record without reading its values. Of a record whose values stand apart, this is stored
+ * under its key:
+ *
+ *     mark 0xfe | size of the record, 4 | its checksum, 4 | its outline, with recent writes
+ *     | CRC-32 of record key and everything before, 4
+ *
+ * Its frame is that of a record: the first byte says how to read it, and the checksum is at the end.
+ */
+export class MetadataRecord {
+  readonly kind = "outlined";
+  /** The record without its values, or with them if they do not stand apart. */
+  readonly record: KvRecord;
+  /** Size of the record with its values. */
+  readonly recordBytes: number;
+  /** That of the record with its values; undefined: they do not stand apart. */
+  readonly #checksum: Uint8Array | undefined;
+  #digest: Digest | undefined;
+
+  constructor(record: KvRecord, apart?: { recordBytes: number; checksum: Uint8Array }) {
+    this.record = record;
+    this.recordBytes = apart?.recordBytes ?? record.bytes.length;
+    this.#checksum = apart?.checksum;
+  }
+
+  /** `record` has its values. */
+  get hasValues(): boolean {
+    return this.#checksum === undefined;
+  }
+
+  /** That of the record with its values. */
+  get digest(): Digest {
+    return (this.#digest ??= this.#digestNow());
+  }
+
+  /** Whether this is the outline of the record with these bytes, of which only size and checksum are looked at. */
+  isOf(bytes: Uint8Array): boolean {
+    if (this.#checksum === undefined || bytes.length !== this.recordBytes) return false;
+    return equalBytes(checksumOf(bytes), this.#checksum);
+  }
+
+  #digestNow(): Digest {
+    const digest = digestOf(this.record);
+    // The digest of a register has no checksum; those of other records end in it.
+    if (this.#checksum === undefined || this.record.mode === "strong") return digest;
+    return (digest.slice(0, -CHECKSUM_BYTES) + latin1Text(this.#checksum)) as Digest;
+  }
+}
+
+/** What stands under the key of a record whose values are stored apart. */
+export function metadataBytes(key: RecordKey, record: KvRecord): Uint8Array {
+  const outline = metadataOf(key, record, true);
+  const writer = new ByteWriter(HEAD_BYTES + outline.bytes.length + CHECKSUM_BYTES);
+  writer.u8(MARK);
+  writer.u32(record.bytes.length);
+  writer.bytes(checksumOf(record.bytes));
+  writer.bytes(outline.bytes);
+  writeChecksum(writer, key);
+  return writer.written();
+}
+
+export function isMetadataEntry(bytes: Uint8Array): boolean {
+  return bytes[0] === MARK;
+}
+
+/** Reads what is stored under a key, whether the record's values stand apart or not. */
+export function decodeMetadataRecord(
+  key: RecordKey,
+  bytes: Uint8Array,
+): MetadataRecord | UnconfirmedRecord | DamagedRecord | NewerRecord {
+  if (!isMetadataEntry(bytes)) {
+    const stored = decodeStored(key, bytes);
+    return stored.kind === "record" ? new MetadataRecord(stored) : stored;
+  }
+  const end = bytes.length - CHECKSUM_BYTES;
+  if (end < HEAD_BYTES || !isSound(key, bytes)) {
+    return { kind: "damaged", reason: "checksum" };
+  }
+  const reader = new ByteReader(bytes, 1, end);
+  const recordBytes = reader.u32();
+  const checksum = reader.bytes(CHECKSUM_BYTES);
+  const outline = decodeRecord(key, reader.rest());
+  return outline.kind === "record"
+    ? new MetadataRecord(outline, { recordBytes, checksum })
+    : outline;
+}

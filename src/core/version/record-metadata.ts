@@ -1,0 +1,35 @@
+import { EMPTY_BYTES } from "../encoding/bytes.ts";
+import type { RecordKey } from "../record-key.ts";
+import { encodeRecord } from "./lww/lww-record.ts";
+import type { KvRecord } from "./record.ts";
+import { encodeStrong } from "./strong/strong-record.ts";
+import { Sibling } from "./siblings/sibling.ts";
+import { encodeSiblings } from "./siblings/siblings-record.ts";
+import type { Version } from "./version.ts";
+
+/**
+ * The record without its values. Merged outlines show which versions the merged records have, and which of them
+ * are dead: values decide between two versions only where everything else is equal.
+ *
+ * @param withRecent keeps the recent writes; two such outlines are equal exactly when the records are
+ */
+export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false): KvRecord {
+  const recent = withRecent ? record.recent : EMPTY_BYTES;
+  if (record.mode === "lww") return encodeRecord(key, withoutValue(record.version), recent);
+  if (record.mode === "strong") {
+    const { promised, accepted, held } = record;
+    const outline = held && encodeRecord(key, withoutValue(held.version), recent);
+    return encodeStrong(key, { promised, accepted, held: outline });
+  }
+  const entries = record.entries.map((entry) => ({
+    ...entry,
+    siblings: entry.siblings.map(({ version }) => Sibling.of(withoutValue(version))),
+  }));
+  return encodeSiblings(key, entries, recent);
+}
+
+export function withoutValue(version: Version): Version {
+  const { content } = version;
+  if (content === undefined) return version;
+  return { ...version, content: { ...content, value: EMPTY_BYTES } };
+}

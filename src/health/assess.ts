@@ -1,0 +1,178 @@
+import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import { accessProblems } from "./access-problems.ts";
+import { effectProblems } from "./effect-problems.ts";
+import { absentOf, effectsOf } from "./effects.ts";
+import { endpointProblems } from "./endpoint-problems.ts";
+import { about } from "./report.ts";
+import type { EndpointReport, Health, Problem } from "./report.ts";
+import { memberProblems, sightsOf } from "./member-problems.ts";
+import { lowReplicationNotes } from "./low-replication.ts";
+import { damageProblems, resyncProblems } from "./lost-data.ts";
+import { suspectedPeerProblems } from "./suspected-peers.ts";
+import { newestOf, progressText } from "./progress.ts";
+import { isUnrecognised, unrecognisedNodeProblem } from "./unrecognised-nodes.ts";
+import { isShutOut, upgradeNotes } from "./upgrade.ts";
+
+/** What the reports of all endpoints together say about the cluster. Pure. */
+export function assessHealth(reports: readonly EndpointReport[]): Health {
+  const answers = reports.flatMap(({ status }) => status ?? []);
+  // A node that has left the cluster hears of no changes any more.
+  const shutOut = answers.filter((status) => isShutOut(status, answers));
+  const told = answers.filter((status) => status.state !== "left" && !shutOut.includes(status));
+  const strangers = told.filter((status) => isUnrecognised(status, told));
+  const statuses = told.filter((status) => !strangers.includes(status));
+  const newest = newestOf(statuses);
+  const absent = absentOf(statuses);
+  const effects = newest === undefined ? [] : effectsOf(newest, absent);
+  const suspected = suspectedPeerProblems(statuses);
+  // Clients do not miss a cluster that has yet to begin.
+  const isYoung = statuses.every(({ state }) => state === "starting");
+  // Of a node that others asked, members that do not reach it say more.
+  const unreached = new Set(sightsOf(statuses, "unreachable").map(([{ to }]) => to));
+  const problems = [
+    ...(isYoung ? [] : effectProblems(effects, absent)),
+    ...reports
+      .filter(({ status }) => status === null || ![...strangers, ...shutOut].includes(status))
+      .filter(({ endpoint, state }) => state !== "silent" || !unreached.has(endpoint))
+      .flatMap(endpointProblems),
+    ...strangers.flatMap((status) => about(status.node, [unrecognisedNodeProblem(status, newest)])),
+    ...accessProblems(statuses),
+    ...memberProblems(statuses),
+    ...suspected.problems,
+    ...clockProblems(statuses),
+    ...statuses.flatMap((status) => about(status.node, spaceProblems(status))),
+    ...statuses.flatMap((status) => about(status.node, damageProblems(status))),
+    ...statuses.flatMap((status) => about(status.node, resyncProblems(status, statuses))),
+    ...disagreements(statuses),
+  ];
+  const transfer = progressText(statuses) ?? null;
+  const found = {
+    problems,
+    notes: [
+      ...suspected.notes,
+      ...(isYoung ? [] : upgradeNotes(statuses)),
+      ...(newest === undefined ? [] : lowReplicationNotes(newest)),
+    ],
+    transfer,
+    effects,
+  };
+  if (newest === undefined) {
+    return answers.length > 0
+      ? { verdict: "unhealthy", summary: "no member of the cluster answered", ...found }
+      : { verdict: "unreachable", summary: "no node answered", ...found };
+  }
+  const ready = reports.filter(({ state }) => state === "ready").length;
+  const asked = new Set(
+    statuses.filter(({ role }) => role !== "coordinator").map(({ node }) => node),
+  );
+  const coordinators = new Set(statuses.flatMap((status) => status.coordinators ?? [])).size;
+  const summary = [
+    `cluster ${newest.clusterId}`,
+    `${ready} of ${reports.length} endpoints ready`,
+    `${asked.size} of ${newest.members.length} members asked`,
+    ...(coordinators === 0
+      ? []
+      : [`${coordinators} ${coordinators === 1 ? "node" : "nodes"} without data`]),
+  ].join(", ");
+  return { verdict: problems.length === 0 ? "healthy" : "unhealthy", summary, ...found };
+}
+
+/** Clocks that differ. If a node knows that its own clock is wrong, its readiness says so already. */
+function clockProblems(statuses: readonly ClusterStatus[]): Problem[] {
+  const confessed = new Set(
+    statuses.filter(({ clockProblem }) => typeof clockProblem === "string").map(({ node }) => node),
+  );
+  return statuses
+    .filter(({ node }) => !confessed.has(node))
+    .flatMap((status) => differingClocks(status, confessed));
+}
+
+function differingClocks(
+  { node, members, clockOffsetMaxMs }: ClusterStatus,
+  confessed: ReadonlySet<string>,
+): Problem[] {
+  return members.flatMap(({ id, clockOffsetMs }) => {
+    if (typeof clockOffsetMs !== "number" || confessed.has(id)) return [];
+    if (Math.abs(clockOffsetMs) <= clockOffsetMaxMs) return [];
+    const side = clockOffsetMs > 0 ? "ahead of" : "behind";
+    return {
+      what: `the clock of ${id} is ${Math.abs(clockOffsetMs)} ms ${side} that of ${node}`,
+      advice: `Find out which of the two is wrong and correct it: a node whose clock differs from those of most members by more than ${clockOffsetMaxMs} ms refuses requests.`,
+    };
+  });
+}
+
+function spaceProblems({ node, state, diskLacks }: ClusterStatus): Problem[] {
+  if (state !== "read-only") return [];
+  if (diskLacks === "files") {
+    return [
+      {
+        what: `the disk of ${node} can take no more files: the node refuses client writes`,
+        advice: `Its inodes are used up, whatever space is free (\`df -i\`). Remove small files from the disk that holds the data of ${node}, but none of its own; it then takes writes again by itself. Reads and repairs continue.`,
+      },
+    ];
+  }
+  return [
+    {
+      what: `the disk of ${node} is nearly full: the node stores nothing for clients`,
+      advice: `Free some space on the disk that holds the data of ${node}; it then stores writes again by itself. Meanwhile it answers clients as before, and leaves their writes to the other replicas.`,
+    },
+  ];
+}
+
+/** A fact that all members of one cluster share. */
+interface Shared {
+  readonly name: string;
+  readonly of: (status: ClusterStatus) => string;
+  readonly advice: string;
+}
+
+const CLUSTER_IDS: Shared = {
+  name: "cluster ids",
+  of: ({ clusterId }) => clusterId,
+  advice: "The endpoints belong to different clusters: correct -e.",
+};
+const EPOCHS: Shared = {
+  name: "epochs",
+  of: ({ epoch, epochHash }) => `${epoch}/${epochHash}`,
+  advice: "Members with different peer lists refuse each other: give all nodes the same --peers.",
+};
+const DOCUMENTS: Shared = {
+  name: "cluster documents",
+  of: ({ documentVersion }) => `version ${documentVersion}`,
+  advice:
+    "A change of buckets or members is still spreading, or a member missed it. If this lasts, restart the member with the older version.",
+};
+
+const USERS: Shared = {
+  name: "users",
+  of: ({ access }) => access?.users ?? "",
+  advice:
+    "Copy the file of --users to every node: it takes over a new one within seconds. If it does not, its log says why.",
+};
+
+function disagreements(statuses: readonly ClusterStatus[]): Problem[] {
+  // Epochs with different numbers are no conflict: they are from before and after a change, which the documents show.
+  const rivals = statuses.filter(({ epoch, epochHash }) =>
+    statuses.some((other) => other.epoch === epoch && other.epochHash !== epochHash),
+  );
+  return [
+    ...disagreement(statuses, CLUSTER_IDS),
+    ...disagreement(rivals, EPOCHS),
+    ...disagreement(statuses, DOCUMENTS),
+    ...disagreement(
+      statuses.filter((status) => USERS.of(status) !== ""),
+      USERS,
+    ),
+  ];
+}
+
+function disagreement(statuses: readonly ClusterStatus[], { name, of, advice }: Shared): Problem[] {
+  const values = new Set(statuses.map(of));
+  if (values.size < 2) return [];
+  const sides = [...values].map((value) => {
+    const nodes = statuses.filter((status) => of(status) === value).map(({ node }) => node);
+    return `${value} on ${nodes.join(", ")}`;
+  });
+  return [{ what: `the nodes have different ${name}: ${sides.join("; ")}`, advice }];
+}

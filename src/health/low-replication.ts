@@ -1,0 +1,53 @@
+import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import { DEFAULT_BUCKET } from "../core/buckets/bucket.ts";
+import { defaultBucketProperties } from "../core/buckets/bucket-properties.ts";
+import { supportsPlans } from "./plan-support.ts";
+import { namesText } from "./names.ts";
+import { canChange } from "./removal-advice.ts";
+
+/**
+ * Tells where one disk is all that keeps keys, and where the first bucket still has the copies of a smaller cluster. Both
+ * may be wanted, so they are notes.
+ */
+export function lowReplicationNotes(status: ClusterStatus): readonly string[] {
+  const { buckets, members, transfer } = status;
+  const isChanging = typeof transfer === "object" && transfer !== null;
+  if (isChanging || buckets.length === 0) return [];
+  if (members.length === 1) {
+    return [
+      "the cluster has one node, which keeps the only copy of each key: if its disk is lost, the keys are lost. More nodes keep more copies: `kv member add` adds them.",
+    ];
+  }
+  const single = buckets.filter(({ n }) => n === 1).map(({ name }) => name);
+  return [
+    ...(single.length === 0 ? [] : [singleCopies(single, status)]),
+    ...fewerThanUsual(status),
+  ];
+}
+
+function singleCopies(names: readonly string[], status: ClusterStatus): string {
+  const all = namesText(names.map((name) => `'${name}'`));
+  const [first = "BUCKET"] = names;
+  const which = names.length === 1 ? `bucket ${all} keeps` : `buckets ${all} keep`;
+  return `${which} one copy of each key (N=1): while a node is down, its keys cannot be read or written, and if its disk is lost, they are lost. ${wayOut(first, status)}`;
+}
+
+/** Nobody chose how many copies the first bucket keeps, unless it is one: that is told already. */
+function fewerThanUsual(status: ClusterStatus): readonly string[] {
+  const n = status.buckets.find(({ name }) => name === DEFAULT_BUCKET)?.n;
+  const usual = defaultBucketProperties(status.members.length).n;
+  if (n === undefined || n === 1 || n >= usual) return [];
+  return [
+    `bucket '${DEFAULT_BUCKET}' keeps ${n} copies of each key, where ${usual} are usual. ${wayOut(DEFAULT_BUCKET, status)}`,
+  ];
+}
+
+function wayOut(bucket: string, status: ClusterStatus): string {
+  const { n } = defaultBucketProperties(status.members.length);
+  if (!supportsPlans(status)) {
+    return "That can be changed once all nodes run release 0.3.0 or a later one, and the upgrade is final.";
+  }
+  return canChange(status)
+    ? `If that is not what you want, \`kv bucket set ${bucket} --n ${n}\` makes it ${n} copies.`
+    : "That can be changed once a majority of the members is up.";
+}

@@ -1,0 +1,46 @@
+import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import type { Problem } from "./report.ts";
+import { servesAll } from "./effects.ts";
+import { reasons, sightsOf, sources } from "./member-problems.ts";
+import type { Sights } from "./member-problems.ts";
+
+/** A peer that is late for no longer than this was busy for a moment, as with large values: nobody has to do anything. */
+const PASSING_MS_MAX = 60_000;
+
+/** Members that others ask last: a problem once it lasts, or when clients may have to wait for them. */
+export function suspectedPeerProblems(statuses: readonly ClusterStatus[]): {
+  readonly problems: readonly Problem[];
+  readonly notes: readonly string[];
+} {
+  const all = sightsOf(statuses, "suspect");
+  const served = all.length > 0 && servesAll(statuses);
+  const passing = all.filter((sights) => served && isPassing(sights, statuses));
+  return {
+    problems: all.filter((sights) => !passing.includes(sights)).map(problemOf),
+    notes: passing.map((sights) => `${whatOf(sights)}. It has been so for less than a minute.`),
+  };
+}
+
+/** Older nodes do not say for how long. Their suspicion passes if the member answers kv. */
+function isPassing(sights: Sights, statuses: readonly ClusterStatus[]): boolean {
+  return sights.every(({ suspectMs, to }) =>
+    typeof suspectMs === "number"
+      ? suspectMs <= PASSING_MS_MAX
+      : statuses.some(({ node }) => node === to),
+  );
+}
+
+function problemOf(sights: Sights): Problem {
+  const [{ to }] = sights;
+  return {
+    node: to,
+    what: whatOf(sights),
+    advice: `Meanwhile, requests go to other replicas first. If this lasts, check the load and the disk of ${to}, and the network between them.`,
+  };
+}
+
+function whatOf(sights: Sights): string {
+  const [{ to }] = sights;
+  const [suspect, ask] = sights.length === 1 ? ["suspects", "asks"] : ["suspect", "ask"];
+  return `${sources(sights)} ${suspect} ${to} and ${ask} it last${reasons(sights)}`;
+}

@@ -1,0 +1,138 @@
+import { clusterConfigJson } from "../../core/layout/config-json.ts";
+import { isLater, parseAccepted, parseBallot } from "../../core/messages/config-vote.ts";
+import type {
+  AcceptedConfig,
+  ConfigBallot,
+  ConfigVote,
+  VoteRequest,
+} from "../../core/messages/config-vote.ts";
+import { fieldsOf } from "../../core/encoding/json-fields.ts";
+import { KvError } from "../../core/errors.ts";
+import { readClusterConfig } from "../../core/messages/cluster-config.ts";
+import type { Storage } from "../../ports/storage.ts";
+import type { ConfigLease } from "../membership/config-lease.ts";
+import type { Coordinators } from "../membership/coordinators.ts";
+import type { ConfigurationPropagation } from "../membership/configuration-propagation.ts";
+import { SerialQueue } from "../serial-queue.ts";
+import type { Resync } from "../resync/resync.ts";
+import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
+import type { Store } from "../store/store.ts";
+import type { ConfigManager } from "./config-manager.ts";
+
+const BALLOT_KEY = metaKey("ballot");
+
+/** What this member has promised and accepted of the document that is to be decided next. */
+interface Entry {
+  readonly version: number;
+  readonly promised: ConfigBallot;
+  readonly accepted?: AcceptedConfig | undefined;
+}
+
+interface BallotsModules {
+  readonly coordinators: Pick<Coordinators, "quietMs">;
+  readonly documents: Pick<ConfigManager, "adopt" | "current" | "stored">;
+  readonly membership: {
+    readonly propagation: Pick<ConfigurationPropagation, "previousLeaseAgesMs">;
+    readonly configLease: Pick<ConfigLease, "onAccepted">;
+  };
+  readonly resync: Pick<Resync, "hasListened">;
+  readonly store: Pick<Store, "directory" | "pledge" | "space">;
+}
+
+/**
+ * This member's vote on the next cluster document. Documents are decided one after the other, each by single-decree
+ * Paxos (Lamport, "Paxos Made Simple", 2001) among the voters of the one before. Whatever a member promises or accepts
+ * is on its disk before it says so, because a majority may rely on it.
+ */
+export class Ballots {
+  readonly #modules: BallotsModules;
+  #entry: Entry | undefined;
+  readonly #voting = new SerialQueue();
+
+  private constructor(modules: BallotsModules, entry: Entry | undefined) {
+    this.#modules = modules;
+    this.#entry = entry;
+  }
+
+  /** @throws KvError `directory-damaged`: a forgotten promise could help to decide what it had ruled out. */
+  static async open(storage: Storage, modules: BallotsModules): Promise<Ballots> {
+    const [bytes] = await storage.getMany([BALLOT_KEY]);
+    if (bytes === undefined) return new Ballots(modules, undefined);
+    const entry = parseEntry(decodeMeta(BALLOT_KEY, bytes));
+    if (entry !== undefined) {
+      if (entry.accepted !== undefined) reportAccepted(entry, modules);
+      return new Ballots(modules, entry);
+    }
+    throw new KvError(
+      "directory-damaged",
+      "the directory's vote on the cluster document is damaged",
+    );
+  }
+
+  /** Answers one request after the other. */
+  answer(request: VoteRequest): Promise<ConfigVote> {
+    return this.#voting.run(() => this.#vote(request));
+  }
+
+  async #vote(request: VoteRequest): Promise<ConfigVote> {
+    const { coordinators, documents, membership, resync, store } = this.#modules;
+    if (request.ask === "take") {
+      const document = readClusterConfig(request.document, documents.current.layout);
+      await documents.adopt(document);
+      const granted = documents.current.version >= document.version;
+      const { quietMs } = coordinators;
+      return this.#told({
+        granted,
+        quietMs: membership.propagation.previousLeaseAgesMs(),
+        ...(Number.isFinite(quietMs) && { coordinatorsQuietMs: quietMs }),
+      });
+    }
+    const { version } = await documents.stored();
+    if (version >= request.version) {
+      return this.#told({ granted: false, decided: clusterConfigJson(documents.current) });
+    }
+    // It has yet to get the document before, whose voters decide this one: the next heartbeat tells of it.
+    if (version < request.version - 1) return this.#told({ granted: false });
+    // Until the others have had the time to say so, the directory may lack what it has promised.
+    if (!resync.hasListened || store.directory.isForsaken) return this.#told({ granted: false });
+    const entry = this.#entry?.version === request.version ? this.#entry : undefined;
+    const { ballot } = request;
+    const isPassed =
+      entry !== undefined &&
+      (request.ask === "promise"
+        ? !isLater(ballot, entry.promised)
+        : isLater(entry.promised, ballot));
+    if (isPassed) return this.#told({ granted: false, promised: entry.promised });
+    if (!store.space.admits("upkeep")) {
+      throw new KvError("change-unknown", "this member has no disk space for another document");
+    }
+    const accepted =
+      request.ask === "accept" ? { ballot, document: request.document } : entry?.accepted;
+    const next = { version: request.version, promised: ballot, ...(accepted && { accepted }) };
+    await store.pledge({ key: BALLOT_KEY, value: encodeMeta(BALLOT_KEY, next) });
+    this.#entry = next;
+    if (accepted !== undefined) reportAccepted(next, this.#modules);
+    return this.#told({ granted: true, promised: ballot, accepted: entry?.accepted });
+  }
+
+  #told(said: Omit<ConfigVote, "claims" | "directory" | "version">): ConfigVote {
+    const { documents, store } = this.#modules;
+    const { claims, state } = store.directory;
+    return { directory: state.directoryId, claims, version: documents.current.version, ...said };
+  }
+}
+
+/** Whoever coordinates by the document before may have to stop, because this one may be decided. */
+function reportAccepted({ accepted, version }: Entry, { membership }: BallotsModules): void {
+  const voters =
+    fieldsOf(fieldsOf(accepted?.document)?.get("voters")) ?? new Map<string, unknown>();
+  membership.configLease.onAccepted(version, new Set(voters.keys()));
+}
+
+function parseEntry(json: unknown): Entry | undefined {
+  const fields = fieldsOf(json);
+  const [version, promised] = [fields?.get("version"), parseBallot(fields?.get("promised"))];
+  if (!Number.isSafeInteger(version) || promised === undefined) return undefined;
+  const accepted = parseAccepted(fields?.get("accepted"));
+  return { version: Number(version), promised, ...(accepted && { accepted }) };
+}

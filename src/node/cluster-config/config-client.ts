@@ -1,0 +1,71 @@
+import type { ReplicaResponse } from "../../core/response.ts";
+import { DecodeError } from "../../core/encoding/codec.ts";
+import { fieldsOf } from "../../core/encoding/json-fields.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { decodeConfigReply } from "../../core/messages/response.ts";
+import { readClusterConfig } from "../../core/messages/cluster-config.ts";
+import type {
+  ConfigResponse,
+  ConfigQuery,
+  ConfigRequest,
+} from "../../core/messages/cluster-config.ts";
+import type { ConfigVote, VoteRequest } from "../../core/messages/config-vote.ts";
+import type { Instant } from "../../ports/clock.ts";
+import { requestPeer } from "../request-peer.ts";
+import type { PeerRequestModules } from "../request-peer.ts";
+
+/** Asks members about the cluster document. */
+export class ConfigClient {
+  readonly #modules: PeerRequestModules;
+
+  constructor(modules: PeerRequestModules) {
+    this.#modules = modules;
+  }
+
+  /** @throws KvError the failure that the member reports */
+  async ask(
+    member: NodeId,
+    question: ConfigQuery,
+    deadline: Instant,
+  ): Promise<ReplicaResponse<ClusterConfig>> {
+    const before = this.#modules.document();
+    const answer = await this.#told(member, question, deadline);
+    if (answer.kind !== "ok") return answer;
+    try {
+      if (answer.value.kind !== "document") throw new DecodeError("no document");
+      const json = answer.value.document;
+      // A document that names no layout has the first one, which this node may have left behind while it waited.
+      const { layout } = fieldsOf(json)?.has("layout") === true ? this.#modules.document() : before;
+      return { kind: "ok", value: readClusterConfig(json, layout) };
+    } catch (error) {
+      if (error instanceof DecodeError) return { kind: "unknown", reason: "damaged-answer" };
+      throw error;
+    }
+  }
+
+  /** @throws KvError the failure that the member reports */
+  async vote(
+    member: NodeId,
+    question: VoteRequest,
+    deadline: Instant,
+  ): Promise<ReplicaResponse<ConfigVote>> {
+    const answer = await this.#told(member, question, deadline);
+    if (answer.kind !== "ok") return answer;
+    if (answer.value.kind === "vote") return { kind: "ok", value: answer.value.vote };
+    return { kind: "unknown", reason: "damaged-answer" };
+  }
+
+  async #told(
+    member: NodeId,
+    question: ConfigRequest,
+    deadline: Instant,
+  ): Promise<ReplicaResponse<Exclude<ConfigResponse, { readonly kind: "failed" }>>> {
+    const request = { kind: "document", question } as const;
+    const asked = { peer: member, request, deadline };
+    const answer = await requestPeer(asked, decodeConfigReply, this.#modules);
+    if (answer.kind !== "ok") return answer;
+    if (answer.value.kind === "failed") throw answer.value.error;
+    return { kind: "ok", value: answer.value };
+  }
+}

@@ -1,0 +1,66 @@
+import { DecodeError } from "../../core/encoding/codec.ts";
+import { KvError } from "../../core/errors.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { clusterConfigJson } from "../../core/layout/config-json.ts";
+import { readClusterConfig } from "../../core/messages/cluster-config.ts";
+import type {
+  ConfigResponse,
+  ConfigQuery,
+  ConfigRequest,
+} from "../../core/messages/cluster-config.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { Ballots } from "./ballots.ts";
+import type { ConfigChanges } from "./config-changes.ts";
+import type { ConfigManager } from "./config-manager.ts";
+import type { Store } from "../store/store.ts";
+
+interface DocumentServerModules {
+  readonly ballots: Pick<Ballots, "answer">;
+  readonly changes: Pick<ConfigChanges, "inOrder">;
+  readonly documents: Pick<ConfigManager, "adopt" | "current" | "stored">;
+  readonly store: Pick<Store, "space">;
+}
+
+/** Answers what other members ask about the cluster document. Rejects only because of a bug. */
+export class ConfigServer {
+  readonly #modules: DocumentServerModules;
+
+  constructor(modules: DocumentServerModules) {
+    this.#modules = modules;
+  }
+
+  async answer(request: ConfigRequest, deadline: Instant): Promise<ConfigResponse> {
+    try {
+      if (request.ask === "promise" || request.ask === "accept" || request.ask === "take") {
+        return { kind: "vote", vote: await this.#modules.ballots.answer(request) };
+      }
+      return { kind: "document", document: clusterConfigJson(await this.#done(request, deadline)) };
+    } catch (error) {
+      return { kind: "failed", error: told(error) };
+    }
+  }
+
+  async #done(request: ConfigQuery, deadline: Instant): Promise<ClusterConfig> {
+    const { changes, documents, store } = this.#modules;
+    const { layout } = documents.current;
+    if (request.ask === "change") return changes.inOrder(request.change, deadline);
+    if (request.ask === "tell" && request.toTake === true && !store.space.admits("upkeep")) {
+      throw new KvError("change-unknown", "this member has no disk space for another document");
+    }
+    if (request.ask === "adopt") {
+      await documents.adopt(readClusterConfig(request.document, layout));
+    }
+    return documents.stored();
+  }
+}
+
+function told(error: unknown): KvError {
+  if (error instanceof KvError) return error;
+  const why = error instanceof DecodeError ? "cannot read" : "could not store";
+  return new KvError(
+    "change-unknown",
+    `this member ${why} the cluster document`,
+    {},
+    { cause: error },
+  );
+}

@@ -1,0 +1,111 @@
+import { messageOf } from "../../core/errors.ts";
+import { IDENTITY_BYTES } from "../../core/ids.ts";
+import { FINAL_RELEASE } from "../../core/releases/features.ts";
+import { finaliseChange, isFinal } from "../../core/layout/finalisation.ts";
+import { finalAtMs, finalisationBlocker } from "../../core/layout/member-releases.ts";
+import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { UpgradeView } from "../../ports/node-view.ts";
+import type { Rng } from "../../ports/rng.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ConfigChanges } from "./config-changes.ts";
+import type { ConfigManager } from "./config-manager.ts";
+import { Pauses } from "../pauses.ts";
+
+/** Between two looks at the members. A new cluster gets its identity after one or two of them. */
+const LOOK_MS = 500;
+
+export interface FinaliserOptions {
+  /** 0: an upgrade becomes final only when an operator says so. */
+  readonly finaliseAfterMs: number;
+}
+
+interface FinaliserModules {
+  readonly changes: Pick<ConfigChanges, "change" | "isSequencer">;
+  readonly clock: Clock;
+  readonly documents: Pick<ConfigManager, "current" | "isBehind">;
+  /** As far as this node can tell by the other members' clocks. */
+  readonly isClockSafe: () => boolean;
+  readonly programs: () => readonly MemberReleaseInfo[];
+  readonly rng: Rng;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Makes an upgrade final by itself, some time after the last member has begun to run the release. A cluster that no
+ * earlier release has used becomes final, and gets its identity, as soon as all members are connected.
+ */
+export class Finaliser {
+  readonly #options: FinaliserOptions;
+  readonly #modules: FinaliserModules;
+  readonly #pauses: Pauses;
+  #announcedMs: number | undefined;
+  #lastFailure: string | undefined;
+
+  constructor(options: FinaliserOptions, modules: FinaliserModules) {
+    this.#options = options;
+    this.#modules = modules;
+    this.#pauses = new Pauses(modules.clock);
+  }
+
+  /** Looks until the cluster is final. */
+  start(): void {
+    void this.#run();
+  }
+
+  stop(): void {
+    this.#pauses.end();
+  }
+
+  get view(): UpgradeView {
+    const programs = this.#modules.programs();
+    return { programs, finalAtMs: finalAtMs(programs, this.#options) };
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#pauses.ended && !isFinal(this.#modules.documents.current)) {
+      const release = this.#due();
+      if (release !== undefined) await this.#finalise(release);
+      await this.#pauses.pause(LOOK_MS);
+    }
+  }
+
+  /** The release at which the cluster has to become final now. */
+  #due(): string | undefined {
+    const { changes, clock, documents, isClockSafe, programs } = this.#modules;
+    const { current, isBehind } = documents;
+    if (isBehind) return undefined;
+    const members = programs();
+    if (!changes.isSequencer) return undefined;
+    if (finalisationBlocker(FINAL_RELEASE, current, members) !== undefined) return undefined;
+    const atMs = finalAtMs(members, this.#options);
+    if (atMs === undefined) return undefined;
+    if (atMs === 0) return FINAL_RELEASE;
+    // A clock that is a day ahead would take the way back from everybody at once.
+    if (!isClockSafe()) return undefined;
+    const inMs = atMs - clock.wallMs();
+    if (inMs > 0) this.#announce(atMs, inMs);
+    return inMs > 0 ? undefined : FINAL_RELEASE;
+  }
+
+  #announce(atMs: number, inMs: number): void {
+    if (this.#announcedMs === atMs) return;
+    this.#announcedMs = atMs;
+    this.#modules.telemetry.log.info(
+      { release: FINAL_RELEASE, inMs },
+      "the upgrade will become final by itself",
+    );
+  }
+
+  async #finalise(release: string): Promise<void> {
+    const { changes, rng, telemetry } = this.#modules;
+    try {
+      const { finality } = await changes.change(finaliseChange(rng.bytes(IDENTITY_BYTES), release));
+      telemetry.log.info({ ...finality }, "the cluster is final: no earlier release can join it");
+    } catch (error) {
+      const why = messageOf(error);
+      if (why !== this.#lastFailure) telemetry.log.info({ why }, "the cluster is not final yet");
+      this.#lastFailure = why;
+    }
+  }
+}

@@ -1,0 +1,46 @@
+import { reasonText } from "../../core/response.ts";
+import { KvError } from "../../core/errors.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { ConfigChange } from "../../core/layout/config-change.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Membership } from "../membership/membership.ts";
+import { CHANGE_MS_MAX } from "./config-changes.ts";
+import type { ConfigClient } from "./config-client.ts";
+import type { ConfigManager } from "./config-manager.ts";
+
+interface ForwardedChangesModules {
+  readonly client: Pick<ConfigClient, "ask">;
+  readonly clock: Clock;
+  readonly documents: Pick<ConfigManager, "adopt" | "current">;
+  readonly membership: Pick<Membership, "isAtLeast">;
+}
+
+/** Leaves changes of buckets and members to a member. */
+export class ForwardedChanges {
+  readonly #modules: ForwardedChangesModules;
+
+  constructor(modules: ForwardedChangesModules) {
+    this.#modules = modules;
+  }
+
+  /** @throws KvError as `ConfigChanges.change` */
+  async change(change: ConfigChange, timeoutMs: number = CHANGE_MS_MAX): Promise<ClusterConfig> {
+    const { client, clock, documents, membership } = this.#modules;
+    const { members } = documents.current.layout;
+    const member = members.find(({ id }) => membership.isAtLeast(id, "prompt"));
+    if (member === undefined) {
+      throw new KvError(
+        "members-missing",
+        "this node reaches no member that could make the change",
+      );
+    }
+    const deadline = clock.now() + Math.min(timeoutMs, CHANGE_MS_MAX);
+    const answer = await client.ask(member.id, { ask: "change", change }, deadline);
+    if (answer.kind === "ok") {
+      await documents.adopt(answer.value);
+      return answer.value;
+    }
+    const why = `${member.id}, which was to make the change, ${reasonText(answer.reason)}`;
+    throw new KvError(answer.kind === "refused" ? "members-missing" : "change-unknown", why);
+  }
+}

@@ -1,0 +1,102 @@
+import { addressText } from "../../core/address.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { ConfigChange } from "../../core/layout/config-change.ts";
+import type { Layout, Member } from "../../core/layout/layout.ts";
+import { NO_PLAN } from "../../core/layout/plan.ts";
+import { refusalKindOf } from "../../core/membership/refusal-kind.ts";
+import { sleep } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Membership } from "../membership/membership.ts";
+import type { ConfigChanges } from "./config-changes.ts";
+
+/** A node that is to join runs already, so it is connected within moments. One that does not holds up only the plan. */
+const MEET_MS_MAX = 2_000;
+const LOOK_MS = 50;
+
+interface NewcomersModules {
+  readonly changes: Pick<ConfigChanges, "change">;
+  readonly clock: Clock;
+  readonly membership: Pick<Membership, "introductionOf" | "view">;
+}
+
+/** Why a node cannot join as the operator asked. */
+interface Objection {
+  readonly id: NodeId;
+  readonly reason: string;
+}
+
+/**
+ * Checks that joining nodes are what the operator says. A wrong zone would put all replicas of a key in one zone, and a
+ * wrong address would leave the change waiting for ever.
+ */
+export class JoinCheck {
+  readonly #modules: NewcomersModules;
+
+  constructor(modules: NewcomersModules) {
+    this.#modules = modules;
+  }
+
+  /**
+   * To be called with a change that was made. Takes a node out of the plan again if it says that it is in another zone,
+   * or if another node, or a node of another cluster, responds at its address.
+   *
+   * @throws KvError `members-refused`
+   */
+  async check(change: ConfigChange, { layout, voters }: ClusterConfig): Promise<void> {
+    const joining = layout.members.filter(
+      ({ id }) => joinsBy(change).includes(id) && !layout.isFullMember(id),
+    );
+    if (voters === undefined || joining.length === 0) return;
+    const { clock, membership } = this.#modules;
+    const until = clock.now() + MEET_MS_MAX;
+    // A refusal does not end the wait: it may be left from an earlier attempt with another address.
+    const isSilent = ({ id }: Member): boolean => membership.introductionOf(id) === undefined;
+    while (joining.some(isSilent) && clock.now() < until) await sleep(clock, LOOK_MS);
+    const objections = joining.flatMap((member): Objection[] => {
+      const reason = this.#wrongZone(member) ?? this.#wrongAddress(member, layout);
+      return reason === undefined ? [] : [{ id: member.id, reason }];
+    });
+    if (objections.length === 0) return;
+    const pending = await this.#withdraw(objections.map(({ id }) => id));
+    const sentences = [...objections.map(({ reason }) => reason), ...pending];
+    throw new KvError("members-refused", sentences.join("; "));
+  }
+
+  #wrongZone({ id, zone }: Member): string | undefined {
+    const own = this.#modules.membership.introductionOf(id)?.zone;
+    if (own === undefined || own === zone) return undefined;
+    return `${id} says that it is in zone ${own}, and the change puts it in ${zone === undefined ? "no zone" : `zone ${zone}`}`;
+  }
+
+  #wrongAddress({ address, id }: Member, layout: Layout): string | undefined {
+    const { state } = this.#modules.membership.view(id);
+    // Once partitions move, the right node has responded at this address before.
+    if (state.kind !== "unreachable" || layout.isEstablished(id)) return undefined;
+    const node = `the node at ${addressText(address)}`;
+    const kind = refusalKindOf(state.reason);
+    if (kind === "other-node")
+      return `${node} is not ${id} (${state.reason}): check the id and the address`;
+    if (kind !== "other-cluster") return undefined;
+    return `${node} belongs to another cluster, and was left as it is: check the address. A node that joins needs a new data directory, this cluster's --cluster-id, and a --peers list of all members and itself`;
+  }
+
+  /** @returns what is still under way afterwards, as a sentence; empty if nothing is. */
+  async #withdraw(ids: readonly NodeId[]): Promise<readonly string[]> {
+    try {
+      const { layout } = await this.#modules.changes.change({ ...NO_PLAN, leave: ids });
+      if (layout.transfer === undefined) return [];
+      return ["the rest of the plan continues, and `kv plan cancel` cancels it"];
+    } catch (error) {
+      // The rest of the plan is impossible without these nodes, so it waits for them.
+      if (!hasCode(error, "members-refused")) throw error;
+      return [`the plan still waits for ${ids.join(", ")}, and \`kv plan cancel\` cancels it`];
+    }
+  }
+}
+
+function joinsBy(change: ConfigChange): readonly NodeId[] {
+  if (change.kind === "add-member") return [change.member.id];
+  return change.kind === "plan" ? change.join.map(({ id }) => id) : [];
+}

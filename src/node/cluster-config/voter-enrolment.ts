@@ -1,0 +1,105 @@
+import { addressText } from "../../core/address.ts";
+import { messageOf } from "../../core/errors.ts";
+import type { NodeId } from "../../core/ids.ts";
+import { nextToRetire, stays } from "../../core/layout/voters.ts";
+import type { VoterChange } from "../../core/layout/voters.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Membership } from "../membership/membership.ts";
+import { Pauses } from "../pauses.ts";
+import type { Store } from "../store/store.ts";
+import type { ConfigChanges } from "./config-changes.ts";
+import type { ConfigManager } from "./config-manager.ts";
+
+/** For one change of the voters. */
+const CHANGE_MS_MAX = 20_000;
+const RETRY_MS = 1_000;
+
+interface EnrolmentModules {
+  readonly self: NodeId;
+  readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
+  readonly clock: Clock;
+  readonly documents: Pick<ConfigManager, "current" | "isBehind">;
+  readonly membership: Pick<Membership, "addressOf" | "introductionOf">;
+  /** The member answers, or is this one. */
+  readonly isThere: (member: NodeId) => boolean;
+  readonly store: Pick<Store, "directory" | "put">;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Keeps the voters of the cluster document up to date. Each member asks for its own vote, after it has joined and
+ * whenever it has another directory. Whoever makes the changes that nobody asks for takes the votes of nodes that leave
+ * and are away, and notes where members have moved to.
+ */
+export class VoterEnrolment {
+  readonly #modules: EnrolmentModules;
+  readonly #pauses: Pauses;
+  #isChanging = false;
+
+  constructor(modules: EnrolmentModules) {
+    this.#modules = modules;
+    this.#pauses = new Pauses(modules.clock);
+  }
+
+  /** Called when there may be something to change. */
+  wake(): void {
+    if (this.#isChanging || this.#pauses.ended) return;
+    const due = this.#due();
+    if (due !== undefined) void this.#change(due);
+  }
+
+  stop(): void {
+    this.#pauses.end();
+  }
+
+  #due(): VoterChange | undefined {
+    const { changes, documents, isThere, self, store } = this.#modules;
+    const { layout, votedSince, voters } = documents.current;
+    const { directory } = store;
+    if (voters === undefined || documents.isBehind || directory.isForsaken) return undefined;
+    const { claims, state } = directory;
+    const { directoryId } = state;
+    const isOwed = layout.isFullMember(self) && stays(layout, self);
+    if (isOwed && voters.get(self) !== directoryId) {
+      return { kind: "introduce", id: self, directory: directoryId, claims, address: undefined };
+    }
+    if (!changes.isSequencer) return undefined;
+    if (votedSince !== undefined) return { kind: "settle" };
+    const id = nextToRetire(documents.current, isThere);
+    // A living one helps to decide until the last stage of the transfer begins, see `Transfers`.
+    const isDue = id !== undefined && (layout.transfer === undefined || !isThere(id));
+    return isDue ? { kind: "retire", id } : this.#moved();
+  }
+
+  /** A member that is at another address now. The secret and its directory have shown that it is the same one. */
+  #moved(): VoterChange | undefined {
+    const { documents, membership } = this.#modules;
+    const { layout, voters } = documents.current;
+    for (const { id, address: before } of layout.members) {
+      const address = membership.addressOf(id);
+      const directory = membership.introductionOf(id)?.directoryId;
+      const isProven = directory !== undefined && voters?.get(id) === directory;
+      if (isProven && address !== undefined && addressText(address) !== addressText(before)) {
+        return { kind: "introduce", id, directory, address };
+      }
+    }
+    return undefined;
+  }
+
+  async #change(change: VoterChange): Promise<void> {
+    const { changes, clock, self, store, telemetry } = this.#modules;
+    this.#isChanging = true;
+    try {
+      const { voters } = await changes.inOrder(change, clock.now() + CHANGE_MS_MAX);
+      const { directory } = store;
+      const isAdmitted = voters?.get(self) === directory.state.directoryId;
+      if (isAdmitted && directory.claims)
+        await directory.admitted((writes) => store.put(...writes));
+    } catch (error) {
+      telemetry.log.info({ why: messageOf(error) }, "the voters have not changed yet");
+      await this.#pauses.pause(RETRY_MS);
+    }
+    this.#isChanging = false;
+  }
+}

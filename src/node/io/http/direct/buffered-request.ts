@@ -1,0 +1,95 @@
+import type { Socket } from "node:net";
+import { EMPTY_BYTES, latin1Text } from "../../../../core/encoding/bytes.ts";
+import { UNCOUNTED_BYTES_MAX } from "../request/client-bytes.ts";
+import type { RequestHead } from "../request/request-head.ts";
+import { knownHeaders } from "./known-headers.ts";
+import type { KnownHeaders } from "./known-headers.ts";
+
+/** Of all lines before the body. */
+const HEAD_LENGTH_MAX = 4 * 1024;
+/** A key or a list. A read that waits for news has to notice when its client leaves, which a paused connection hides. */
+const REQUEST_LINE =
+  /^(GET|PUT|DELETE) (\/v1\/kv(?:64)?\/[\w.~%!$&'()*+,;=:@/-]+(?:\?(?!(?:.*&)?wait\b)[\w.~%!$&'()*+,;=:@/?-]*)?) HTTP\/1\.1$/;
+const EMPTY_LINE = "\r\n\r\n";
+
+interface Parts {
+  readonly method: string;
+  readonly url: string;
+  readonly known: KnownHeaders;
+  /** All of it. */
+  readonly body: Uint8Array;
+}
+
+/** A request that came in one piece, and nothing with it. */
+export class BufferedRequest implements RequestHead {
+  readonly httpVersion = "1.1";
+  readonly method: string;
+  url: string;
+  readonly headers: KnownHeaders["headers"];
+  readonly rawHeaders: string[];
+  readonly socket: Socket;
+  #body: Uint8Array;
+
+  constructor(socket: Socket, { method, url, known, body }: Parts) {
+    this.method = method;
+    this.url = url;
+    this.headers = known.headers;
+    this.rawHeaders = known.rawHeaders;
+    this.socket = socket;
+    this.#body = body;
+  }
+
+  /** Gives the body away: an idle connection keeps its newest request. */
+  takeBody(): Uint8Array {
+    const body = this.#body;
+    this.#body = EMPTY_BYTES;
+    return body;
+  }
+}
+
+/** Reads the requests of one connection. A client sends the same headers again and again: they are read once. */
+export class RequestReader {
+  readonly #socket: Socket;
+  #headerText = "";
+  #known: KnownHeaders | undefined;
+
+  constructor(socket: Socket) {
+    this.#socket = socket;
+  }
+
+  /**
+   * @returns `begun`: only the rest of its short body is missing; undefined unless the bytes are one request, and there
+   * is only one way to read them
+   */
+  read(bytes: Uint8Array): BufferedRequest | "begun" | undefined {
+    const text = latin1Text(
+      bytes.length > HEAD_LENGTH_MAX ? bytes.subarray(0, HEAD_LENGTH_MAX) : bytes,
+    );
+    const lineEnd = text.indexOf("\r\n");
+    const headersEnd = text.indexOf(EMPTY_LINE, lineEnd) + EMPTY_LINE.length;
+    if (lineEnd < 0 || headersEnd < EMPTY_LINE.length) return undefined;
+    const [, method, url] = REQUEST_LINE.exec(text.slice(0, lineEnd)) ?? [];
+    if (method === undefined || url === undefined) return undefined;
+    const known = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
+    if (known === undefined) return undefined;
+    // An empty value comes without a length, or with none that is known here.
+    if (known.bodyBytes > 0 !== (method === "PUT") || known.bodyBytes > UNCOUNTED_BYTES_MAX) {
+      return undefined;
+    }
+    const missing = known.bodyBytes - (bytes.length - headersEnd);
+    if (missing !== 0) return missing > 0 ? "begun" : undefined;
+    return new BufferedRequest(this.#socket, {
+      method,
+      url,
+      known,
+      body: bytes.subarray(headersEnd),
+    });
+  }
+
+  #headersOf(text: string): KnownHeaders | undefined {
+    if (text === this.#headerText) return this.#known;
+    this.#headerText = text;
+    this.#known = knownHeaders(text);
+    return this.#known;
+  }
+}

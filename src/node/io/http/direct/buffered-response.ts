@@ -1,0 +1,84 @@
+import type { Socket } from "node:net";
+import type { HttpResponder } from "../response/response.ts";
+import type { ResponseHeads } from "./response-heads.ts";
+
+interface AnswerModules {
+  readonly socket: Socket;
+  readonly heads: ResponseHeads;
+  /** How the head ends on connections that stay open. */
+  readonly keepAlive: string;
+  /** The whole answer has left. */
+  readonly left: (isLast: boolean) => void;
+}
+
+/** The answer to a `BufferedRequest`. Head and a short body leave as one text. */
+export class BufferedResponse implements HttpResponder {
+  readonly #modules: AnswerModules;
+  readonly socket: Socket;
+  headersSent = false;
+  writableFinished = false;
+  #text = "";
+  #isLast = false;
+  #onceLeft: (() => void)[] | undefined;
+
+  constructor(modules: AnswerModules) {
+    this.#modules = modules;
+    this.socket = modules.socket;
+  }
+
+  get writableLength(): number {
+    return this.socket.writableLength;
+  }
+
+  once(_event: "finish", then: () => void): void {
+    if (this.writableFinished) process.nextTick(then);
+    else (this.#onceLeft ??= []).push(then);
+  }
+
+  writeHead(status: number, headers: readonly string[]): void {
+    const { heads, keepAlive } = this.#modules;
+    for (let at = 0; at < headers.length; at += 2) {
+      if (headers[at] === "Connection") this.#isLast = headers[at + 1] === "close";
+    }
+    this.#text = heads.text(status, headers) + (this.#isLast ? "\r\n\r\n" : keepAlive);
+    this.headersSent = true;
+  }
+
+  cork(): void {}
+
+  uncork(): void {}
+
+  write(text: string): void {
+    this.#text += text;
+  }
+
+  end(body?: Uint8Array | string): void {
+    const { socket } = this;
+    const text = this.#text;
+    // An idle connection keeps its newest answer.
+    this.#text = "";
+    // The client has left, or has said that it will not listen.
+    if (!socket.writable) return;
+    if (body === undefined) {
+      socket.write(text, "latin1");
+      // As a rule the system has taken all of it by now.
+      if (socket.writableLength === 0) this.#left();
+      else socket.write("", () => this.#left());
+      return;
+    }
+    socket.cork();
+    socket.write(text, "latin1");
+    socket.write(body, () => this.#left());
+    socket.uncork();
+  }
+
+  destroy(): void {
+    this.socket.destroy();
+  }
+
+  #left(): void {
+    this.writableFinished = true;
+    this.#modules.left(this.#isLast);
+    for (const then of this.#onceLeft ?? []) then();
+  }
+}

@@ -1,0 +1,60 @@
+import { STATUS_CODES } from "node:http";
+
+/** What may not stand in a header: node:http refuses the same. */
+const NO_HEADER_TEXT = /[^\t\x20-\x7e\x80-\xff]/;
+
+/** The header that stood at one place of the newest head. */
+interface Line {
+  name: string;
+  value: string;
+  /** The end of the line before it, and its name. */
+  beginning: string;
+  text: string;
+}
+
+/**
+ * Puts the heads of answers together. Most headers are those of the last answer with the same status, at the same place:
+ * these are neither checked nor joined again.
+ */
+export class ResponseHeads {
+  readonly #byStatus = new Map<number, { readonly first: string; readonly lines: Line[] }>();
+
+  /**
+   * @param headers names, each followed by its value
+   * @returns the status line and the headers, without the end of the last line
+   */
+  text(status: number, headers: readonly string[]): string {
+    const { first, lines } = this.#last(status);
+    let text = first;
+    for (let at = 0; at < headers.length; at += 2) {
+      const line = (lines[at / 2] ??= { name: "", value: "", beginning: "", text: "" });
+      const name = headers[at] ?? "";
+      const value = headers[at + 1] ?? "";
+      if (name !== line.name || value !== line.value) rewrite(line, name, value);
+      text += line.text;
+    }
+    return text;
+  }
+
+  #last(status: number): { readonly first: string; readonly lines: Line[] } {
+    let last = this.#byStatus.get(status);
+    if (last === undefined) {
+      last = { first: flat("HTTP/1.1 ", `${status} ${STATUS_CODES[status]}`), lines: [] };
+      this.#byStatus.set(status, last);
+    }
+    return last;
+  }
+}
+
+function rewrite(line: Line, name: string, value: string): void {
+  if (NO_HEADER_TEXT.test(value)) throw new Error(`'${name}' has a character that no header has`);
+  if (name !== line.name) line.beginning = flat("\r\n", name, ": ");
+  line.name = name;
+  line.value = value;
+  line.text = line.beginning + value;
+}
+
+/** One piece of memory, where `+` would leave a tree that is walked for each answer. */
+function flat(...parts: readonly string[]): string {
+  return parts.join("");
+}

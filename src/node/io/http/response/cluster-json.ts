@@ -1,0 +1,104 @@
+import { addressText } from "../../../../core/address.ts";
+import { mayUse } from "../../../../core/access/users.ts";
+import type { User } from "../../../../core/access/users.ts";
+import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
+import { isFinal } from "../../../../core/layout/finalisation.ts";
+import { epochHashText } from "../../../../core/layout/layout.ts";
+import type { Member } from "../../../../core/layout/layout.ts";
+import { finalisationBlocker } from "../../../../core/layout/member-releases.ts";
+import { refusalKindOf } from "../../../../core/membership/refusal-kind.ts";
+import { requestedBy } from "../../../../core/plans/requested-changes.ts";
+import { FINAL_RELEASE } from "../../../../core/releases/features.ts";
+import type { NodeView } from "../../../../ports/node-view.ts";
+
+/** What a node says of itself and of the cluster as it sees it, but for the buckets. */
+export function clusterJson(view: NodeView): object {
+  const { layout, version } = view.document;
+  const since = new Map(view.upgrade.programs.map((member) => [member.id, member.since]));
+  return {
+    clusterId: view.clusterId,
+    node: view.id,
+    role: view.role,
+    version: view.version,
+    state: view.state,
+    access: { clients: view.access.clients, users: view.access.users ?? null },
+    epoch: layout.epoch.number,
+    epochHash: epochHashText(layout.epoch),
+    documentVersion: version,
+    partitions: layout.partitionCount,
+    clockProblem: view.clockProblem ?? null,
+    clockOffsetMaxMs: view.clockOffsetMaxMs,
+    cutOff: view.cutOff ?? null,
+    diskLacks: view.diskLacks ?? null,
+    resync: view.resync ?? null,
+    damaged: view.isDamaged,
+    kept: Object.fromEntries(layout.kept),
+    transfer: transferJson(view),
+    arriving: view.arriving,
+    arrivingMs: view.arrivingMs === undefined ? null : Math.round(view.arrivingMs),
+    upgrade: upgradeJson(view),
+    members: layout.members.map((member) => {
+      const { state, release, clockOffset } = view.member(member.id);
+      return {
+        ...memberFacts(member),
+        release: release ?? null,
+        releaseSince: timeText(since.get(member.id)),
+        state: state.kind,
+        reason: "reason" in state ? state.reason : null,
+        refusal: state.kind === "unreachable" ? (refusalKindOf(state.reason) ?? null) : null,
+        suspectMs: state.kind === "suspect" ? Math.round(state.forMs) : null,
+        clockOffsetMs: clockOffset === undefined ? null : Math.round(clockOffset.offsetMs),
+      };
+    }),
+    coordinators: view.coordinators,
+  };
+}
+
+/** Those that the user may know of. */
+export function bucketsJson({ buckets }: ClusterConfig, user: User): object {
+  return {
+    bucketsShown: user.buckets === undefined ? "all" : "own",
+    buckets: [...buckets]
+      .filter(([name]) => mayUse(user, name))
+      .map(([name, properties]) => ({ name, ...properties })),
+  };
+}
+
+/** How far the upgrade to the release of this node's program is. */
+export function upgradeJson({
+  document,
+  upgrade,
+}: Pick<NodeView, "document" | "upgrade">): unknown {
+  const { finality } = document;
+  const awaited = isFinal(document)
+    ? undefined
+    : finalisationBlocker(FINAL_RELEASE, document, upgrade.programs);
+  const isWaiting = !isFinal(document) && awaited === undefined;
+  return {
+    release: FINAL_RELEASE,
+    final: finality?.release ?? null,
+    identity: finality?.identity ?? null,
+    awaited: awaited ?? null,
+    finalAt: isWaiting ? timeText(upgrade.finalAtMs) : null,
+  };
+}
+
+/** 0 stands for no time at all. */
+function timeText(ms: number | undefined): string | null {
+  return ms === undefined || ms === 0 ? null : new Date(ms).toISOString();
+}
+
+/** What every node says alike about a member. */
+export function memberFacts({ id, zone, address, weight = 1 }: Member): object {
+  return { id, zone: zone ?? null, weight, peerAddress: addressText(address) };
+}
+
+function transferJson({ awaited, document }: Pick<NodeView, "awaited" | "document">): unknown {
+  const { fullMembers, transfer } = document.layout;
+  const wanted = requestedBy(document);
+  if (transfer === undefined || wanted === undefined) return null;
+  const [from, to] = [fullMembers, transfer.to].map((members) => members.map(({ id }) => id));
+  const { adjust, dead } = wanted;
+  const kept = Object.fromEntries(transfer.kept ?? []);
+  return { stage: transfer.stage, from, to, dead, kept, adjust: adjust.map(memberFacts), awaited };
+}

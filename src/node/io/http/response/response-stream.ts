@@ -1,0 +1,46 @@
+import type { ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import type { ClientBytes } from "../request/client-bytes.ts";
+
+interface AnswerStreamModules {
+  readonly socket: Socket;
+  readonly clientBytes: Pick<ClientBytes, "holdResponse" | "releaseResponse">;
+}
+
+/** An answer that is sent piece by piece, as quickly as its client takes it. */
+export class ResponseStream {
+  readonly #response: ServerResponse;
+  readonly #modules: AnswerStreamModules;
+
+  constructor(response: ServerResponse, modules: AnswerStreamModules) {
+    this.#response = response;
+    this.#modules = modules;
+    // A client that leaves is no fault of this node.
+    response.on("error", () => {});
+  }
+
+  /** Nothing more can be sent: the client has left, or the node has ended the answer. */
+  get isOver(): boolean {
+    return this.#response.writableEnded || this.#response.destroyed;
+  }
+
+  /** Resolves when the client has taken the piece, or has left. So no more than one piece waits for a slow client. */
+  async send(piece: string): Promise<void> {
+    if (this.isOver || this.#response.write(piece)) return;
+    const { socket, clientBytes } = this.#modules;
+    const bytes = this.#response.writableLength;
+    clientBytes.holdResponse(socket, bytes);
+    await new Promise<void>((resolve) => {
+      const done = (): void => {
+        this.#response.off("drain", done).off("close", done);
+        resolve();
+      };
+      this.#response.on("drain", done).on("close", done);
+    });
+    clientBytes.releaseResponse(socket, bytes);
+  }
+
+  end(): void {
+    if (!this.isOver) this.#response.end();
+  }
+}

@@ -1,0 +1,30 @@
+import { base64, utf8Text } from "../../../../core/encoding/bytes.ts";
+import { msOfTimestamp } from "../../../../core/hlc.ts";
+import { etagOf } from "../../../../core/version/etag.ts";
+import type { ReadResult } from "../../../../ports/operations.ts";
+import { isConflict, siblingsEtag, siblingsJson } from "./sibling-responses.ts";
+
+/**
+ * What a key holds, wherever an answer has several keys: its value and what belongs to it, or its siblings as they are
+ * answered for a single key.
+ * @returns undefined when it has no value
+ */
+export function valueJson(
+  found: Pick<ReadResult, "version" | "expired" | "siblings">,
+): object | undefined {
+  if (isConflict(found)) return { siblings: siblingsJson(found), etag: siblingsEtag(found) };
+  const { version, expired } = found;
+  if (version?.content === undefined || expired) return undefined;
+  const { content, stamp, expiresAt, writeId } = version;
+  const { value, contentType, contentEncoding } = content;
+  const text = utf8Text(value);
+  return {
+    ...(text === undefined ? { value64: base64(value) } : { value: text }),
+    contentType,
+    contentEncoding,
+    etag: etagOf(version),
+    writeId,
+    lastModified: new Date(msOfTimestamp(stamp)).toISOString(),
+    expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt).toISOString(),
+  };
+}

@@ -1,0 +1,95 @@
+import { utf8Text } from "../../../../core/encoding/bytes.ts";
+import { KvError } from "../../../../core/errors.ts";
+import type { ErrorCode } from "../../../../core/errors.ts";
+import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
+import { changeJson } from "../../../../core/layout/config-change.ts";
+import type { ConfigChange } from "../../../../core/layout/config-change.ts";
+import type { PlanChange } from "../../../../core/layout/plan.ts";
+import { checkAllowed } from "../../../../core/access/users.ts";
+import type { NodeView } from "../../../../ports/node-view.ts";
+import type { Operations } from "../../../../ports/operations.ts";
+import type { Telemetry } from "../../../../ports/telemetry.ts";
+import { readBody } from "../request/body.ts";
+import { checkDigests } from "../request/digests.ts";
+import type { Exchange } from "../exchange.ts";
+import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
+import type { Parameters } from "../request/parameters.ts";
+import { splitTarget } from "../request/target.ts";
+
+const BODY_BYTES_MAX = 16 * 1024;
+
+/** What the routes of buckets and members need to read and change the cluster document. */
+export interface ConfigRouteModules {
+  readonly operations: Pick<Operations, "caughtUp">;
+  readonly view: Pick<NodeView, "document" | "id" | "member">;
+  /** @throws KvError why the change was not made, or may not have been */
+  readonly change: (change: ConfigChange, timeoutMs: number | undefined) => Promise<ClusterConfig>;
+  readonly telemetry: Pick<Telemetry, "log">;
+}
+
+/** Makes the change and logs who asked for it. */
+export async function changeConfig(
+  { requestId, traceparent, user }: Exchange,
+  { change, telemetry, view }: ConfigRouteModules,
+  { asked, timeoutMs }: { readonly asked: ConfigChange; readonly timeoutMs: number | undefined },
+): Promise<ClusterConfig> {
+  if (asked.kind === "plan") checkDead(asked, view);
+  const document = await change(asked, timeoutMs);
+  const made = {
+    user: user.name,
+    requestId,
+    traceparent,
+    change: changeJson(asked),
+    version: document.version,
+  };
+  telemetry.log.info(made, "a user has changed the cluster document");
+  return document;
+}
+
+/**
+ * A member that answers is not dead: another one was meant, or it can leave as usual, and nothing is given up.
+ * @throws KvError `members-refused`
+ */
+export function checkDead(
+  { dead }: Pick<PlanChange, "dead">,
+  view: ConfigRouteModules["view"],
+): void {
+  const { layout } = view.document;
+  const alive = dead.filter((node) => {
+    const isNews = layout.members.some(({ id }) => id === node) && !layout.isDead(node);
+    return isNews && (node === view.id || view.member(node).state.kind === "connected");
+  });
+  if (alive.length === 0) return;
+  const who = alive.length === 1 ? `${alive.join()} is` : `${alive.join(", ")} are`;
+  const advice = "stop what is to be dead for good, or let it leave without being dead";
+  throw new KvError("members-refused", `${who} running and connected: ${advice}`);
+}
+
+/**
+ * Any user may look at the members and its buckets, and only operators change them.
+ * @throws KvError `forbidden`; `parameter-invalid`, `header-invalid`: it takes a timeout, and a removal how sure it is
+ */
+export function parseConfigRequest(
+  { request, user }: Exchange,
+  kind: "document" | "removal" = "document",
+): Pick<Parameters, "acceptDataLoss" | "dead" | "timeoutMs"> & { readonly path: string } {
+  const { method } = request;
+  if (method === "PUT" || method === "DELETE") checkAllowed(user, "operator");
+  const { path, query } = splitTarget(request.url ?? "");
+  const { acceptDataLoss, dead, timeoutMs } = parseQuery(query, kind);
+  checkKvHeaders(request);
+  return { acceptDataLoss, dead, path, timeoutMs };
+}
+
+/** Parses the body; an empty one counts as an empty object. @throws KvError of the given code when it is not JSON */
+export async function readJson(exchange: Exchange, code: ErrorCode): Promise<unknown> {
+  const body = await readBody(exchange, { bytesMax: BODY_BYTES_MAX });
+  checkDigests(exchange.request, body);
+  const text = utf8Text(body);
+  if (text === "") return {};
+  try {
+    return JSON.parse(text ?? "");
+  } catch {
+    throw new KvError(code, "the body is not JSON");
+  }
+}

@@ -1,0 +1,136 @@
+import type { Coordinator } from "../coordinator/coordinator.ts";
+import type { NodeId } from "../core/ids.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import type { RecordKey } from "../core/record-key.ts";
+import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
+import type { Clock } from "../ports/clock.ts";
+import type { Rng } from "../ports/rng.ts";
+import type { Telemetry } from "../ports/telemetry.ts";
+import type { ConfigChanges } from "./cluster-config/config-changes.ts";
+import type { ConfigManager } from "./cluster-config/config-manager.ts";
+import { ChangeRecovery } from "./cluster-config/change-recovery.ts";
+import { VoterEnrolment } from "./cluster-config/voter-enrolment.ts";
+import { RemovedBucketNames } from "./cluster-config/removed-bucket-names.ts";
+import { Sweeper } from "./tombstone-gc/sweeper.ts";
+import type { TombstoneGcOptions } from "./tombstone-gc/tombstone-gc.ts";
+import type { Ownership } from "./ownership.ts";
+import type { Membership } from "./membership/membership.ts";
+import type { MemberReplicas } from "./peers/member-replicas.ts";
+import { AntiEntropy } from "./repair/anti-entropy.ts";
+import type { AntiEntropyOptions } from "./repair/anti-entropy.ts";
+import { Hints } from "./repair/hints.ts";
+import { DamageRepair } from "./repair/damage-repair.ts";
+import { ValueCheck } from "./repair/value-check.ts";
+import type { Store } from "./store/store.ts";
+import { Stage } from "./transfer/stage.ts";
+import { Transfers } from "./transfer/transfers.ts";
+import { Finaliser } from "./cluster-config/finaliser.ts";
+import type { FinaliserOptions } from "./cluster-config/finaliser.ts";
+
+export interface MaintenanceOptions
+  extends AntiEntropyOptions, TombstoneGcOptions, FinaliserOptions {
+  readonly id: NodeId;
+  readonly requestTimeoutMaxMs: number;
+}
+
+interface MaintenanceModules {
+  readonly changes: ConfigChanges;
+  readonly clock: Clock;
+  readonly coordinator: Coordinator;
+  readonly document: () => ClusterConfig;
+  readonly documents: ConfigManager;
+  readonly holdings: Ownership;
+  readonly membership: Membership;
+  readonly programs: () => readonly MemberReleaseInfo[];
+  readonly replicas: MemberReplicas;
+  readonly rng: Rng;
+  readonly store: Store;
+  readonly telemetry: Telemetry;
+}
+
+/** What a node does by itself, without anybody's asking, so that the cluster stays whole and tidy. */
+export class Maintenance {
+  readonly antiEntropy: AntiEntropy;
+  readonly completion: ChangeRecovery;
+  readonly enrolment: VoterEnrolment;
+  readonly finaliser: Finaliser;
+  readonly stage: Stage;
+  readonly transfers: Transfers;
+  readonly #hints: Hints;
+  readonly #sweeper: Sweeper;
+  readonly #valueCheck: ValueCheck;
+  readonly #formerNames: RemovedBucketNames;
+  readonly #damageRepair: DamageRepair;
+
+  constructor(options: MaintenanceOptions, given: MaintenanceModules) {
+    const { coordinator, documents, holdings, membership, replicas, store } = given;
+    const { tombstoneGc, resync } = holdings;
+    const modules = {
+      ...given,
+      ...store.records,
+      tombstoneGc,
+      repair: (key: RecordKey, count: number) => coordinator.repair(key, count),
+      renewActor: () => store.renewActor(),
+      isBehind: () => documents.isBehind,
+      isSteady: () => membership.propagation.isSteady,
+      isServing: () => coordinator.isServing,
+    };
+    this.antiEntropy = new AntiEntropy(options, modules);
+    this.completion = new ChangeRecovery(modules);
+    const isThere = (member: NodeId): boolean =>
+      member === options.id || membership.isAtLeast(member, "late");
+    this.enrolment = new VoterEnrolment({ ...modules, isThere, self: options.id });
+    this.stage = new Stage({ ...modules, self: options.id });
+    this.#hints = new Hints(options, modules);
+    replicas.watch((peer, key) => this.missed(peer, key));
+    this.#sweeper = new Sweeper(options, {
+      ...modules,
+      clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
+    });
+    this.#valueCheck = new ValueCheck(modules);
+    this.#formerNames = new RemovedBucketNames(options, modules);
+    this.finaliser = new Finaliser(options, {
+      ...modules,
+      isClockSafe: () => membership.clockGuard.isRight(),
+    });
+    this.#damageRepair = new DamageRepair(options, {
+      ...modules,
+      actor: () => store.directory.actor,
+    });
+    this.transfers = new Transfers({
+      ...modules,
+      isThere,
+      remembered: (member) => resync.remembered(member),
+      stage: this.stage,
+      wakeOwnership: () => holdings.wake(),
+    });
+  }
+
+  /** The peer has missed a write of this key. */
+  missed(peer: NodeId, key: RecordKey): void {
+    this.#hints.add(peer, key);
+  }
+
+  start(): void {
+    this.antiEntropy.start();
+    this.#sweeper.start();
+    this.#valueCheck.start();
+    this.#formerNames.start();
+    this.finaliser.start();
+    this.#damageRepair.start();
+    this.transfers.start();
+  }
+
+  /** Requests under way end when they are answered. */
+  async close(): Promise<void> {
+    this.#damageRepair.stop();
+    this.antiEntropy.stop();
+    this.#hints.stop();
+    this.enrolment.stop();
+    this.finaliser.stop();
+    this.#formerNames.stop();
+    this.transfers.stop();
+    await this.#sweeper.close();
+    await this.#valueCheck.close();
+  }
+}

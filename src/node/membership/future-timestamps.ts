@@ -1,0 +1,42 @@
+import { msOfTimestamp } from "../../core/hlc.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+
+/** The log gets at most one line in this time; the counter counts every such write. */
+const LOG_EVERY_MS = 10_000;
+
+interface FutureTimestampsModules {
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Notes clients' writes whose stamp is far ahead of this node's clock: some node's clock is wrong, or
+ * was when it last wrote the key. Nothing is refused: a replica that judged stamps would not converge.
+ */
+export class FutureTimestamps {
+  readonly #limitMs: number;
+  readonly #modules: FutureTimestampsModules;
+  #loggedAt: Instant = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    { clockOffsetMaxMs }: { clockOffsetMaxMs: number },
+    modules: FutureTimestampsModules,
+  ) {
+    this.#limitMs = clockOffsetMaxMs;
+    this.#modules = modules;
+  }
+
+  note(record: KvRecord): void {
+    const { stamp } = record;
+    const { clock, telemetry } = this.#modules;
+    const aheadMs = msOfTimestamp(stamp) - clock.wallMs();
+    if (aheadMs <= this.#limitMs) return;
+    telemetry.metrics.stampsAhead.with().add();
+    if (clock.now() - this.#loggedAt < LOG_EVERY_MS) return;
+    this.#loggedAt = clock.now();
+    const actor = record.versions.find((version) => version.stamp === stamp)?.actor;
+    telemetry.log.warn({ aheadMs, actor }, "a new write is stamped ahead of this node's clock");
+  }
+}

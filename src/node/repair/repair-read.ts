@@ -1,0 +1,59 @@
+import { othersThatHoldAll } from "../../core/buckets/bucket.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { Tally } from "../../core/quorum/tally.ts";
+import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import { merge } from "../../core/version/merge.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { Replicas } from "../../ports/replicas.ts";
+
+/** What enough other replicas hold of a key, together; `record` is undefined when they hold nothing. */
+export interface RepairRead {
+  readonly record: KvRecord | undefined;
+}
+
+interface Question {
+  readonly key: RecordKey;
+  readonly document: ClusterConfig;
+  readonly replicas: Replicas;
+  readonly deadline: Instant;
+}
+
+/**
+ * Reads the key from so many other replicas that one of them holds whatever this replica acknowledged, even if this
+ * one has lost it. What fewer than W replicas hold was neither acknowledged nor returned by a read. With W = 1
+ * there are not enough others, so nothing can be proven. Nobody reads a removed bucket any more, so nothing of it
+ * is missing.
+ *
+ * @returns undefined when too few others answered.
+ */
+export function readFromOthers(question: Question): Promise<RepairRead | undefined> {
+  const { key, document, replicas, deadline } = question;
+  const bucket = bucketOfRecordKey(key);
+  if (document.removed.has(bucket)) return Promise.resolve({ record: undefined });
+  const properties = document.buckets.get(bucket);
+  if (properties === undefined) return Promise.resolve(undefined);
+  const { list, n, w, extra } = document.layout.replicaSet(partitionOfRecordKey(key), properties);
+  const others: readonly NodeId[] = list.filter((node) => node !== replicas.self);
+  // While the partition moves, the list is longer than N. As many more answers are needed, so that they include as
+  // many former replicas as before.
+  const needed = othersThatHoldAll({ n, w }) + extra;
+  if (others.length < needed) return Promise.resolve(undefined);
+  const tally = new Tally({ replicas: others, needed });
+  let merged: KvRecord | undefined;
+  return new Promise((resolve) => {
+    for (const node of others) {
+      replicas.of(node).read(key, deadline, (answer) => {
+        if (tally.verdict() !== "pending") return;
+        tally.add(node, answer.kind);
+        const record = answer.kind === "ok" ? answer.value.record : undefined;
+        if (record !== undefined) merged = merge(key, merged, record);
+        const verdict = tally.verdict();
+        if (verdict === "met") resolve({ record: merged });
+        if (verdict === "unreachable") resolve(undefined);
+      });
+    }
+  });
+}

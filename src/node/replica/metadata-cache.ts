@@ -1,0 +1,87 @@
+import { latin1Text } from "../../core/encoding/bytes.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
+
+/** Bytes of all outlines together. */
+const OUTLINES_BYTES_MAX = 8 * 1024 * 1024;
+/** Damage on the disk shows when records are read again, so nothing is remembered for longer. */
+const OUTLINE_MS_MAX = 60_000;
+/** Reading a lighter record again costs no more than remembering it. */
+const RECORD_BYTES_MIN = 4 * 1024;
+/** What an entry costs beside its key and its outline's bytes, above all the bookkeeping of a Map. */
+const ENTRY_OVERHEAD_BYTES = 400;
+
+/** What a listing needs of a record. */
+export interface CachedMetadata {
+  readonly key: RecordKey;
+  /** The record without its values. */
+  readonly record: KvRecord;
+  readonly withRecent: boolean;
+  /** The size of what was read for it. */
+  readonly recordBytes: number;
+}
+
+interface Kept {
+  readonly outline: CachedMetadata;
+  readonly ticket: ReadTicket;
+  readonly readAt: Instant;
+}
+
+interface OutlineMemoryModules {
+  /** Its tickets tell whether a record may have been written since it was read. */
+  readonly cache: Pick<RecordCache, "ticket">;
+  readonly clock: Clock;
+}
+
+/**
+ * Outlines of heavy records that were read lately, as they are stored now. The next page of a listing, and other
+ * listings of the same keys, then need not read these records again.
+ */
+export class MetadataCache {
+  readonly #modules: OutlineMemoryModules;
+  /** The oldest first. */
+  readonly #entries = new Map<string, Kept>();
+  #bytes = 0;
+
+  constructor(modules: OutlineMemoryModules) {
+    this.#modules = modules;
+  }
+
+  lookUp(key: RecordKey, withRecent: boolean): CachedMetadata | undefined {
+    const { cache, clock } = this.#modules;
+    if (this.#entries.size === 0) return undefined;
+    const entry = this.#entries.get(idOf({ key, withRecent }));
+    if (entry === undefined || entry.ticket !== cache.ticket(key)) return undefined;
+    return clock.now() - entry.readAt <= OUTLINE_MS_MAX ? entry.outline : undefined;
+  }
+
+  /** @param ticket taken before the record was read */
+  enter(outline: CachedMetadata, ticket: ReadTicket): void {
+    if (outline.recordBytes < RECORD_BYTES_MIN) return;
+    const id = idOf(outline);
+    this.#drop(id);
+    this.#entries.set(id, { outline, ticket, readAt: this.#modules.clock.now() });
+    this.#bytes += sizeOf(id, outline);
+    for (const oldest of this.#entries.keys()) {
+      if (this.#bytes <= OUTLINES_BYTES_MAX) return;
+      this.#drop(oldest);
+    }
+  }
+
+  #drop(id: string): void {
+    const entry = this.#entries.get(id);
+    if (entry === undefined) return;
+    this.#entries.delete(id);
+    this.#bytes -= sizeOf(id, entry.outline);
+  }
+}
+
+function idOf({ key, withRecent }: Pick<CachedMetadata, "key" | "withRecent">): string {
+  return (withRecent ? "+" : "-") + latin1Text(key);
+}
+
+function sizeOf(id: string, { record }: CachedMetadata): number {
+  return ENTRY_OVERHEAD_BYTES + id.length + record.bytes.length;
+}

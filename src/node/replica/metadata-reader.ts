@@ -1,0 +1,79 @@
+import type { RecordKey } from "../../core/record-key.ts";
+import { metadataOf } from "../../core/version/record-metadata.ts";
+import type { CachedMetadata, MetadataCache } from "./metadata-cache.ts";
+import type { RecordCache } from "../store/record-cache.ts";
+import type { Stored, StoredRecords } from "../store/stored-records.ts";
+
+/** Records are read together while they weigh no more than this, judged by those read just before. */
+const READ_BYTES = 4 * 1024 * 1024;
+/** Their weight shows only once they are in memory, so even light ones are read a few at a time. */
+const READ_RECORDS_MAX = 32;
+/** How many are read while nothing is known of their weight. */
+const READ_RECORDS_FIRST = 4;
+
+/** `nothing`: the record was forgotten since its key was found. */
+export type MetadataResult =
+  | CachedMetadata
+  | "nothing"
+  | Exclude<Stored, { readonly kind: "whole" }>;
+
+interface OutlineReaderModules {
+  readonly cache: Pick<RecordCache, "ticket">;
+  readonly memory: MetadataCache;
+  readonly stored: Pick<StoredRecords, "getMetadata">;
+}
+
+/** Reads what a listing needs of records. Their values are dropped at once, so few are in memory together. */
+export class MetadataReader {
+  readonly #modules: OutlineReaderModules;
+
+  constructor(modules: OutlineReaderModules) {
+    this.#modules = modules;
+  }
+
+  /** One answer a key, in the order of `keys`, some at a time. Nothing more is read once the caller stops asking. */
+  async *read(
+    keys: readonly RecordKey[],
+    withRecent: boolean,
+  ): AsyncIterable<readonly MetadataResult[]> {
+    let count = READ_RECORDS_FIRST;
+    // The loop ends, because each turn takes at least one key.
+    for (let at = 0; at < keys.length;) {
+      const outlined = await this.#readTogether(keys.slice(at, at + count), withRecent);
+      at += outlined.length;
+      const heaviest = Math.max(1, ...outlined.map(weightOf));
+      count = Math.max(1, Math.min(READ_RECORDS_MAX, Math.floor(READ_BYTES / heaviest)));
+      yield outlined;
+    }
+  }
+
+  async #readTogether(
+    keys: readonly RecordKey[],
+    withRecent: boolean,
+  ): Promise<readonly MetadataResult[]> {
+    const { cache, memory, stored } = this.#modules;
+    const known = keys.map((key) => memory.lookUp(key, withRecent));
+    const missing = keys.filter((_, i) => known[i] === undefined);
+    const tickets = missing.map((key) => cache.ticket(key));
+    const found = missing.length === 0 ? [] : await stored.getMetadata(missing);
+    const read = found.map((each, i): MetadataResult => {
+      if (each.kind !== "whole" && each.kind !== "outlined") return each;
+      const [key, record] = [missing[i], each.kind === "whole" ? each.record : each.outline.record];
+      if (key === undefined || record === undefined) return "nothing";
+      const outline = {
+        key,
+        record: metadataOf(key, record, withRecent),
+        withRecent,
+        recordBytes: record.bytes.length,
+      };
+      memory.enter(outline, tickets[i] ?? 0);
+      return outline;
+    });
+    const rest = read.values();
+    return known.map((outline) => outline ?? rest.next().value ?? "nothing");
+  }
+}
+
+function weightOf(outlined: MetadataResult): number {
+  return typeof outlined === "object" && "recordBytes" in outlined ? outlined.recordBytes : 0;
+}

@@ -1,0 +1,51 @@
+import type { ReplicaResponse } from "../core/response.ts";
+import { DecodeError, NewerFormatError } from "../core/encoding/codec.ts";
+import type { NodeId } from "../core/ids.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import { encodeRequest, envelopeOf } from "../core/messages/request.ts";
+import type { PeerRequest } from "../core/messages/request.ts";
+import type { Clock, Instant } from "../ports/clock.ts";
+import type { Reply, Transport } from "../ports/transport.ts";
+
+export interface PeerRequestModules {
+  readonly clock: Clock;
+  readonly transport: Pick<Transport, "send">;
+  readonly document: () => ClusterConfig;
+}
+
+/** Sends one request to a peer and resolves with the answer. */
+export function requestPeer<T>(
+  { peer, request, deadline }: { peer: NodeId; request: PeerRequest; deadline: Instant },
+  decode: (payload: Uint8Array) => ReplicaResponse<T>,
+  { clock, document, transport }: PeerRequestModules,
+): Promise<ReplicaResponse<T>> {
+  const envelope = envelopeOf(document(), deadline - clock.now());
+  return new Promise((resolve) => {
+    transport.send(peer, {
+      deadline,
+      encode: (writer) => encodeRequest(writer, envelope, request),
+      onReply: (reply) => resolve(responseOf(reply, decode)),
+    });
+  });
+}
+
+/** What the reply to a request says. */
+export function responseOf<T>(
+  reply: Reply,
+  decode: (payload: Uint8Array) => ReplicaResponse<T>,
+): ReplicaResponse<T> {
+  switch (reply.kind) {
+    case "not-sent":
+      return { kind: "refused", reason: reply.isBusy === true ? "overloaded" : "not-sent" };
+    case "unknown":
+      return { kind: "unknown", reason: reply.reason };
+    case "payload":
+      try {
+        return decode(reply.payload);
+      } catch (error) {
+        if (error instanceof NewerFormatError) return { kind: "unknown", reason: "newer-answer" };
+        if (error instanceof DecodeError) return { kind: "unknown", reason: "damaged-answer" };
+        throw error;
+      }
+  }
+}

@@ -1,0 +1,322 @@
+import { majority } from "../../core/buckets/bucket.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { Heartbeat, RememberedDirectory } from "../../core/messages/heartbeat.ts";
+import { contradicts, idsOf, withId } from "../../core/resync/directory-history.ts";
+import { coversCopy } from "../../core/resync/sources.ts";
+import type { Storage, StorageWrite } from "../../ports/storage.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Directory } from "../store/directory.ts";
+import { ResyncEntryWriter } from "./resync-entry-writer.ts";
+import { NOTHING_MISSING, parseResyncEntry, RESYNC_KEY, resyncWrite } from "./resync-entry.ts";
+import type { ResyncCause, ResyncEntry } from "./resync-entry.ts";
+import { awaitsConfirmation, initialState, nextState } from "./state-machine.ts";
+import type { ResyncEvent, MachineState } from "./state-machine.ts";
+
+export interface ResyncStateOptions {
+  readonly id: NodeId;
+  /** For this start only: accept that data is lost, and treat the data directory as in sync. */
+  readonly acceptDataLoss: boolean;
+}
+
+interface ResyncStateModules {
+  readonly directory: Directory;
+  readonly document: () => ClusterConfig;
+  /** Whether a peer has a newer cluster configuration than this node. */
+  readonly isBehind: () => boolean;
+  /** Writes metadata atomically, with fsync. */
+  readonly put: (...writes: readonly StorageWrite[]) => Promise<void>;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Tracks which partitions of this node's data directory may lack writes that the node once acknowledged. Such a
+ * partition serves no reads or timestamp queries until it has been copied from enough other replicas.
+ *
+ * A data directory cannot detect its own loss or rollback. The evidence is that it is new, or that a peer remembers more
+ * of this node than it holds. This class turns that evidence into events for the state machine in `state-machine.ts`.
+ * A step towards `in-sync` takes effect only after it is on disk; a step away from it takes effect at once.
+ * See docs/design/001-resynchronising.md.
+ */
+export class ResyncState {
+  readonly areInbound = false;
+  readonly #options: ResyncStateOptions;
+  readonly #modules: ResyncStateModules;
+  readonly #writer: ResyncEntryWriter;
+  #state: MachineState;
+  /** `#state.entry.missing` as a set, because every read looks up its partition. */
+  #missing: ReadonlySet<number>;
+  /** The cluster configuration for which the finished copies are valid. */
+  #configuration: ClusterConfig;
+  /** Peers that have reported what they remember of this node. */
+  readonly #reported = new Set<NodeId>();
+  /** Peers that know this data directory, and no other one of this node. */
+  readonly #confirmed = new Set<NodeId>();
+  #onChange: () => void = () => {};
+
+  private constructor(
+    options: ResyncStateOptions,
+    modules: ResyncStateModules,
+    entry: ResyncEntry,
+  ) {
+    const { directory, put } = modules;
+    this.#options = options;
+    this.#modules = modules;
+    this.#writer = new ResyncEntryWriter({
+      directory,
+      entry: () => this.#state.entry,
+      onFailure: (error) => this.#logWriteFailure(error),
+      put,
+    });
+    const identity = directory.isNew || options.acceptDataLoss ? "fresh" : "inherited";
+    this.#state = initialState(entry, identity);
+    this.#missing = new Set(entry.missing);
+    this.#configuration = modules.document();
+    this.#updateGauge();
+  }
+
+  /** @throws KvError `directory-damaged` */
+  static async open(
+    options: ResyncStateOptions,
+    modules: ResyncStateModules & { readonly storage: Storage },
+  ): Promise<ResyncState> {
+    const [bytes] = await modules.storage.getMany([RESYNC_KEY]);
+    const entry = bytes === undefined ? NOTHING_MISSING : parseResyncEntry(bytes);
+    if (!options.acceptDataLoss) return new ResyncState(options, modules, entry);
+    const { directory, telemetry } = modules;
+    const accepted = {
+      cause: undefined,
+      missing: [],
+      predecessors: withId(entry.predecessors, directory.state.directoryId),
+    };
+    await directory.replace([resyncWrite(accepted)], undefined, { claims: true });
+    telemetry.log.warn(
+      { partitions: entry.missing.length },
+      "data loss accepted: writes that only this node's lost directory held are gone, and reads do not report it",
+    );
+    return new ResyncState(options, modules, accepted);
+  }
+
+  /** Whether the partition is in sync. */
+  isInSync(partition: number): boolean {
+    return !this.#missing.has(partition);
+  }
+
+  get isFullyInSync(): boolean {
+    return this.#missing.size === 0;
+  }
+
+  /** The partitions to copy now. Empty until it is known that data was lost, and which buckets exist. */
+  get toCopy(): readonly number[] {
+    return awaitsConfirmation(this.#state) || this.#modules.isBehind() ? [] : [...this.#missing];
+  }
+
+  get missing(): ReadonlySet<number> {
+    return this.#missing;
+  }
+
+  get cause(): ResyncCause | undefined {
+    return this.#state.entry.cause;
+  }
+
+  get generation(): number {
+    return this.#state.generation;
+  }
+
+  /** Peers that have yet to report whether they know an earlier data directory of this node. */
+  get yetToConfirm(): readonly NodeId[] {
+    if (!awaitsConfirmation(this.#state)) return [];
+    const pending = this.#peers().filter((peer) => !this.#confirmed.has(peer));
+    return pending.length > 0 && this.#isConfirmedAsJoining ? [] : pending;
+  }
+
+  /**
+   * A majority confirms that this node is still joining and had no earlier data directory. No quorum has ever included
+   * it, so it cannot have lost a write, and it need not wait for members that are down.
+   */
+  get #isConfirmedAsJoining(): boolean {
+    const { layout, voters } = this.#modules.document();
+    if (voters === undefined || layout.isFullMember(this.#options.id)) return false;
+    const confirmed = [...voters.keys()].filter((voter) => this.#confirmed.has(voter));
+    return confirmed.length >= majority(voters.size);
+  }
+
+  /** Every peer has reported what it remembers of this node. */
+  get hasHeardAll(): boolean {
+    return this.#peers().every((peer) => this.#reported.has(peer));
+  }
+
+  /** This node and the peers that have reported form a majority. */
+  get isVouchedFor(): boolean {
+    const peers = this.#peers();
+    const reported = peers.filter((peer) => this.#reported.has(peer));
+    return reported.length + 1 >= majority(peers.length + 1);
+  }
+
+  /** Every peer has reported, and it is known whether there is anything to copy. */
+  get isJudged(): boolean {
+    return !awaitsConfirmation(this.#state) && this.hasHeardAll;
+  }
+
+  /** Calls `onChange` whenever one of the properties above may have changed. */
+  watch(onChange: () => void): void {
+    this.#onChange = onChange;
+  }
+
+  /** Called when the cluster configuration has changed. New buckets or replicas can make finished copies incomplete. */
+  onConfig(): void {
+    const before = this.#configuration;
+    this.#configuration = this.#modules.document();
+    const partitions = this.#state.phase === "in-sync" ? [] : this.#outdatedSince(before);
+    if (partitions.length > 0) {
+      this.#apply({ kind: "copies-outdated", partitions });
+      this.#publish();
+      this.#writer.write("entry");
+    }
+    this.#confirmIfReady();
+    this.#onChange();
+  }
+
+  #outdatedSince(before: ClusterConfig): readonly number[] {
+    const after = this.#configuration;
+    const partitions = allPartitions(after);
+    if ([...after.buckets.keys()].some((name) => !before.buckets.has(name))) return partitions;
+    const node = this.#options.id;
+    return partitions.filter((partition) => !coversCopy({ partition, node }, before, after));
+  }
+
+  /** Compares the data directory with what a peer remembers of it. Call this before responding to the heartbeat. */
+  onAsked({ from, remembered }: Heartbeat): void {
+    const { directory, document } = this.#modules;
+    this.#reported.add(from);
+    if (remembered !== undefined) {
+      const own = { ...directory.state, runs: directory.runs };
+      const { directoryId } = remembered;
+      // The node was decommissioned with that directory and has joined again since, so nothing depends on its data.
+      const isRetired = document().gone?.has(directoryId) === true;
+      if (!isRetired && contradicts(remembered, own, this.#state.entry.predecessors))
+        this.#onContradiction(from, remembered);
+      else if (isRetired || directoryId === directory.state.directoryId) this.#confirmed.add(from);
+    }
+    this.#confirmIfReady();
+    this.#writer.retryFailed();
+    this.#onChange();
+  }
+
+  /** Called when a copy that started in `generation` has fetched the partition from enough other replicas. */
+  async copied(partition: number, generation: number): Promise<void> {
+    if (generation !== this.#state.generation) return;
+    const event = { kind: "partition-copied", partition } as const;
+    const before = this.#state;
+    try {
+      await this.#modules.put(resyncWrite(nextState(before, event).entry));
+    } catch (error) {
+      this.#logWriteFailure(error);
+      return;
+    }
+    // The copy may have become invalid during the write.
+    if (generation === this.#state.generation) this.#applyWritten(event, before);
+  }
+
+  #onContradiction(peer: NodeId, remembered: RememberedDirectory): void {
+    const { directory, document, telemetry } = this.#modules;
+    const own = directory.state;
+    const before = this.#state;
+    this.#apply({
+      kind: "contradicted",
+      rememberedIds: idsOf(remembered),
+      ownId: own.directoryId,
+      allPartitions: allPartitions(document()),
+    });
+    if (before.identity === "fresh") {
+      if (awaitsConfirmation(before)) telemetry.log.warn({ peer }, DATA_MISSING);
+      this.#writer.write("entry");
+    } else {
+      telemetry.log.warn({ peer, remembered, own }, DATA_MISSING);
+      this.#publish();
+      // The node needs a new actor too, because the directory lacks some versions that the old actor generated.
+      this.#writer.write("new-identity");
+    }
+  }
+
+  /** If the peers know this data directory and no other, it is the node's first one and cannot have lost anything. */
+  #confirmIfReady(): void {
+    if (this.#state.phase !== "unconfirmed") return;
+    if (this.#modules.isBehind() || this.yetToConfirm.length > 0) return;
+    this.#apply({ kind: "confirmation-started" });
+    void this.#writeConfirmation().finally(() => this.#apply({ kind: "confirmation-ended" }));
+  }
+
+  async #writeConfirmation(): Promise<void> {
+    const event = { kind: "confirmed" } as const;
+    const before = this.#state;
+    try {
+      await this.#modules.put(resyncWrite(nextState(before, event).entry));
+    } catch (error) {
+      this.#confirmed.clear();
+      this.#logWriteFailure(error);
+      return;
+    }
+    // A peer contradicted during the write. The entry that records this is already queued behind it.
+    if (this.#state.phase !== "confirming") return;
+    this.#modules.telemetry.log.info({}, "this is the node's first directory: it is whole");
+    this.#applyWritten(event, before);
+  }
+
+  /**
+   * Applies an event whose effect on the state `before` is now on disk. If another event changed the entry during that
+   * write, neither write includes both changes, so the entry is written again.
+   */
+  #applyWritten(event: ResyncEvent, before: MachineState): void {
+    const hasRaced = this.#state.entry !== before.entry;
+    this.#apply(event);
+    this.#publish();
+    if (hasRaced) this.#writer.write("entry");
+  }
+
+  #apply(event: ResyncEvent): void {
+    this.#state = nextState(this.#state, event);
+  }
+
+  /** Must follow every event that changes which partitions are missing. */
+  #publish(): void {
+    this.#missing = new Set(this.#state.entry.missing);
+    this.#updateGauge();
+    this.#onChange();
+  }
+
+  #updateGauge(): void {
+    this.#modules.telemetry.metrics.resyncPartitions.with().set(this.#missing.size);
+  }
+
+  #logWriteFailure(error: unknown): void {
+    this.#modules.telemetry.log.warn({ err: error }, "the progress of the copy was not stored");
+  }
+
+  /** The peers whose reports are needed. Members that are being removed as dead will never send one. */
+  #peers(): readonly NodeId[] {
+    const { layout } = this.#modules.document();
+    const others = layout.others(this.#options.id);
+    return layout.transfer === undefined ? others : others.filter((peer) => !layout.isDead(peer));
+  }
+}
+
+/**
+ * The metadata of a new data directory. Unless the node is the only member, it starts as `unconfirmed` with every
+ * partition missing, because it may replace a directory that was lost.
+ */
+export function firstEntries(document: ClusterConfig): readonly StorageWrite[] {
+  if (document.layout.members.length === 1) return [];
+  return [resyncWrite({ cause: "new", missing: allPartitions(document), predecessors: [] })];
+}
+
+/**
+ * All partitions, not only those that this node owns. Ownership follows from the newest cluster configuration, which a
+ * node that has lost its disk may not have.
+ */
+function allPartitions({ layout }: ClusterConfig): readonly number[] {
+  return Array.from({ length: layout.partitionCount }, (_, partition) => partition);
+}
+
+const DATA_MISSING =
+  "this node's directory lacks data that the node once had; it is being copied from other replicas";

@@ -1,0 +1,176 @@
+import { utf8 } from "../../core/encoding/bytes.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import { parseRecordKey, recordKeyPrefix } from "../../core/record-key.ts";
+import { VALUE_RANGE } from "../../core/value-key.ts";
+import { merge } from "../../core/version/merge.ts";
+import { isMetadataEntry, decodeMetadataRecord } from "../../core/version/metadata-record.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import { decodeStored } from "../../core/version/unconfirmed.ts";
+import { storageErrorKind } from "../../ports/storage.ts";
+import type { ScanRange, Storage, StoragePage, StorageWrite } from "../../ports/storage.ts";
+import { salvageClusterConfig } from "../store/stored-config.ts";
+import type { SalvagedConfig } from "../store/stored-config.ts";
+import { Directory } from "../store/directory.ts";
+import { metaKey, decodeMeta } from "../store/meta.ts";
+import { isDirectoryState } from "./directory-state.ts";
+
+const PAGE = { entriesMax: 1_000, bytesMax: 4 * 1024 * 1024 };
+const PEERS = { after: metaKey("peer/"), before: metaKey("peer0") };
+const RECORDS = { after: utf8("r"), before: recordKeyPrefix(PARTITION_COUNT) };
+
+export interface SalvageCount {
+  kept: number;
+  /** Entries whose own checksum or format is wrong. */
+  damaged: number;
+  /** Pages in which LevelDB passed over something: nobody knows how much. */
+  gaps: number;
+}
+
+type Entries = StoragePage["entries"];
+
+interface Rescue {
+  readonly from: Storage;
+  readonly to: Storage;
+  /** `from` is only a part of a database: what belongs together may be in another part, or lost. */
+  readonly isPart?: boolean;
+}
+
+/**
+ * Copies what is sound of a damaged database into a new one, page by page, synced: the records, what is remembered
+ * of peers, the cluster document and the clock's lease. The identity, the position and the progress of copies are
+ * left behind on purpose. So the next start makes a new directory with a new actor, which has to be resynchronised
+ * like any other that may lack what its node acknowledged.
+ */
+export async function salvageDatabase({ from, to, isPart = false }: Rescue): Promise<SalvageCount> {
+  const count = { kept: 0, damaged: 0, gaps: 0 };
+  const leases = [await Directory.leaseOf(from), await Directory.leaseOf(to)];
+  const lease = Math.max(NO_TIMESTAMP, ...leases.filter((it) => it !== undefined)) as HlcTimestamp;
+  const document = newer(await salvageClusterConfig(from), await salvageClusterConfig(to));
+  const entries = [
+    ...(lease === NO_TIMESTAMP ? [] : [Directory.leaseWrite(lease)]),
+    ...(document === undefined ? [] : [document.write]),
+  ];
+  // Synced, because a new database may not open again if it loses power before its first synced write.
+  await to.batch(entries, { sync: true });
+  await copySound(
+    { from, to, range: PEERS, isSound: isPeerEntry },
+    { kept: 0, damaged: 0, gaps: 0 },
+  );
+  const records = { from, to, isSound: isRecord };
+  await copySound({ ...records, range: RECORDS, read: withoutMetadata }, count);
+  // Where something is missing, it may be the outline. One whose key has rotted stands under another one.
+  const isIntact = !isPart && count.gaps === 0 && count.damaged === 0;
+  const read = (entries: Entries) => separatedRecords(entries, isIntact ? from : undefined);
+  await copySound({ ...records, range: VALUE_RANGE, read }, count);
+  return count;
+}
+
+/** No document that is not final can come after one that is, whatever its version. */
+function newer(a: SalvagedConfig | undefined, b: SalvagedConfig | undefined) {
+  if (a === undefined || b === undefined) return a ?? b;
+  if (a.isFinal !== b.isFinal) return a.isFinal ? a : b;
+  return b.version > a.version ? b : a;
+}
+
+interface Copy {
+  readonly from: Storage;
+  readonly to: Storage;
+  readonly range: ScanRange;
+  readonly isSound: (key: Uint8Array, value: Uint8Array) => boolean;
+  /** What the entries of a page stand for; they themselves unless given. */
+  readonly read?: (entries: Entries) => Entries | Promise<Entries>;
+}
+
+async function copySound(
+  { from, to, range, isSound, read = (entries) => entries }: Copy,
+  count: SalvageCount,
+): Promise<void> {
+  let { after } = range;
+  // The loop ends, because keys only grow, and a page without entries is the last.
+  for (;;) {
+    const page: StoragePage = await from.scan({ after, before: range.before }, PAGE);
+    const entries = await read(page.entries);
+    const sound = entries.filter(({ key, value }) => isSound(key, value));
+    const writes = await mergedWith(to, sound);
+    if (writes.length > 0) await to.batch(writes, { sync: true });
+    count.kept += sound.length;
+    count.damaged += entries.length - sound.length;
+    if (page.damaged) count.gaps += 1;
+    const last = page.entries.at(-1)?.key;
+    if (page.ended || last === undefined) return;
+    after = last;
+  }
+}
+
+/** An outline says nothing that its record does not, and never passes for it. */
+function withoutMetadata(entries: Entries): Entries {
+  return entries.filter(({ key, value }) => {
+    const address = isMetadataEntry(value) ? parseRecordKey(key) : undefined;
+    return address === undefined || decodeMetadataRecord(address, value).kind === "damaged";
+  });
+}
+
+/**
+ * The records that stand apart are whole, so each is enough to restore its key. The new database has them under their
+ * keys, as every release stores them.
+ *
+ * @param whole the database, if nothing of it is missing: then a record without an outline was removed
+ */
+async function separatedRecords(entries: Entries, whole: Storage | undefined): Promise<Entries> {
+  const records = entries.map(({ key, value }) => ({ key: key.subarray(1), value }));
+  const outlines = await readable(
+    whole,
+    records.map(({ key }) => key),
+  );
+  return records.filter((_, i) => outlines === undefined || outlines[i] !== undefined);
+}
+
+/** @returns undefined if damage keeps it from being told. */
+async function readable(
+  storage: Storage | undefined,
+  keys: readonly Uint8Array[],
+): Promise<readonly (Uint8Array | undefined)[] | undefined> {
+  try {
+    return await storage?.getMany(keys);
+  } catch (error) {
+    if (storageErrorKind(error) !== "corruption") throw error;
+    return undefined;
+  }
+}
+
+/**
+ * Merges the records with those that are there already, because a database that is salvaged in parts brings some
+ * keys more than once. Whether a record was unconfirmed no longer matters: the whole directory has to be
+ * resynchronised.
+ */
+async function mergedWith(
+  to: Storage,
+  sound: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
+): Promise<readonly StorageWrite[]> {
+  const there = await to.getMany(sound.map(({ key }) => key));
+  return sound.map(({ key, value }, i) => {
+    const address = parseRecordKey(key);
+    const record = address && recordOf(decodeStored(address, value));
+    if (address === undefined || record === undefined) return { key, value };
+    const before = there[i] && decodeStored(address, there[i]);
+    // What a newer version wrote cannot be merged, and is not overwritten.
+    if (before?.kind === "newer") return { key, value: there[i] };
+    return { key, value: merge(address, before && recordOf(before), record).bytes };
+  });
+}
+
+function recordOf(stored: ReturnType<typeof decodeStored>): KvRecord | undefined {
+  if (stored.kind === "record") return stored;
+  return stored.kind === "unconfirmed" ? stored.record : undefined;
+}
+
+function isRecord(key: Uint8Array, value: Uint8Array): boolean {
+  const address = parseRecordKey(key);
+  return address !== undefined && decodeStored(address, value).kind !== "damaged";
+}
+
+function isPeerEntry(key: Uint8Array, value: Uint8Array): boolean {
+  return isDirectoryState(decodeMeta(key, value));
+}

@@ -1,0 +1,63 @@
+import { KvError } from "../../core/errors.ts";
+import { isTimestamp, NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { Storage, StorageWrite } from "../../ports/storage.ts";
+import { metaKey, encodeMeta, decodeMeta } from "./meta.ts";
+
+const FLOOR_KEY = metaKey("floor");
+
+/**
+ * Two stamps that let this replica forget deletes. It takes no writes of clients that are stamped up to the fence.
+ * Up to the floor, it has on its disk whatever any replica holds, or what supersedes it.
+ * docs/design/005-forgetting.md has the whole rule.
+ */
+export class GcWatermark {
+  #fence: HlcTimestamp;
+  #floor: HlcTimestamp;
+
+  private constructor([fence, floor]: readonly [HlcTimestamp, HlcTimestamp]) {
+    this.#fence = fence;
+    this.#floor = floor;
+  }
+
+  /** @throws KvError `directory-damaged` */
+  static async open(storage: Storage): Promise<GcWatermark> {
+    const [bytes] = await storage.getMany([FLOOR_KEY]);
+    return new GcWatermark(bytes === undefined ? NOTHING : parse(bytes));
+  }
+
+  /** Every new write has to be stamped above it. */
+  get fence(): HlcTimestamp {
+    return this.#fence;
+  }
+
+  get floor(): HlcTimestamp {
+    return this.#floor;
+  }
+
+  /** Takes effect at once, and for later runs when the returned write is on the disk. */
+  raise({
+    fence = this.#fence,
+    floor = this.#floor,
+  }: Partial<Pick<GcWatermark, "fence" | "floor">>): StorageWrite {
+    this.#fence = fence;
+    this.#floor = floor;
+    return { key: FLOOR_KEY, value: encodeMeta(FLOOR_KEY, [fence, floor]) };
+  }
+}
+
+const NOTHING = [NO_TIMESTAMP, NO_TIMESTAMP] as const;
+
+function parse(bytes: Uint8Array): readonly [HlcTimestamp, HlcTimestamp] {
+  const value = decodeMeta(FLOOR_KEY, bytes);
+  const [fence, floor]: readonly unknown[] = Array.isArray(value) ? value : [];
+  if (
+    typeof fence === "number" &&
+    isTimestamp(fence) &&
+    typeof floor === "number" &&
+    isTimestamp(floor)
+  ) {
+    return [fence, floor];
+  }
+  throw new KvError("directory-damaged", "the directory's floor entry is damaged");
+}

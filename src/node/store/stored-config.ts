@@ -1,0 +1,80 @@
+import { DecodeError } from "../../core/encoding/codec.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { clusterConfigJson } from "../../core/layout/config-json.ts";
+import { readClusterConfig } from "../../core/messages/cluster-config.ts";
+import type { Storage, StorageWrite } from "../../ports/storage.ts";
+import { decodeMeta, encodeMeta, metaKey } from "./meta.ts";
+
+const DOCUMENT_KEY = metaKey("document");
+/** Found in a damaged database, so the node may have confirmed newer documents. */
+const SALVAGED_KEY = metaKey("salvaged-document");
+
+/** What a start found on its disk. */
+export interface FoundConfig {
+  readonly document: ClusterConfig;
+  /** It was stored here, so nothing that this node confirmed is missing. */
+  readonly isStored: boolean;
+}
+
+/** What a salvage keeps of the document. */
+export interface SalvagedConfig {
+  readonly version: number;
+  readonly isFinal: boolean;
+  readonly write: StorageWrite;
+}
+
+/**
+ * @throws KvError `directory-damaged`; `directory-refused` when the document's buckets do not fit the members, or
+ * the node is no longer one of them.
+ */
+export async function findClusterConfig(
+  self: NodeId,
+  first: ClusterConfig,
+  storage: Storage,
+): Promise<FoundConfig> {
+  const [stored, salvaged] = await storage.getMany([DOCUMENT_KEY, SALVAGED_KEY]);
+  const isStored = stored !== undefined;
+  const bytes = stored ?? salvaged;
+  if (bytes === undefined) return { document: first, isStored };
+  const json = decodeMeta(isStored ? DOCUMENT_KEY : SALVAGED_KEY, bytes);
+  if (json === undefined) {
+    throw new KvError("directory-damaged", "the directory's cluster document is damaged");
+  }
+  const document = readStored(json, first);
+  if (isMember(document, self)) return { document, isStored };
+  const detail = `${self} has left the cluster; with an empty directory it can be added again`;
+  throw new KvError("directory-refused", detail);
+}
+
+/** @returns undefined when the database has none that can be read. */
+export async function salvageClusterConfig(storage: Storage): Promise<SalvagedConfig | undefined> {
+  const [stored, salvaged] = await storage.getMany([DOCUMENT_KEY, SALVAGED_KEY]).catch(() => []);
+  const json =
+    (stored && decodeMeta(DOCUMENT_KEY, stored)) ??
+    (salvaged && decodeMeta(SALVAGED_KEY, salvaged));
+  if (typeof json !== "object" || json === null || !("version" in json)) return undefined;
+  const write = { key: SALVAGED_KEY, value: encodeMeta(SALVAGED_KEY, json) };
+  return { version: Number(json.version), isFinal: "finality" in json, write };
+}
+
+/** @throws KvError `directory-refused` */
+function readStored(json: unknown, first: ClusterConfig): ClusterConfig {
+  try {
+    return readClusterConfig(json, first.layout);
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error;
+    if (hasCode(error.cause, "directory-refused")) throw error.cause;
+    const detail = `its buckets do not fit the members in --peers: ${error.message}`;
+    throw new KvError("directory-refused", detail, {}, { cause: error });
+  }
+}
+
+export function isMember({ layout }: ClusterConfig, node: NodeId): boolean {
+  return layout.members.some(({ id }) => id === node);
+}
+
+export function clusterConfigWrite(document: ClusterConfig): StorageWrite {
+  return { key: DOCUMENT_KEY, value: encodeMeta(DOCUMENT_KEY, clusterConfigJson(document)) };
+}

@@ -1,0 +1,128 @@
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
+import { COPIES_TIMED, remainingMs } from "../../core/plans/time-estimate.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Storage, StorageWrite } from "../../ports/storage.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
+import type { Lacking } from "../resync/copier.ts";
+
+const ARRIVALS_KEY = metaKey("arrivals");
+
+/** Partitions of one epoch that are not copied yet. */
+interface Entry {
+  readonly epoch: number;
+  readonly left: readonly number[];
+}
+
+interface InboundTransfersModules {
+  readonly clock: Pick<Clock, "now">;
+  readonly document: () => ClusterConfig;
+  /** No member goes by an earlier document any more. */
+  readonly isSpread: () => boolean;
+  /** Stores an entry, synced. */
+  readonly put: (write: StorageWrite) => Promise<void>;
+  readonly storage: Storage;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Partitions that are moving to this node, and that it has yet to copy from their former replicas. It counts as a
+ * replica of them already: while they move, each quorum includes as many of the former replicas as ever.
+ */
+export class InboundTransfers implements Lacking {
+  readonly areInbound = true;
+  readonly #id: NodeId;
+  readonly #modules: InboundTransfersModules;
+  #entry: Entry;
+  /** The last epoch that all members were found to go by. */
+  #spread: number | undefined;
+  /** When the latest partitions of this epoch were copied. */
+  #copiedAt: readonly Instant[] = [];
+
+  private constructor(id: NodeId, modules: InboundTransfersModules, stored: Entry | undefined) {
+    this.#id = id;
+    this.#modules = modules;
+    this.#entry = stored ?? { epoch: 0, left: [] };
+    this.onConfig();
+  }
+
+  static async open(id: NodeId, modules: InboundTransfersModules): Promise<InboundTransfers> {
+    const isFirst = modules.document().layout.epoch.number === FIRST_EPOCH_NUMBER;
+    const [bytes] = isFirst ? [] : await modules.storage.getMany([ARRIVALS_KEY]);
+    const stored = bytes && decodeMeta(ARRIVALS_KEY, bytes);
+    return new InboundTransfers(id, modules, isEntry(stored) ? stored : undefined);
+  }
+
+  get toCopy(): readonly number[] {
+    const { epoch, left } = this.#entry;
+    if (left.length > 0 && this.#spread !== epoch && this.#modules.isSpread()) this.#spread = epoch;
+    return this.#spread === epoch ? left : [];
+  }
+
+  get generation(): number {
+    return this.#entry.epoch;
+  }
+
+  get isFullyInSync(): boolean {
+    return this.#entry.left.length === 0;
+  }
+
+  /** How many partitions are still to arrive. */
+  get left(): number {
+    return this.#entry.left.length;
+  }
+
+  /** How long the copies that are left will take; undefined: that is not known. */
+  get leftMs(): number | undefined {
+    return remainingMs(this.#copiedAt, { left: this.left, now: this.#modules.clock.now() });
+  }
+
+  /** Each epoch begins anew. The disk tells what was copied in it; without that entry everything is copied again. */
+  onConfig(): void {
+    const document = this.#modules.document();
+    const epoch = document.layout.epoch.number;
+    if (this.#entry.epoch === epoch) return;
+    this.#copiedAt = [];
+    this.#become({ epoch, left: gainedBy(document, this.#id) });
+  }
+
+  async copied(partition: number, generation: number): Promise<void> {
+    const { epoch, left } = this.#entry;
+    if (epoch !== generation) return;
+    const entry = { epoch, left: left.filter((other) => other !== partition) };
+    try {
+      await this.#modules.put({ key: ARRIVALS_KEY, value: encodeMeta(ARRIVALS_KEY, entry) });
+    } catch (error) {
+      this.#modules.telemetry.log.warn(
+        { err: error },
+        "the progress of the transfer was not stored",
+      );
+      return;
+    }
+    if (this.#entry.epoch !== epoch) return;
+    this.#copiedAt = [...this.#copiedAt, this.#modules.clock.now()].slice(-COPIES_TIMED);
+    this.#become(entry);
+  }
+
+  #become(entry: Entry): void {
+    this.#entry = entry;
+    this.#modules.telemetry.metrics.arrivingPartitions.with().set(entry.left.length);
+  }
+}
+
+function gainedBy({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
+  if (layout.transfer?.stage !== "moving") return [];
+  const alike = [...new Set(buckets.values())];
+  const partitions = Array.from({ length: layout.partitionCount }, (_, partition) => partition);
+  return partitions.filter((partition) =>
+    alike.some((bucket) => layout.gaining(partition, bucket).includes(node)),
+  );
+}
+
+function isEntry(value: unknown): value is Entry {
+  if (typeof value !== "object" || value === null) return false;
+  const { epoch, left } = value as Readonly<Record<string, unknown>>;
+  return Number.isSafeInteger(epoch) && Array.isArray(left) && left.every(Number.isSafeInteger);
+}

@@ -1,0 +1,50 @@
+import type { Plan } from "../../../../client/calls/plan-calls.ts";
+import { shareText } from "./shares.ts";
+import { byName } from "../words.ts";
+
+const NAMED_MAX = 4;
+
+/** What each member holds now and afterwards, and how much it has to copy for that. */
+export function Ownership({ plan }: { readonly plan: Plan }) {
+  return (
+    <>
+      {plan.holdings.map(({ buckets, members, n, nextN }) => (
+        <table key={`${n} ${nextN}`} class="holdings">
+          <caption>
+            {n === nextN ? copies(n) : `${copies(n)}, then ${nextN}`}: {named(buckets)}
+          </caption>
+          <thead>
+            <tr>
+              <th>Member</th>
+              <th>Now</th>
+              <th>Afterwards</th>
+              <th>To copy</th>
+            </tr>
+          </thead>
+          <tbody>
+            {members
+              .toSorted((a, b) => byName(a.id, b.id))
+              .map(({ id, next, now, toCopy }) => (
+                <tr key={id} class={now === next && toCopy === 0 ? "soft" : ""}>
+                  <th scope="row">{id}</th>
+                  <td>{shareText(now)}</td>
+                  <td>{shareText(next)}</td>
+                  <td>{shareText(toCopy)}</td>
+                </tr>
+              ))}
+          </tbody>
+        </table>
+      ))}
+    </>
+  );
+}
+
+function copies(n: number): string {
+  return n === 1 ? "1 copy of each key" : `${n} copies of each key`;
+}
+
+function named(buckets: readonly string[]): string {
+  const others = buckets.length - NAMED_MAX;
+  const names = buckets.slice(0, NAMED_MAX).join(", ");
+  return others > 0 ? `${names} and ${others} more` : names;
+}

@@ -1,0 +1,28 @@
+import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
+import { newBucket } from "../../../../core/buckets/bucket-properties.ts";
+import { parseBucketName, parseNodeId } from "../../../../core/ids.ts";
+import { dataAtRisk } from "../../../../core/layout/data-at-risk.ts";
+import type { DataRisk } from "../../../../core/layout/data-at-risk.ts";
+import type { Layout } from "../../../../core/layout/layout.ts";
+
+/** The buckets of which acknowledged writes may be lost with these members, by the same rule as the nodes have it. */
+export function risksOf(
+  { buckets, documentVersion: version }: ClusterStatus,
+  layout: Layout,
+  dead: readonly string[],
+): readonly DataRisk[] {
+  const document = {
+    version,
+    layout,
+    buckets: new Map(
+      buckets.map(({ n, name, next, r, w }) => [
+        parseBucketName(name),
+        { ...newBucket({ n, r, w }, layout.members.length), next },
+      ]),
+    ),
+    removed: new Set<never>(),
+  };
+  return dataAtRisk(document, dead.map(parseNodeId)).toSorted(
+    (a, b) => b.partitions - a.partitions,
+  );
+}

@@ -1,0 +1,34 @@
+import { useCallback, useEffect, useState } from "preact/hooks";
+import { againLater } from "./again.ts";
+
+export interface ResponseState<T> {
+  /** The last answer; undefined: there was none yet. */
+  readonly value: T | undefined;
+  /** Why there is no newer one; undefined: there is, or it is awaited. */
+  readonly error: unknown;
+  readonly again: () => void;
+}
+
+/** Asks when the component appears, when the inputs change, and whenever somebody wants it again. */
+export function useResponse<T>(
+  ask: (signal: AbortSignal) => Promise<T>,
+  inputs: readonly unknown[],
+): ResponseState<T> {
+  const [answered, setAnswered] = useState<Omit<ResponseState<T>, "again">>({
+    value: undefined,
+    error: undefined,
+  });
+  const [round, setRound] = useState(0);
+  useEffect(() => {
+    const end = new AbortController();
+    const { signal } = end;
+    ask(signal).then(
+      (value) => signal.aborted || setAnswered({ value, error: undefined }),
+      (error: unknown) => signal.aborted || setAnswered(({ value }) => ({ value, error })),
+    );
+    return () => end.abort();
+  }, [...inputs, round]);
+  const again = useCallback(() => setRound((last) => last + 1), []);
+  useEffect(() => againLater(answered.error, again), [answered.error, again]);
+  return { ...answered, again };
+}

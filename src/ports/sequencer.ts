@@ -1,0 +1,21 @@
+import type { OnResponse } from "../core/response.ts";
+import type { NodeId } from "../core/ids.ts";
+import type { SequencerResponse, SequencerRequest } from "../core/messages/sequencer.ts";
+import type { Instant } from "./clock.ts";
+
+/**
+ * Coordinates a write to a siblings or strong bucket, which only a replica of the key can do. Answers exactly once,
+ * perhaps before it returns.
+ */
+export interface Sequencer {
+  mint(
+    request: SequencerRequest,
+    deadline: Instant,
+    onResponse: OnResponse<SequencerResponse>,
+  ): void;
+}
+
+/** The minter of each member, this node among them. */
+export interface Sequencers {
+  of(node: NodeId): Sequencer;
+}

@@ -1,0 +1,186 @@
+import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { beforeEach, expect, test } from "vitest";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/core/encoding/bytes.ts";
+import { msOfTimestamp, timestampOfMs } from "../../src/core/hlc.ts";
+import { parseActorId, parseWriteId } from "../../src/core/ids.ts";
+import type { RecordKey } from "../../src/core/record-key.ts";
+import { encodeRecord } from "../../src/core/version/lww/lww-record.ts";
+import { decodeRecord, recordOf } from "../../src/core/version/record.ts";
+import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
+import {
+  SEPARATED_BYTES_MIN,
+  ValueSeparatingStorage,
+} from "../../src/node/store/value-separation.ts";
+import { storageErrorKind } from "../../src/ports/storage.ts";
+import type { ScanRange, Storage, StorageWrite } from "../../src/ports/storage.ts";
+import { MemoryDisk } from "../../src/testing/memory-storage.ts";
+import { addressOf, writeOf } from "../unit/node/support.ts";
+import { storageSuite } from "./storage.suite.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
+
+const PREFIX = utf8("r\0\0b\0");
+const VERSION = {
+  stamp: timestampOfMs(1),
+  actor: parseActorId("00112233445566778899aabb"),
+  writeId: parseWriteId("w"),
+  expiresAt: undefined,
+};
+
+/** Stores each key and value of the suite as a record, so that its large ones stand apart. */
+function asRecords(storage: Storage): Storage {
+  const inRange = ({ after, before }: ScanRange): ScanRange => ({
+    after: keyOf(after),
+    before: keyOf(before),
+  });
+  return {
+    getMany: async (keys) => (await storage.getMany(keys.map(keyOf))).map(valueOf(keys)),
+    scan: async (range, { entriesMax, bytesMax }) => {
+      // The suite counts what it has stored, without what makes a record of it.
+      const bounds = { entriesMax, bytesMax: bytesMax + recordOverhead() };
+      const page = await storage.scan(inRange(range), bounds);
+      const entries = page.entries.map(({ key: address, value: bytes }) => {
+        const key = address.subarray(PREFIX.length);
+        return { key, value: valueOf([key])(bytes, 0) ?? EMPTY_BYTES };
+      });
+      return { ...page, entries };
+    },
+    scanKeys: async (range, keysMax) => {
+      const page = await storage.scanKeys(inRange(range), keysMax);
+      return { ...page, keys: page.keys.map((key) => key.subarray(PREFIX.length)) };
+    },
+    get isDamaged() {
+      return storage.isDamaged;
+    },
+    batch: (writes, options) => storage.batch(writes.map(recordWrite), options),
+    flush: () => storage.flush(),
+    space: () => storage.space(),
+    reopen: () => storage.reopen(),
+    close: () => storage.close(),
+  };
+}
+
+function keyOf(key: Uint8Array): RecordKey {
+  return concatBytes([PREFIX, key]) as RecordKey;
+}
+
+function recordWrite({ key, value }: StorageWrite): StorageWrite {
+  return { key: keyOf(key), value: value && bytesOf(keyOf(key), value) };
+}
+
+function bytesOf(key: RecordKey, value: Uint8Array): Uint8Array {
+  const content = { value, contentType: undefined, contentEncoding: undefined };
+  return encodeRecord(key, { ...VERSION, content }, EMPTY_BYTES).bytes;
+}
+
+function valueOf(keys: readonly Uint8Array[]) {
+  return (bytes: Uint8Array | undefined, i: number): Uint8Array | undefined =>
+    bytes && recordOf(keyOf(keys[i] ?? EMPTY_BYTES), bytes).versions[0]?.content?.value;
+}
+
+function recordOverhead(): number {
+  return PREFIX.length + bytesOf(keyOf(EMPTY_BYTES), EMPTY_BYTES).length;
+}
+
+/** Some records stand apart and some do not, whatever their size. */
+function apart(storage: Storage): Storage {
+  let calls = 0;
+  const isFinal = (): boolean => ++calls % 4 > 0;
+  return asRecords(
+    new ValueSeparatingStorage(storage, { isFinal, apartBytesMin: recordOverhead() + 10 }),
+  );
+}
+
+storageSuite("records of which many stand apart, in memory", async () => {
+  const disk = new MemoryDisk();
+  return { open: async () => apart(await disk.open()), remove: () => Promise.resolve() };
+});
+
+storageSuite("records of which many stand apart, in LevelDB", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "quorate-apart-"));
+  return {
+    open: async () => apart(await LevelStorage.open(join(folder, "db"))),
+    remove: () => rm(folder, { recursive: true }),
+  };
+});
+
+const VALUE = "x".repeat(2 * SEPARATED_BYTES_MIN);
+const ALL = { after: utf8("r"), before: utf8("s") };
+const PAGE = { entriesMax: 10_000, bytesMax: 64 * 1024 * 1024 };
+const SYNC = { sync: true };
+
+let folder = "";
+beforeEach(() => {
+  folder = temporaryFolder();
+});
+
+async function opened(name = "db"): Promise<ValueSeparatingStorage> {
+  return new ValueSeparatingStorage(await LevelStorage.open(join(folder, name)), {
+    isFinal: () => true,
+  });
+}
+
+/** What each key has: the time of its record, `damaged`, or nothing. */
+async function statesOf(storage: Storage, keys: readonly string[]): Promise<readonly unknown[]> {
+  const states = keys.map(async (name) => {
+    const [bytes] = await storage.getMany([addressOf(name)]);
+    const record = bytes && decodeRecord(addressOf(name), bytes);
+    return record?.kind === "record" ? msOfTimestamp(record.stamp) : record?.kind;
+  });
+  const settled = await Promise.allSettled(states);
+  return settled.map((state) =>
+    state.status === "fulfilled" ? state.value : storageErrorKind(state.reason),
+  );
+}
+
+test("LevelDB: a log that is cut off anywhere holds a large record whole, or an older one, or none", async () => {
+  const keys = ["a", "b"];
+  const written = await opened();
+  for (const at of [1, 2]) {
+    for (const name of keys) {
+      const { key, record } = writeOf(name, VALUE, at);
+      await written.batch([{ key, value: record.bytes }], SYNC);
+    }
+  }
+  await written.close();
+  const found: unknown[] = [];
+  for (let eighths = 8; eighths >= 0; eighths--) {
+    const name = `cut-${eighths}`;
+    await cp(join(folder, "db"), join(folder, name), { recursive: true });
+    const log = (await readdir(join(folder, name))).find((file) => file.endsWith(".log")) ?? "";
+    const path = join(folder, name, log);
+    await truncate(path, Math.floor(((await stat(path)).size * eighths) / 8));
+    const storage = await opened(name);
+    found.push((await statesOf(storage, keys)).join());
+    await storage.close();
+  }
+  expect([...new Set(found)]).toEqual(["2,2", "2,1", "1,1", "1,", ","]);
+});
+
+test("LevelDB: a bad block among the values damages the records in it, and no scan ends there", async () => {
+  const keys = Array.from({ length: 60 }, (_, i) => `k${i}`);
+  const written = await opened();
+  const writes = keys.map((name) => {
+    const { key, record } = writeOf(name, VALUE, 7);
+    return { key, value: record.bytes };
+  });
+  await written.batch(writes, SYNC);
+  // What the log holds goes into a table when the directory is opened.
+  await written.reopen();
+  await written.close();
+  const table = (await readdir(join(folder, "db"))).find((name) => name.endsWith(".ldb")) ?? "";
+  const path = join(folder, "db", table);
+  const bytes = await readFile(path);
+  const middle = bytes.length >> 1;
+  await writeFile(path, bytes.fill(0xa5, middle, middle + 40));
+  const storage = await opened();
+  const states = await statesOf(storage, keys);
+  const sound = states.filter((state) => state === 7).length;
+  expect(new Set(states)).toEqual(new Set([7, "corruption"]));
+  expect(sound).toBeGreaterThan(50);
+  const { entries } = await storage.scan(ALL, PAGE);
+  expect(entries).toHaveLength(keys.length);
+  expect(entries.filter(({ value }) => value.length > 0)).toHaveLength(sound);
+  await storage.close();
+});

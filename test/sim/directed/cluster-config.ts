@@ -1,0 +1,149 @@
+import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
+import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
+import { KvError } from "../../../src/core/errors.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+import { clusterConfigJson } from "../../../src/core/layout/config-json.ts";
+import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import type { VirtualClusterOptions } from "../../support/virtual/virtual-cluster.ts";
+import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
+import type { Schedule } from "./schedule.ts";
+import { Stage } from "./stage.ts";
+
+/** A change waits until those who did not hear of the one before can no longer act by it, and may run out of time. */
+const ATTEMPTS_MAX = 5;
+const SETTLED_MS = 15_000;
+
+/** Schedules in which a majority changes the cluster document while the others are dead or cut off. */
+export const DOCUMENTS: readonly Schedule[] = [
+  {
+    name: "a change that a majority accepted stays, though its proposer dies before anybody hears of it",
+    catches: ["accepted-document-ignored", "vote-forgotten-at-restart"],
+    play: async () => {
+      const stage = await openWithVoters();
+      const { cluster, a, b, c } = stage;
+      await decideUnheard(stage);
+      b.kill();
+      await cluster.run(b.start());
+      const after = await insist(stage, c, { ttlSeconds: 7 });
+      stage.expect(rOf(after) === 3, "B has accepted R=3, so C's change comes on top of it.");
+      await cluster.run(a.start());
+      await expectOneDocument(stage);
+      return stage.end();
+    },
+  },
+  {
+    name: "a member that lost its disk has no say in what it may have decided before",
+    catches: ["vote-of-another-directory"],
+    play: async () => {
+      const stage = await openWithVoters();
+      const { cluster, a, b, c } = stage;
+      await decideUnheard(stage);
+      b.kill();
+      b.disk = new MemoryDisk();
+      await cluster.run(b.start());
+      const early = await changed(stage, c, { ttlSeconds: 7 });
+      stage.expect(early === undefined, "Only A knows what it has decided with B.");
+      await cluster.run(a.start());
+      await insist(stage, c, { ttlSeconds: 7 });
+      stage.expect(rOf(c.document) === 3, "R=3 was decided.");
+      await expectOneDocument(stage);
+      return stage.end();
+    },
+  },
+  {
+    name: "a member on its own decides nothing",
+    catches: ["document-decided-by-one"],
+    play: async () => {
+      const stage = await openWithVoters();
+      const { cluster, a, b, c } = stage;
+      cluster.cut([a], [b, c]);
+      const alone = await changed(stage, a, { ttlSeconds: 7 });
+      stage.expect(alone === undefined, "A majority has to accept a change.");
+      await insist(stage, b, { r: 3 });
+      cluster.heal([a], [b, c]);
+      await expectOneDocument(stage);
+      return stage.end();
+    },
+  },
+  {
+    name: "who did not hear of another R and W does not read by the former ones",
+    catches: ["acts-without-the-right", "change-counts-at-once"],
+    play: async () => {
+      const stage = await openWithVoters({ bucket: { r: 1, w: 3 } });
+      const { cluster, a, b, c, key } = stage;
+      await cluster.run(stage.put(b, key, "old"));
+      cluster.cut([a], [b, c]);
+      await insist(stage, b, { r: 2 });
+      await insist(stage, b, { w: 2 });
+      const written = await cluster.run(stage.put(c, key, "new"));
+      stage.expect(written.outcome === "ok", "B and C are enough by now.");
+      await stage.advance(1);
+      await cluster.run(stage.get(a, key, { timeoutMs: 500 }));
+      cluster.heal([a], [b, c]);
+      await stage.advance(SETTLED_MS);
+      return stage.end();
+    },
+  },
+];
+
+/** Opens a cluster in which every member votes. */
+export async function openWithVoters(options: VirtualClusterOptions = {}): Promise<Stage> {
+  const stage = await Stage.open(options);
+  const { nodes, time } = stage.cluster;
+  await time.runUntil(() => nodes.every(({ document }) => document.voters?.size === nodes.length));
+  await stage.advance(SETTLED_MS);
+  return stage;
+}
+
+/** A and B accept R=3, and A dies when it goes by that and nobody else does. */
+async function decideUnheard(stage: Stage): Promise<void> {
+  const { a, c } = stage;
+  stage.hold({ kind: "document", ask: "take", from: a.id }).drop();
+  stage.hold({ kind: "document", ask: "accept", from: a.id, to: c.id }).drop();
+  void a.change(put({ r: 3 })).catch(() => {});
+  await stage.until(() => rOf(a.document) === 3, "Two of three voters are enough.");
+  a.kill();
+}
+
+function put(given: Partial<BucketProperties>) {
+  return { kind: "put", name: DEFAULT_BUCKET, given, expect: "present" } as const;
+}
+
+/** @returns undefined if the change did not come about, as far as the node knows */
+async function changed(
+  { cluster }: Stage,
+  node: VirtualNode,
+  given: Partial<BucketProperties>,
+): Promise<ClusterConfig | undefined> {
+  try {
+    return await cluster.run(node.change(put(given)));
+  } catch (error) {
+    if (error instanceof KvError) return undefined;
+    throw error;
+  }
+}
+
+export async function insist(
+  stage: Stage,
+  node: VirtualNode,
+  given: Partial<BucketProperties>,
+): Promise<ClusterConfig | undefined> {
+  for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+    const document = await changed(stage, node, given);
+    if (document !== undefined) return document;
+  }
+  stage.expect(false, `${JSON.stringify(given)} needs no more than two members.`);
+  return undefined;
+}
+
+async function expectOneDocument(stage: Stage): Promise<void> {
+  await stage.advance(SETTLED_MS);
+  const texts = stage.cluster.nodes.map(({ document }) =>
+    JSON.stringify(clusterConfigJson(document)),
+  );
+  stage.expect(new Set(texts).size === 1, "All members go by one document.");
+}
+
+function rOf(document: ClusterConfig | undefined): number | undefined {
+  return document?.buckets.get(DEFAULT_BUCKET)?.r;
+}

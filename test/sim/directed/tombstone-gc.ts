@@ -1,0 +1,112 @@
+import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import { addressOf } from "../../support/virtual/virtual-node.ts";
+import type { Schedule } from "./schedule.ts";
+import { Stage, valueIn } from "./stage.ts";
+
+/** Deletes are dropped as soon as the rule allows it. */
+export const SOON = {
+  antiEntropyKeysPerSecond: 1_000_000,
+  antiEntropyEveryMs: 300,
+  forgetAfterMs: 500,
+  requestTimeoutMaxMs: 2_000,
+} as const;
+
+/** Deletes the key, and waits until no replica knows of it any more. */
+export async function deleteAndForget(stage: Stage): Promise<void> {
+  const { cluster, c, key } = stage;
+  await cluster.run(stage.delete(c, key, { w: 3 }));
+  const isCollected = (): boolean =>
+    cluster.nodes.every(({ disk }) => disk.get(addressOf(key)) === undefined);
+  await stage.until(isCollected, "All replicas were alike, so the delete is dropped.");
+}
+
+export async function expectGone(stage: Stage): Promise<void> {
+  const { cluster, b, key } = stage;
+  const read = await cluster.run(stage.get(b, key));
+  stage.expect(valueIn(read) === undefined, "What was deleted is not back.");
+}
+
+/** Schedules in which something older could come back once a delete is forgotten. */
+export const FORGETTING: readonly Schedule[] = [
+  {
+    name: "a write by a clock that lags behind what was forgotten is stamped above it",
+    catches: ["fence-not-learnt"],
+    play: async () => {
+      const stage = await Stage.open({ options: SOON });
+      const { cluster, b, c, key } = stage;
+      await cluster.run(stage.put(b, key, "value"));
+      await deleteAndForget(stage);
+      c.clock.wallOffsetMs -= 3_600_000;
+      const told = await cluster.run(stage.put(c, key, "anew"));
+      stage.expect(told.outcome === "ok", "Nothing newer is known to anybody.");
+      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "anew", "It is there.");
+      return stage.end();
+    },
+  },
+  {
+    name: "a directory from before a delete does not bring back what was deleted and forgotten",
+    catches: ["copied-directory-keeps-the-forgotten"],
+    play: async () => {
+      const stage = await Stage.open({ options: SOON });
+      const { cluster, a, b, key } = stage;
+      await cluster.run(stage.put(b, key, "value", { w: 3 }));
+      const older = a.disk.copy();
+      await deleteAndForget(stage);
+      // Peers have heard by now how far the directory had come.
+      await stage.advance(10_000);
+      a.kill();
+      a.disk = older;
+      await cluster.run(a.start());
+      await cluster.connected();
+      await stage.until(() => a.isInSync, "It is copied from the others.");
+      await expectGone(stage);
+      return stage.end();
+    },
+  },
+  {
+    name: "a replica that was copied itself still tells an older directory what was forgotten",
+    catches: ["copied-directory-without-floor"],
+    play: async () => {
+      const stage = await Stage.open({ options: SOON });
+      const { cluster, a, b, c, key } = stage;
+      await cluster.run(stage.put(b, key, "value", { w: 3 }));
+      const older = a.disk.copy();
+      await deleteAndForget(stage);
+      // Peers have heard by now how far the directory had come.
+      await stage.advance(10_000);
+      for (const [node, disk] of [
+        [b, new MemoryDisk()],
+        [c, new MemoryDisk()],
+        [a, older],
+      ] as const) {
+        node.kill();
+        node.disk = disk;
+        await cluster.run(node.start());
+        await stage.until(() => !node.isInSync, "It is found out.");
+        await stage.until(() => node.isInSync, "It is copied from the others.");
+      }
+      await expectGone(stage);
+      return stage.end();
+    },
+  },
+  {
+    name: "a delete that was not synced is on the disk before the others forget it",
+    catches: ["floor-before-the-disk"],
+    play: async () => {
+      const stage = await Stage.open({ options: SOON });
+      const { cluster, a, b, c, key } = stage;
+      await cluster.run(stage.put(b, key, "value", { w: 3 }));
+      await cluster.run(stage.delete(c, key, { w: 3, durability: "async" }));
+      const deletedAt = a.clock.wallMs();
+      a.disk.rotateLog();
+      const floor = (): number => 1_000 * (a.telemetry.gauge("floor") ?? 0);
+      await stage.until(() => floor() >= deletedAt, "A vouches for all that came before.");
+      a.losePower();
+      await cluster.run(a.start());
+      await cluster.connected();
+      await stage.advance(5_000);
+      await expectGone(stage);
+      return stage.end();
+    },
+  },
+];

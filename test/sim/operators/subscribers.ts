@@ -1,0 +1,270 @@
+import type { RequestedChange } from "../../../src/checker/config-history.ts";
+import { Evidence } from "../../../src/checker/evidence.ts";
+import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
+import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
+import { hasCode, KvError } from "../../../src/core/errors.ts";
+import { parseKey } from "../../../src/core/ids.ts";
+import type { Change, ChangesResult, ReadResult } from "../../../src/ports/operations.ts";
+import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { whenThereIsRoom } from "../recovery/few-places.ts";
+import { HEAL_MS_MAX } from "../recovery/heal.ts";
+import { isStrong, keysOf } from "../scenario/scenario.ts";
+import type { World } from "../world/world.ts";
+
+const LIMITS = [1, 3, 1_000] as const;
+/** Longest time between two questions, by follower: one keeps up, the other is away for long. */
+const PAUSES_MS_MAX = [2_000, 15_000] as const;
+const WAIT_MS_MAX = 300;
+/** A follower asks another node when one says nothing. */
+const ANSWER_MS_MAX = 3_000;
+/** By then the replicas of every value that has expired have said so. */
+const EXPIRED_MS_MAX = 10_000;
+const LOOK_EVERY_MS = 1_000;
+const PAGES_MAX = 2_000;
+const ON = { kind: "put", name: DEFAULT_BUCKET, given: { changes: "on" }, expect: "any" } as const;
+
+/** Somebody who keeps a copy of the bucket by what is told to have changed, through any node. */
+class Follower {
+  /** What the keys hold; those that hold nothing are left out. */
+  readonly copy = new Map<string, string>();
+  /** What was told out of order. */
+  readonly reversals: string[] = [];
+  readonly #timestamps = new Map<string, number>();
+  #cursor: string | undefined;
+  readonly #world: World;
+  readonly #rng: SeededRng;
+  readonly #pauseMsMax: number;
+
+  constructor(world: World, rng: SeededRng, pauseMsMax: number) {
+    this.#world = world;
+    this.#rng = rng;
+    this.#pauseMsMax = pauseMsMax;
+  }
+
+  /** Between two questions. */
+  pause(): Promise<void> {
+    // Not `**`, whose last digit differs between versions of Node.js: a seed is the same run on all of them.
+    const share = this.#rng.fraction();
+    return this.#world.pause(this.#pauseMsMax * (share * share * share));
+  }
+
+  /** Asks one of the nodes once. @returns whether it was told that nothing else has changed */
+  async ask(): Promise<boolean> {
+    const { machines, sometimes } = this.#world;
+    const ready = machines.filter((it) => it.isServing);
+    const operations = ready[this.#rng.below(Math.max(1, ready.length))]?.operations;
+    if (operations === undefined) return false;
+    const since = this.#cursor;
+    const asked = operations.changes({
+      bucket: DEFAULT_BUCKET,
+      prefix: new Uint8Array(),
+      since,
+      limit: LIMITS[this.#rng.below(LIMITS.length)] ?? 1,
+      waitMs: Math.floor(WAIT_MS_MAX * this.#rng.fraction()),
+      timeoutMs: undefined,
+      withValues: false,
+    });
+    const late = this.#world.pause(ANSWER_MS_MAX).then(() => undefined);
+    try {
+      const result = await Promise.race([asked, late]);
+      if (result === undefined) return false;
+      this.#take(result);
+      return result.isCurrent;
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      sometimes.note(`changes: ${error.code}`);
+      if (hasCode(error, "cursor-too-old")) this.#beginAnew();
+      return false;
+    }
+  }
+
+  #beginAnew(): void {
+    this.copy.clear();
+    this.#cursor = undefined;
+  }
+
+  /** In an lww bucket stamps tell which version is newer. One that is gone for good has none. */
+  #checkOrder(key: string, { version }: Change): void {
+    if (version === undefined || this.#world.scenario.siblings !== undefined) return;
+    if (isStrong(this.#world.scenario)) return;
+    const before = this.#timestamps.get(key) ?? 0;
+    if (version.stamp < before) this.reversals.push(`${key}: ${before} before ${version.stamp}`);
+    this.#timestamps.set(key, version.stamp);
+  }
+
+  #take({ changes, cursor }: ChangesResult): void {
+    for (const change of changes) {
+      this.#world.sometimes.note("a follower was told a change");
+      const key = utf8Text(change.key) ?? "";
+      const held = heldBy(change);
+      this.#checkOrder(key, change);
+      if (held === undefined) this.copy.delete(key);
+      else this.copy.set(key, held);
+    }
+    this.#cursor = cursor;
+  }
+}
+
+/** What a reader finds, and what a follower was told last; undefined: nothing. */
+interface Difference {
+  readonly key: string;
+  readonly held: string | undefined;
+  readonly told: string | undefined;
+}
+
+/** Follows the bucket in use while everything goes wrong, and compares in the end. */
+export class Followers {
+  readonly #world: World;
+  readonly #rng: SeededRng;
+  readonly #followers: readonly Follower[];
+  readonly #evidence = new Evidence("followers");
+  /** The change that turned the log on. */
+  readonly asked: RequestedChange[] = [];
+  #over = false;
+  #isOn = false;
+  #working: Promise<unknown> = Promise.resolve();
+
+  constructor(world: World) {
+    this.#world = world;
+    this.#rng = world.rng.fork("followers");
+    const pauses = world.scenario.follows === true ? PAUSES_MS_MAX : [];
+    this.#followers = pauses.map(
+      (pauseMsMax, at) => new Follower(world, this.#rng.fork(`follower ${at}`), pauseMsMax),
+    );
+    if (pauses.length === 0) return;
+    const work = async (): Promise<void> => {
+      this.#isOn = await this.#turnOn();
+      await Promise.all(this.#followers.map((follower) => this.#follow(follower)));
+    };
+    this.#working = work().catch((error: unknown) => void world.bugs.push(error));
+  }
+
+  /** To be called when clients have ended, and replicas are alike. */
+  async end(): Promise<void> {
+    this.#over = true;
+    if (this.#followers.length === 0) return;
+    const { liveness, time } = this.#world;
+    await time.settled(this.#working, { withinMs: HEAL_MS_MAX });
+    if (!this.#isOn) return;
+    await time.advance(await this.#expiresInMs());
+    const until = time.now() + EXPIRED_MS_MAX;
+    for (const follower of this.#followers) {
+      liveness.examine();
+      let hasEnded = await this.#hearOut(follower);
+      while (hasEnded && time.now() < until && (await this.#differing(follower)).length > 0) {
+        await time.advance(LOOK_EVERY_MS);
+        hasEnded = await this.#hearOut(follower);
+      }
+      if (hasEnded) await this.#compare(follower);
+      else liveness.violation("", [], () => "A follower does not hear the end of the changes.");
+    }
+  }
+
+  /** @returns false if there was no end to what it was told */
+  async #hearOut(follower: Follower): Promise<boolean> {
+    const { time } = this.#world;
+    for (let pages = 1; pages < PAGES_MAX; pages += 1) {
+      if (await time.settled(follower.ask(), { withinMs: HEAL_MS_MAX })) return true;
+      await time.advance(10);
+    }
+    return false;
+  }
+
+  finding(): ReturnType<Evidence["finding"]> {
+    return this.#evidence.finding();
+  }
+
+  /** @returns false if the cluster was not final at any release before the run ended: until then nobody follows */
+  async #turnOn(): Promise<boolean> {
+    while (!this.#over) {
+      const node = this.#world.machines.find((it) => it.isServing)?.node;
+      const asked = { change: ON, call: this.#world.time.now() };
+      const at = this.asked.push({ ...asked, outcome: "unknown", document: undefined }) - 1;
+      const answer = node?.change(ON).catch(() => undefined);
+      const document = await Promise.race([
+        answer ?? Promise.resolve(undefined),
+        this.#world.pause(ANSWER_MS_MAX).then(() => undefined),
+      ]);
+      if (document === undefined) await this.#world.pause(100);
+      else {
+        this.asked[at] = { ...asked, outcome: "ok", document };
+        return true;
+      }
+    }
+    return false;
+  }
+
+  async #follow(follower: Follower): Promise<void> {
+    while (!this.#over) {
+      await follower.ask();
+      await follower.pause();
+    }
+  }
+
+  /**
+   * Until all values have expired by every clock. Before that a follower may have heard of an expiry from a node whose
+   * clock is ahead, while a reader still finds the value at another one.
+   */
+  async #expiresInMs(): Promise<number> {
+    const { machines, scenario, time } = this.#world;
+    let latest = 0;
+    for (const key of keysOf(scenario)) {
+      const { version, siblings } = await this.#read(key);
+      for (const { expiresAt = 0 } of version === undefined ? siblings : [version, ...siblings]) {
+        latest = Math.max(latest, expiresAt);
+      }
+    }
+    const slowest = Math.min(...machines.map((machine) => machine.wallOffsetMs));
+    return Math.max(0, latest - time.wallMs() - slowest);
+  }
+
+  #read(key: string): Promise<ReadResult> {
+    const { now, time } = this.#world;
+    const operations = now.members.find((it) => it.isServing)?.operations;
+    if (operations === undefined) throw new Error("a healed machine takes requests");
+    const asked = { bucket: DEFAULT_BUCKET, key: parseKey(utf8(key)) };
+    const read = whenThereIsRoom(this.#world, () =>
+      operations.read({ ...asked, r: undefined, timeoutMs: undefined }),
+    );
+    return time.settled(read, { withinMs: HEAL_MS_MAX });
+  }
+
+  /** What a follower was told last has to be what a reader finds. */
+  async #compare(follower: Follower): Promise<void> {
+    for (const reversal of follower.reversals) {
+      this.#evidence.violation(reversal, [], () => "A follower was told an older version later.");
+    }
+    this.#evidence.examine(keysOf(this.#world.scenario).length);
+    for (const { held = "nothing", key, told = "nothing" } of await this.#differing(follower)) {
+      this.#evidence.violation(
+        key,
+        [],
+        () => `A follower has ${told}, but the bucket has ${held}.`,
+      );
+    }
+  }
+
+  /** The keys of which the follower was told something else than a reader finds. */
+  async #differing({ copy }: Follower): Promise<readonly Difference[]> {
+    const differing: Difference[] = [];
+    for (const key of keysOf(this.#world.scenario)) {
+      const held = heldBy(await this.#read(key));
+      const told = copy.get(key);
+      if (held !== told) differing.push({ key, held, told });
+    }
+    return differing;
+  }
+}
+
+/** Names the versions that a reader is shown; undefined: there is no value. */
+function heldBy({
+  version,
+  expired,
+  siblings,
+}: Pick<Change & ReadResult, "version" | "expired" | "siblings">): string | undefined {
+  const shown = siblings.length > 0 ? siblings : [version];
+  const names = shown.flatMap((one) =>
+    one?.content === undefined || expired ? [] : [`${one.writeId}@${one.stamp}`],
+  );
+  return names.length === 0 ? undefined : names.toSorted().join(" ");
+}

@@ -1,0 +1,11 @@
+import { expect, test } from "vitest";
+import { belowFloors } from "./gc-watermarks.ts";
+
+test("floors grow with the seeds, and judge no campaign of fewer than 200", () => {
+  const none = new Map<string, number>();
+  expect(belowFloors(none, 199)).toEqual([]);
+  const kills = belowFloors(none, 2_000).find(({ state }) => state === "fault kill");
+  expect(kills).toEqual({ state: "fault kill", count: 0, floor: 2_000 });
+  const enough = new Map([["fault kill", 2_000]]);
+  expect(belowFloors(enough, 2_000).map(({ state }) => state)).not.toContain("fault kill");
+});

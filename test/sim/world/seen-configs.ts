@@ -1,0 +1,74 @@
+import type {
+  RequestedChange,
+  ConfigHistory,
+  SeenConfig,
+} from "../../../src/checker/config-history.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+import { clusterConfigText } from "../../../src/core/layout/config-json.ts";
+import type { SupervisedMachine } from "./supervised-machine.ts";
+
+const FIRST_VERSION = 1;
+
+export type Watched = Pick<SupervisedMachine, "id" | "disk" | "document" | "isServing">;
+
+interface Sighting {
+  readonly seen: SeenConfig;
+  readonly machine: Watched;
+  readonly disk: Watched["disk"];
+}
+
+/** Every document that a node has gone by. */
+export class SeenConfigs {
+  readonly #all: Sighting[] = [];
+  readonly #last = new Map<Watched, SeenConfig>();
+
+  /**
+   * Called after each event, since none changes the document of a node twice. The first version does not count: each node
+   * makes it of its own peer list, also one that is no member yet.
+   */
+  look(machines: readonly Watched[], at: number): void {
+    for (const machine of machines) {
+      const { document } = machine;
+      if (document === undefined || document.version === FIRST_VERSION) continue;
+      if (this.#last.get(machine)?.document === document || !machine.isServing) continue;
+      const seen = { node: machine.id, at, document };
+      this.#last.set(machine, seen);
+      this.#all.push({ seen, machine, disk: machine.disk });
+    }
+  }
+
+  /** @param members who has to go by the newest document now */
+  history(members: readonly Watched[], asked: readonly RequestedChange[]): ConfigHistory {
+    const last = members.map((machine) => this.#last.get(machine)).filter((it) => it !== undefined);
+    const lost = this.#lostHalfway();
+    const seen = this.#all.filter((it) => !lost.has(it)).map((it) => it.seen);
+    return { seen, asked, last };
+  }
+
+  /**
+   * Before a majority decides, members store a document one after the other, and it is acknowledged when all have. If
+   * the disks that hold it are lost before that, nobody knows of it, and its version is used again.
+   */
+  #lostHalfway(): ReadonlySet<Sighting> {
+    const byText = new Map<string, Sighting[]>();
+    for (const sighting of this.#all) {
+      const { document } = sighting.seen;
+      if (isVoted(document)) continue;
+      const text = clusterConfigText(document);
+      byText.set(text, [...(byText.get(text) ?? []), sighting]);
+    }
+    return new Set([...byText.values()].filter(isLostHalfway).flat());
+  }
+}
+
+function isVoted({ version, votedSince, voters }: ClusterConfig): boolean {
+  return voters !== undefined && version !== votedSince;
+}
+
+function isLostHalfway(sightings: readonly Sighting[]): boolean {
+  const nodes = new Set(sightings.map(({ seen }) => seen.node));
+  return sightings.every(
+    ({ seen, machine, disk }) =>
+      machine.disk !== disk && seen.document.layout.fullMembers.some(({ id }) => !nodes.has(id)),
+  );
+}

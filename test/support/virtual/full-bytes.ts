@@ -1,0 +1,16 @@
+import { EMPTY_BYTES } from "../../../src/core/encoding/bytes.ts";
+import type { RecordKey } from "../../../src/core/record-key.ts";
+import { valueKey } from "../../../src/core/value-key.ts";
+import { decodeMetadataRecord } from "../../../src/core/version/metadata-record.ts";
+
+/** The record that a disk holds for the key, whether it stands apart or not. No bytes: its value is lost. */
+export function fullBytes(
+  disk: { get(key: Uint8Array): Uint8Array | undefined },
+  address: RecordKey,
+): Uint8Array | undefined {
+  const bytes = disk.get(address);
+  const outlined = bytes && decodeMetadataRecord(address, bytes);
+  if (outlined?.kind !== "outlined" || outlined.hasValues) return bytes;
+  const value = disk.get(valueKey(address));
+  return value !== undefined && outlined.isOf(value) ? value : EMPTY_BYTES;
+}

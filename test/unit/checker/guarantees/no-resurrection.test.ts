@@ -1,0 +1,115 @@
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import type { History, Operation, Verdict } from "../../../../src/checker/history.ts";
+import { noResurrection } from "../../../../src/checker/guarantees/no-resurrection.ts";
+import { forAll } from "../../core/support/for-all.ts";
+import { isBefore } from "../support/brute-force.ts";
+import { get, history, holding, put, remove } from "../support/operations.ts";
+import {
+  anyHistory,
+  atomicHistory,
+  withOneReadChanged,
+  withoutStamps,
+} from "../support/register-histories.ts";
+
+const TINY = { operationsMax: 7, keys: 1 };
+
+const verdictOf = (...operations: readonly Operation[]): Verdict =>
+  noResurrection(history(operations)).verdict;
+
+/** A version was removed, a get did not see it any more, and one after both does. */
+function returns({ operations }: History): boolean {
+  const gets = operations.filter((it) => it.kind === "get" && it.outcome === "ok");
+  const writes = operations.filter((it) => it.kind !== "get" && it.outcome !== "not-applied");
+  const of = (version: string | undefined): readonly Operation[] =>
+    version === undefined ? [] : writes.filter((it) => it.version === version);
+  return gets.some((back) =>
+    of(back.version).some((old) =>
+      gets.some((gone) => {
+        const wasThere = [old, ...gets.filter((it) => it.version === old.version)];
+        const isGone =
+          gone.version === undefined
+            ? wasThere.some((it) => isBefore(it, gone))
+            : of(gone.version).some((newer) => isBefore(old, newer));
+        const removed = writes.some((it) => isBefore(old, it) && isBefore(it, back));
+        return isGone && removed && isBefore(gone, back);
+      }),
+    ),
+  );
+}
+
+test("a correct register brings nothing back, with stamps and without", () => {
+  forAll([atomicHistory({ operationsMax: 60, keys: 2 })], (seen) => {
+    expect(noResurrection(seen).verdict).toBe("true");
+    expect(noResurrection(withoutStamps(seen)).verdict).toBe("true");
+  });
+});
+
+test("without stamps, at most 7 operations, it says what the definition spelt out says", () => {
+  const said = new Map<boolean, number>();
+  forAll(
+    [fc.oneof(anyHistory(TINY), withOneReadChanged(TINY))],
+    (seen) => {
+      const broken = returns(seen);
+      said.set(broken, (said.get(broken) ?? 0) + 1);
+      const { verdict } = noResurrection(withoutStamps({ ...seen, replicas: [] }));
+      expect(verdict).toBe(broken ? "false" : "true");
+    },
+    4_000,
+  );
+  expect(Math.min(said.get(true) ?? 0, said.get(false) ?? 0)).toBeGreaterThan(0);
+});
+
+describe("a value that was removed, N=3 R=W=2", () => {
+  const deleted = [put("a", 0, 1), remove("b", 2, 3)];
+
+  test("returns after a get did not see it", () => {
+    expect(verdictOf(...deleted, get("b", 4, 5), get("a", 6, 7))).toBe("false");
+    expect(verdictOf(...deleted, get(undefined, 4, 5), get("a", 6, 7))).toBe("false");
+  });
+
+  test("was never seen gone: a stale read, which is for `regular`", () => {
+    expect(verdictOf(...deleted, get("a", 4, 5))).toBe("true");
+    expect(verdictOf(...deleted, get("a", 4, 5), get("b", 6, 7))).toBe("true");
+  });
+
+  test("returns to a get of R=1, which need not have met the delete of W=2", () => {
+    expect(verdictOf(...deleted, get("b", 4, 5), get("a", 6, 7, { r: 1 }))).toBe("true");
+  });
+
+  test("is removed in doubt: the delete was never acknowledged", () => {
+    expect(verdictOf(put("a", 0, 1), remove("b", 2), get("b", 3, 4), get("a", 5, 6))).toBe("true");
+  });
+
+  test("is told newer by stamps alone", () => {
+    const concurrent = [put("a", 0, 3, { stamp: 1 }), remove("b", 0, 3, { stamp: 2 })];
+    const seen = [get("b", 4, 5, { stamp: 2 }), get("a", 6, 7, { stamp: 1 })];
+    expect(verdictOf(...concurrent, ...seen)).toBe("false");
+  });
+
+  test("is on one replica in the end: the one that missed the delete", () => {
+    const left = holding(["b", 2], ["b", 2], ["a", 1]);
+    const { verdict, violations } = noResurrection(history([...deleted, get("b", 4, 5)], left));
+    expect(verdict).toBe("false");
+    expect(violations[0]?.sentence).toBe(
+      'Replica n3 holds "a" in the end: delete of "b" by client 0 [2, 3] was acknowledged over it, and get ' +
+        'of "b" by client 0 [4, 5] did not see it any more.',
+    );
+    expect(noResurrection(history(deleted, left)).verdict).toBe("true");
+  });
+});
+
+test("1,000 gets of one stale version are looked at once each, not once for every other", () => {
+  const gets = Array.from({ length: 1_000 }, (_, i) => get("a", 2 * i + 4, 2 * i + 5));
+  const { operations } = history([put("a", 0, 1), put("b", 2, 3), ...gets]);
+  let looked = 0;
+  const counted = operations.map((it) => ({
+    ...it,
+    get end() {
+      looked += 1;
+      return it.end;
+    },
+  }));
+  expect(noResurrection(history(counted)).verdict).toBe("true");
+  expect(looked / operations.length).toBeLessThan(100);
+});

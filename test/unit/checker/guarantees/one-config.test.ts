@@ -1,0 +1,88 @@
+import { describe, expect, test } from "vitest";
+import { checkAll } from "../../../../src/checker/check-all.ts";
+import type {
+  RequestedChange,
+  ConfigHistory,
+  SeenConfig,
+} from "../../../../src/checker/config-history.ts";
+import { oneConfig } from "../../../../src/checker/guarantees/one-config.ts";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import type { BucketChange } from "../../../../src/core/layout/bucket-change.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
+
+const FIRST = clusterConfigOf(["a", "b", "c"].map(parseNodeId));
+
+function put(given: Partial<BucketProperties>): BucketChange {
+  return { kind: "put", name: DEFAULT_BUCKET, given, expect: "present" };
+}
+
+function seen(node: string, at: number, document: ClusterConfig): SeenConfig {
+  return { node, at, document };
+}
+
+function acked(call: number, change: BucketChange, document: ClusterConfig): RequestedChange {
+  return { change, call, outcome: "ok", document };
+}
+
+function verdict(documents: Partial<ConfigHistory>): string {
+  const history = { seen: [], asked: [], last: [], ...documents };
+  const [finding] = checkAll({ operations: [], replicas: [], documents: history }, [oneConfig]);
+  return finding?.verdict ?? "none";
+}
+
+describe("one-document", () => {
+  const [raised, lasting] = [put({ r: 3 }), put({ ttlSeconds: 7 })];
+  const second = changedConfig(FIRST, raised);
+  const third = changedConfig(second, lasting);
+
+  test("a change after the other, which all members have in the end", () => {
+    const asked = [acked(10, raised, second), acked(30, lasting, third)];
+    const all = [seen("a", 0, FIRST), seen("a", 11, second), seen("b", 12, second)];
+    const last = ["a", "b"].map((node) => seen(node, 31, third));
+    expect(verdict({ seen: [...all, ...last], asked, last })).toBe("true");
+    // B has missed the last one.
+    expect(verdict({ seen: all, asked, last: [seen("a", 31, third), seen("b", 12, second)] })).toBe(
+      "false",
+    );
+    // Nobody has it, although it was acknowledged.
+    expect(verdict({ seen: all, asked, last: [seen("a", 12, second)] })).toBe("false");
+  });
+
+  test("two documents of one version", () => {
+    const other = changedConfig(FIRST, lasting);
+    const asked = [raised, lasting].map((change): RequestedChange => ({
+      change,
+      call: 1,
+      outcome: "unknown",
+      document: undefined,
+    }));
+    expect(verdict({ seen: [seen("a", 2, second), seen("b", 9, second)], asked })).toBe("true");
+    expect(verdict({ seen: [seen("a", 2, second), seen("b", 9, other)], asked })).toBe("false");
+    expect(verdict({ seen: [seen("a", 2, second)], asked: [acked(1, lasting, other)] })).toBe(
+      "false",
+    );
+  });
+
+  test("an answer without the change that it acknowledges", () => {
+    expect(verdict({ asked: [acked(1, raised, FIRST)] })).toBe("false");
+  });
+
+  test("a version that is made of an older one undoes the change between them", () => {
+    const made = { ...changedConfig(FIRST, lasting), version: 3 };
+    const all = [seen("a", 0, FIRST), seen("a", 11, second), seen("a", 31, made)];
+    const asked = [acked(10, raised, second), acked(30, lasting, made)];
+    expect(verdict({ seen: all, asked })).toBe("false");
+    // Somebody may have asked for R=2 again.
+    const back: RequestedChange = { ...acked(20, put({ r: 2 }), FIRST), document: undefined };
+    const both = { ...changedConfig(second, put({ r: 2 })), version: 3 };
+    const steps = [seen("a", 11, second), seen("a", 31, both)];
+    const inDoubt = { ...back, outcome: "unknown" } as const;
+    expect(verdict({ seen: steps, asked: [inDoubt] })).toBe("true");
+    expect(verdict({ seen: steps, asked: [{ ...inDoubt, outcome: "not-applied" }] })).toBe("false");
+    expect(verdict({ seen: steps, asked: [{ ...inDoubt, call: 32 }] })).toBe("false");
+  });
+});

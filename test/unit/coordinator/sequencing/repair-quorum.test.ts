@@ -1,0 +1,82 @@
+import { describe, expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { parseKey, parseWriteId } from "../../../../src/core/ids.ts";
+import { decodeSequencerResponse } from "../../../../src/core/messages/response.ts";
+import type {
+  SequencerResponse,
+  SequencerRequest,
+} from "../../../../src/core/messages/sequencer.ts";
+import { recordKey } from "../../../../src/core/record-key.ts";
+import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
+import { requestPeer } from "../../../../src/node/request-peer.ts";
+import type { PeerRequestModules } from "../../../../src/node/request-peer.ts";
+import { Node } from "../../../../src/node/node.ts";
+import type { Program } from "../../../../src/simulation/machine.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+
+const KEY = recordKey(DEFAULT_BUCKET, parseKey(utf8("k")));
+const TIMEOUT_MS = 1_000;
+
+function repairAt(w: number): SequencerRequest {
+  const about = { content: undefined, ttlSeconds: undefined };
+  return {
+    intent: "repair",
+    key: KEY,
+    identity: writeIdentity({ writeId: parseWriteId("repair"), ...about }),
+    ...about,
+    durability: "sync",
+    w,
+    context: undefined,
+    condition: undefined,
+  };
+}
+
+/** Three replicas of a register. `repair` asks n1 in the name of n3, which counts by another N. */
+async function threeReplicas() {
+  const opened: Omit<PeerRequestModules, "document">[] = [];
+  const tapped: Program = {
+    open: (options, equipment) => {
+      opened.push(equipment);
+      return Node.open(options, equipment);
+    },
+  };
+  const cluster = await VirtualCluster.open({
+    bucket: { mode: "strong" },
+    programs: { 3: tapped },
+  });
+  await cluster.final();
+  const n1 = cluster.node(1);
+  await cluster.run(n1.put("k", "v"));
+  const [n3] = opened;
+  if (n3 === undefined) throw new Error("n3 has not started");
+  const { clock, transport } = n3;
+  const repair = async (w: number): Promise<SequencerResponse> => {
+    const request = { kind: "mint", mint: repairAt(w) } as const;
+    const answer = await cluster.run(
+      requestPeer(
+        { peer: n1.id, request, deadline: clock.now() + TIMEOUT_MS },
+        (payload) => decodeSequencerResponse(payload, KEY),
+        { clock, transport, document: () => n1.document },
+      ),
+    );
+    if (answer.kind !== "ok") throw new Error(`n1 did not answer: ${answer.reason}`);
+    return answer.value;
+  };
+  return { cluster, repair };
+}
+
+describe("the repair of a register, asked for by a node whose document has another N", () => {
+  test("needs no more replicas than there are", async () => {
+    const { repair } = await threeReplicas();
+    expect(await repair(5)).toMatchObject({ kind: "unmet", acked: 3 });
+  });
+
+  test("still needs a majority", async () => {
+    const { cluster, repair } = await threeReplicas();
+    for (const { disk } of [cluster.node(2), cluster.node(3)]) {
+      disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());
+    }
+    expect(await repair(1)).toMatchObject({ kind: "failed", error: { data: { needed: 2 } } });
+  });
+});

@@ -1,0 +1,34 @@
+import { expect, test } from "vitest";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
+import { members } from "../support/arbitraries.ts";
+
+test("the first document has version 1, epoch 1 and the bucket default alone", () => {
+  const { version, layout, buckets } = firstClusterConfig(members(3));
+  expect(version).toBe(1);
+  expect(layout.epoch.number).toBe(1);
+  expect([...buckets.keys()]).toEqual(["default"]);
+});
+
+test("every node derives the same first document from its copy of the peer list", () => {
+  const [one, other] = [members(5), members(5).toReversed()].map(firstClusterConfig);
+  expect(other?.layout.epoch).toEqual(one?.layout.epoch);
+  expect(other?.buckets).toEqual(one?.buckets);
+});
+
+test("no bucket asks for more replicas than there are members (1 to 5 of them)", () => {
+  for (let count = 1; count <= 5; count++) {
+    const { layout, buckets } = firstClusterConfig(members(count));
+    for (const { n, r, w } of buckets.values()) {
+      expect(layout.preferenceList(0, n)).toHaveLength(n);
+      expect(Math.max(r, w)).toBeLessThanOrEqual(n);
+    }
+  }
+});
+
+test("a document without the bucket default is none: it would take that bucket from everybody", () => {
+  const { layout, ...first } = firstClusterConfig(members(3));
+  const json = clusterConfigJson({ layout, ...first });
+  expect(parseClusterConfig(json, layout)).toEqual({ layout, ...first });
+  expect(parseClusterConfig({ ...json, version: 9, buckets: {} }, layout)).toBeUndefined();
+});

@@ -1,0 +1,58 @@
+import { describe, expect, test } from "vitest";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  changedConfig,
+  changeJson,
+  parseChange,
+} from "../../../../src/core/layout/config-change.ts";
+import type { FinaliseChange } from "../../../../src/core/layout/finalisation.ts";
+import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
+import { members } from "../support/arbitraries.ts";
+
+const FIRST = firstClusterConfig(members(3));
+const FINALISE: FinaliseChange = {
+  kind: "finalise",
+  release: FINAL_RELEASE,
+  identity: "0123456789abcdef",
+};
+
+describe("a cluster document", () => {
+  test("reads as release 0.1.0 writes it until the cluster is final", () => {
+    const put = { mode: "lww", n: 3, r: 2, w: 2 };
+    const text = JSON.stringify(clusterConfigJson(FIRST));
+    expect(text).toMatch(/^\{"version":1,"buckets":\{"default":\{.*\}\},"removed":\[\]\}$/);
+    expect(JSON.parse(text)).toMatchObject({ buckets: { default: put } });
+  });
+
+  test("becomes final once, and keeps its identity whoever asks again", () => {
+    const final = changedConfig(FIRST, FINALISE);
+    expect(final.version).toBe(2);
+    expect(parseClusterConfig(clusterConfigJson(final), FIRST.layout)).toEqual(final);
+    expect(changedConfig(final, { ...FINALISE, identity: "f".repeat(16) })).toBe(final);
+    const later = { ...FINALISE, release: "9.0.0", identity: "f".repeat(16) };
+    expect(changedConfig(final, later).finality).toEqual({
+      release: "9.0.0",
+      identity: FINALISE.identity,
+    });
+    const removal = { kind: "remove-member", id: parseNodeId("n3") } as const;
+    const wide = changedConfig(firstClusterConfig(members(4)), FINALISE);
+    expect(changedConfig(wide, removal).finality).toEqual(wide.finality);
+  });
+
+  test("of a later release is refused in plain words, and nonsense is none", () => {
+    const json = clusterConfigJson(changedConfig(FIRST, FINALISE));
+    const later = { ...json, finality: { ...FINALISE, release: "9.1.0" } };
+    expect(() => parseClusterConfig(later, FIRST.layout)).toThrow(
+      `the cluster's upgrade to 9.1.0 is final, and this is ${FINAL_RELEASE}`,
+    );
+    for (const finality of [null, {}, { ...FINALISE, identity: "X" }, { ...FINALISE, release: 2 }])
+      expect(parseClusterConfig({ ...json, finality }, FIRST.layout)).toBeUndefined();
+  });
+});
+
+test("the change that makes a cluster final travels between members", () => {
+  expect(parseChange(changeJson(FINALISE))).toEqual(FINALISE);
+  expect(parseChange({ kind: "finalise", release: FINAL_RELEASE })).toBeUndefined();
+});

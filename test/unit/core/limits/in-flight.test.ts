@@ -1,0 +1,48 @@
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { InFlight } from "../../../../src/core/limits/in-flight.ts";
+import { forAll } from "../support/for-all.ts";
+
+/** undefined: something new begins; else the so manieth number that was ever handed out ends. */
+const step = fc.option(fc.nat(400), { nil: undefined, freq: 2 });
+
+describe("InFlight", () => {
+  test("holds what a Map would, each under a number of its own", () => {
+    forAll(
+      [fc.array(step, { maxLength: 600, size: "max" })],
+      (steps) => {
+        const inFlight = new InFlight<string>();
+        const oracle = new Map<number, string>();
+        const numbers: number[] = [];
+        const took: unknown[] = [];
+        const expected: unknown[] = [];
+        for (const [at, ends] of steps.entries()) {
+          if (ends === undefined) {
+            const number = inFlight.add(`v${at}`);
+            numbers.push(number);
+            oracle.set(number, `v${at}`);
+          } else {
+            const number = numbers[ends] ?? ends;
+            took.push(inFlight.take(number), inFlight.size);
+            expected.push(oracle.get(number), oracle.size - Number(oracle.delete(number)));
+          }
+        }
+        expect(new Set(numbers).size).toBe(numbers.length);
+        expect(took).toEqual(expected);
+        const sorted = inFlight.entries().toSorted(([a], [b]) => a - b);
+        expect(sorted).toEqual([...oracle].toSorted(([a], [b]) => a - b));
+      },
+      100,
+    );
+  });
+
+  test("one that stays keeps its number while a million others come and go", () => {
+    const inFlight = new InFlight<string>();
+    const stays = inFlight.add("stays");
+    for (let i = 0; i < 1_000_000; i++) {
+      const number = inFlight.add("goes");
+      if (number === stays || inFlight.take(number) !== "goes") throw new Error(`${i}: ${number}`);
+    }
+    expect(inFlight.entries()).toEqual([[stays, "stays"]]);
+  });
+});

@@ -1,0 +1,85 @@
+import { describe, expect, test } from "vitest";
+import type { Introduction } from "../../../../src/core/releases/features.ts";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import { partsOfRefusal, refusalOfPeer } from "../../../../src/core/membership/peer-rejection.ts";
+
+const SELF = parseNodeId("n1");
+const PEER = parseNodeId("n2");
+const OWN = "aaaaaaaaaaaaaaaa";
+const FOREIGN = "bbbbbbbbbbbbbbbb";
+
+function refusal(
+  release: string | undefined,
+  { final, identity }: { final?: string; identity?: string },
+) {
+  const finality = final === undefined ? undefined : { release: final, identity: OWN };
+  const said: Introduction | undefined =
+    release === undefined ? undefined : { release, features: [], since: 0, identity };
+  return refusalOfPeer({ id: SELF, finality }, { peer: PEER, said });
+}
+
+test.each([
+  ["no cluster that may go back refuses release 0.1.0", undefined, {}],
+  ["nor a member of whatever cluster", "0.2.0", { identity: FOREIGN }],
+  ["a final cluster keeps its members", "0.2.0", { final: "0.2.0", identity: OWN }],
+  ["and those that have not heard of it yet", "0.2.0", { final: "0.2.0" }],
+  ["and those of later releases", "0.10.0", { final: "0.2.0", identity: OWN }],
+  ["a patch release is no earlier one", "0.2.0", { final: "0.2.0" }],
+])("%s", (_name, release, cluster) => {
+  expect(refusal(release, cluster)).toBeUndefined();
+});
+
+test("a final cluster refuses earlier releases, and says what to do", () => {
+  expect(refusal(undefined, { final: "0.2.0" })).toBe(
+    "'n2' runs release 0.1.0, and this cluster's upgrade to 0.2.0 is final: start 'n2' with 0.2.0 or a later release",
+  );
+  expect(refusal("0.2.7", { final: "0.3.0", identity: OWN })).toMatch(/^'n2' runs release 0\.2\.7/);
+});
+
+describe("a peer of a final cluster, and a host whose cluster may go back", () => {
+  const [former, present, other] = ["1", "2", "3"].map((digit) => digit.repeat(16));
+  const met = { directoryId: present, remembered: [former, present] } as const;
+  const refusalBetween = (host: object, peer: object) =>
+    refusalOfPeer(
+      { id: SELF, finality: undefined, ...host },
+      { peer: PEER, said: { release: "0.2.0", features: [], since: 0, identity: OWN, ...peer } },
+    );
+
+  test.each([
+    ["they have met", met, met],
+    ["one of them has a new disk", { directoryId: other }, { ...met, remembered: [former] }],
+    ["one of them has a salvaged disk", { ...met, directoryId: other }, met],
+    ["the peer has come back with a disk from before", met, { ...met, directoryId: former }],
+    ["nothing is known", {}, {}],
+  ])("keep together while %s", (_name, host, peer) => {
+    expect(refusalBetween(host, peer)).toBeUndefined();
+    expect(refusalBetween({ ...peer, finality: { release: "0.2.0", identity: OWN } }, host)).toBe(
+      undefined,
+    );
+  });
+
+  test("are of two clusters if each remembers another directory of the other", () => {
+    const reason = refusalBetween(met, { directoryId: other, remembered: [former] });
+    expect(reason).toContain(`its identity is ${OWN}, that of 'n1' is still to come`);
+  });
+});
+
+test.each([
+  ["another cluster", { identity: FOREIGN }, "correct --peers, and give each"],
+  ["an earlier release", {}, "start 'n2' with 0.3.0"],
+])("either side's status has what is wrong and what to do: %s", (_name, said, advice) => {
+  const reason = refusal("0.2.0", { final: "0.3.0", ...said }) ?? "";
+  const parts = partsOfRefusal(reason);
+  expect(`${parts?.what}: ${parts?.advice}`).toBe(reason);
+  expect(parts?.advice.startsWith(advice)).toBe(true);
+  expect(partsOfRefusal(`refused: ${reason}`)).toEqual(parts);
+  expect(partsOfRefusal("refused: 'n2' is not a member")).toBeUndefined();
+});
+
+test("a final cluster refuses the members of another one, whatever they run", () => {
+  const reason = refusal("0.3.0", { final: "0.2.0", identity: FOREIGN });
+  expect(reason).toContain("'n2' belongs to another cluster of the same name");
+  for (const part of [OWN, FOREIGN, "--peers", "--cluster-id", "--secret"]) {
+    expect(reason).toContain(part);
+  }
+});

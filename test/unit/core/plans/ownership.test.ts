@@ -1,0 +1,86 @@
+import { expect, test } from "vitest";
+import {
+  defaultBucketProperties,
+  newBucket,
+} from "../../../../src/core/buckets/bucket-properties.ts";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { advanced, NO_PLAN, planned } from "../../../../src/core/layout/plan.ts";
+import type { PlanChange } from "../../../../src/core/layout/plan.ts";
+import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
+import { ownershipOf } from "../../../../src/core/plans/ownership.ts";
+import { requestedBy } from "../../../../src/core/plans/requested-changes.ts";
+
+const [logs, carts] = [parseBucketName("logs"), parseBucketName("carts")];
+const [n1, n2, n4, n5] = ["n1", "n2", "n4", "n5"].map(parseNodeId) as [never, never, never, never];
+const FIRST = firstClusterConfig(parsePeers("n1@a=h:1,n2@b=h:2,n3@b=h:3,n4@c=h:4"));
+const FOUR: ClusterConfig = {
+  ...FIRST,
+  buckets: new Map([
+    ...FIRST.buckets,
+    [logs, newBucket({ n: 1 }, 4)],
+    [carts, defaultBucketProperties(4)],
+  ]),
+  voters: new Map(FIRST.layout.members.map(({ id }) => [id, "0".repeat(16)])),
+};
+
+function planOf(change: Partial<PlanChange>): ClusterConfig {
+  return planned(FOUR, { ...NO_PLAN, ...change });
+}
+
+test("what a plan shows is what the members hold when it has ended (4 members: one joins, one leaves, N=1 to 2)", () => {
+  const plan = planOf({
+    join: parsePeers("n5@a=h:5"),
+    leave: [n4],
+    sizes: new Map([[logs, { n: 2 }]]),
+  });
+  const after = advanced(advanced(plan, { kind: "advance", epoch: 2 }), {
+    kind: "advance",
+    epoch: 3,
+  });
+  expect(after.layout.transfer).toBeUndefined();
+  const [before, during, ended] = [FOUR, plan, after].map(ownershipOf);
+  expect(during?.map(({ n, nextN, buckets }) => [n, nextN, buckets])).toEqual([
+    [1, 2, ["logs"]],
+    [3, 3, ["default", "carts"]],
+  ]);
+  for (const [at, { members, nextN }] of (during ?? []).entries()) {
+    const heldBy = (holdings: typeof ended, id: string): number =>
+      holdings?.[at]?.members.find((member) => member.id === id)?.now ?? 0;
+    for (const { id, next, now } of members) {
+      expect([id, now, next]).toEqual([id, heldBy(before, id), heldBy(ended, id)]);
+    }
+    expect(members.reduce((sum, { next }) => sum + next, 0)).toBe(nextN * PARTITION_COUNT);
+  }
+  const [, , , , joining] = during?.[1]?.members ?? [];
+  expect(joining).toMatchObject({ id: "n5", now: 0, toCopy: joining?.next });
+});
+
+test("where N falls, all replicas that stay compare what they have", () => {
+  const [, held] = ownershipOf(planOf({ sizes: new Map([[carts, { n: 2 }]]) }));
+  expect([held?.n, held?.nextN, held?.buckets]).toEqual([3, 2, ["carts"]]);
+  for (const { next, toCopy } of held?.members ?? []) expect(toCopy).toBe(next);
+});
+
+test("what is wanted is told in the terms of a plan, the dead apart from those that leave", () => {
+  expect(requestedBy(FOUR)).toBeUndefined();
+  const adjust = [{ id: n1, zone: null }];
+  const [joining] = parsePeers("n5@a=h:5");
+  const plan = planOf({
+    join: parsePeers("n5@a=h:5"),
+    leave: [n2],
+    dead: [n4],
+    adjust,
+    acceptsLoss: true,
+  });
+  expect(requestedBy(plan)).toMatchObject({
+    join: [joining],
+    leave: [n2],
+    dead: [n4],
+    adjust: [{ id: n1, zone: undefined }],
+    sizes: new Map(),
+  });
+  expect(requestedBy(plan)?.join.map(({ id }) => id)).toEqual([n5]);
+});

@@ -1,0 +1,85 @@
+import { describe, expect, test } from "vitest";
+import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { timestampOfMs } from "../../../../src/core/hlc.ts";
+import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
+import { recordKey } from "../../../../src/core/record-key.ts";
+import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
+import { ballotAfter, NO_BALLOT } from "../../../../src/core/version/strong/ballot.ts";
+import { metadataOf } from "../../../../src/core/version/record-metadata.ts";
+import {
+  decodeMetadataRecord,
+  metadataBytes,
+} from "../../../../src/core/version/metadata-record.ts";
+import { decodeRecord, digestOf } from "../../../../src/core/version/record.ts";
+import type { KvRecord } from "../../../../src/core/version/record.ts";
+import { Sibling } from "../../../../src/core/version/siblings/sibling.ts";
+import { encodeSiblings } from "../../../../src/core/version/siblings/siblings-record.ts";
+import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
+import { unconfirmedBytes } from "../../../../src/core/version/unconfirmed.ts";
+
+const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
+const RECENT = new Uint8Array(20).fill(7);
+const actor = parseActorId("00112233445566778899aabb");
+
+const version = (value: string) => ({
+  stamp: timestampOfMs(5),
+  actor,
+  writeId: parseWriteId("w"),
+  content: { value: utf8(value), contentType: "text/plain", contentEncoding: undefined },
+  expiresAt: 9,
+});
+const lww = (value: string) => encodeRecord(KEY, version(value), RECENT);
+
+const accepted = ballotAfter(NO_BALLOT);
+const recordsOf = (value: string): Readonly<Record<KvRecord["mode"], KvRecord>> => ({
+  lww: lww(value),
+  siblings: encodeSiblings(
+    KEY,
+    [{ actor, discarded: timestampOfMs(3), siblings: [Sibling.of(version(value))] }],
+    RECENT,
+  ),
+  strong: encodeStrong(KEY, { promised: ballotAfter(accepted), accepted, held: lww(value) }),
+});
+
+describe.each(["lww", "siblings", "strong"] as const)("the outline of a record (%s)", (mode) => {
+  const record = recordsOf("value".repeat(1_000))[mode];
+  const stored = metadataBytes(KEY, record);
+  const outlined = decodeMetadataRecord(KEY, stored);
+
+  test("says what the record would: its digest, size, stamp and recent writes", () => {
+    if (outlined.kind !== "outlined") throw new Error(outlined.kind);
+    expect(stored.length).toBeLessThan(250);
+    expect(outlined.hasValues).toBe(false);
+    expect(outlined.digest).toBe(digestOf(record));
+    expect(outlined.recordBytes).toBe(record.bytes.length);
+    expect(hex(outlined.record.bytes)).toBe(hex(metadataOf(KEY, record, true).bytes));
+  });
+
+  test("is that of this record and of no other", () => {
+    if (outlined.kind !== "outlined") throw new Error(outlined.kind);
+    expect(outlined.isOf(record.bytes)).toBe(true);
+    expect(outlined.isOf(recordsOf("VALUE".repeat(1_000))[mode].bytes)).toBe(false);
+    expect(outlined.isOf(recordsOf("value".repeat(999))[mode].bytes)).toBe(false);
+  });
+
+  test("never passes for the record", () => {
+    expect(decodeRecord(KEY, stored).kind).toBe("newer");
+  });
+
+  test("is found damaged wherever a bit flips", () => {
+    for (let at = 0; at < stored.length; at++) {
+      const rotten = Uint8Array.from(stored);
+      rotten[at] = (rotten[at] ?? 0) ^ 1;
+      expect(decodeMetadataRecord(KEY, rotten)).toMatchObject({ kind: "damaged" });
+    }
+    expect(decodeMetadataRecord(KEY, stored.subarray(0, 6))).toMatchObject({ kind: "damaged" });
+  });
+});
+
+test("a record that is stored whole is read as it is, an unconfirmed one as that", () => {
+  const record = lww("small");
+  const outlined = decodeMetadataRecord(KEY, record.bytes);
+  expect(outlined).toMatchObject({ hasValues: true, recordBytes: record.bytes.length });
+  expect(outlined).toMatchObject({ digest: digestOf(record) });
+  expect(decodeMetadataRecord(KEY, unconfirmedBytes(record)).kind).toBe("unconfirmed");
+});

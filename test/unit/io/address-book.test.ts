@@ -1,0 +1,70 @@
+import { expect, test } from "vitest";
+import { addressText, parseAddress } from "../../../src/core/address.ts";
+import { AddressBook } from "../../../src/node/io/peer/address-book.ts";
+
+const [OLD, NEW, NEWER] = ["10.0.0.1:7180", "10.0.0.2:7180", "10.0.0.3:7180"].map(parseAddress);
+const listed = [OLD, NEW].flatMap((address) => address ?? []);
+
+/** What is dialled when dial after dial fails. */
+function dialled(addressBook: AddressBook, count: number): readonly string[] {
+  return Array.from({ length: count }, () => {
+    const { next } = addressBook;
+    addressBook.missed(next, { isUnreachable: false });
+    return addressText(next);
+  });
+}
+
+test("every address is tried in turn, the latest news first", () => {
+  const addressBook = new AddressBook(listed);
+  expect(dialled(addressBook, 3)).toEqual(["10.0.0.1:7180", "10.0.0.2:7180", "10.0.0.1:7180"]);
+  addressBook.hear(NEWER);
+  expect(dialled(addressBook, 3)).toEqual(["10.0.0.3:7180", "10.0.0.1:7180", "10.0.0.2:7180"]);
+  expect(addressBook.hearFromOthers(parseAddress("10.0.0.4:7180"))).toBe(true);
+  expect(addressBook.hearFromOthers(parseAddress("10.0.0.4:7180"))).toBe(false);
+  expect(dialled(addressBook, 2)).toEqual(["10.0.0.4:7180", "10.0.0.1:7180"]);
+});
+
+test("news that come during a dial are not lost when it fails", () => {
+  const addressBook = new AddressBook(listed);
+  const { next } = addressBook;
+  addressBook.hear(NEWER);
+  addressBook.missed(next, { isUnreachable: true });
+  expect(addressBook.next).toEqual(NEWER);
+});
+
+test("a peer that says nothing new is looked for where it was reached last", () => {
+  const addressBook = new AddressBook(listed);
+  // It is behind another address than it knows of.
+  addressBook.hear(NEWER);
+  const [old] = listed;
+  if (old === undefined) throw new Error("there is an address");
+  addressBook.found(old);
+  addressBook.missed(old, { isUnreachable: true });
+  addressBook.hear(NEWER);
+  expect(addressBook.next).toEqual(old);
+});
+
+test("a process has ended when nobody is where it was last, whatever former addresses do", () => {
+  const addressBook = new AddressBook(listed);
+  const [old, moved] = listed;
+  if (old === undefined || moved === undefined) throw new Error("there are two addresses");
+  addressBook.missed(old, { isUnreachable: true });
+  expect(addressBook.hasEnded).toBe(false);
+  addressBook.found(moved);
+  addressBook.missed(old, { isUnreachable: false });
+  expect(addressBook.hasEnded).toBe(false);
+  addressBook.missed(moved, { isUnreachable: true });
+  expect(addressBook.hasEnded).toBe(true);
+  addressBook.hear(NEWER);
+  expect(addressBook.hasEnded).toBe(false);
+});
+
+test("a peer that nobody can reach where it says that it is has not ended for that", () => {
+  const addressBook = new AddressBook(listed);
+  const { next } = addressBook;
+  addressBook.found(next);
+  addressBook.hear(NEWER);
+  addressBook.missed(addressBook.next, { isUnreachable: true });
+  addressBook.missed(next, { isUnreachable: false });
+  expect(addressBook.hasEnded).toBe(false);
+});

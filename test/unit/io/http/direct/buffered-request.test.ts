@@ -1,0 +1,74 @@
+import { Socket } from "node:net";
+import { expect, test } from "vitest";
+import { latin1, latin1Text } from "../../../../../src/core/encoding/bytes.ts";
+import { RequestReader } from "../../../../../src/node/io/http/direct/buffered-request.ts";
+
+const GET = "GET /v1/kv/default/k HTTP/1.1\r\n";
+const PUT = "PUT /v1/kv/default/k HTTP/1.1\r\n";
+const HOST = "Host: n1\r\n";
+
+const read = (bytes: string) => {
+  const request = new RequestReader(new Socket()).read(latin1(bytes));
+  return request === "begun" ? undefined : request;
+};
+
+test("whole, plain requests for keys are read", () => {
+  expect(read(`${GET}${HOST}Kv-Session: s\r\n\r\n`)).toMatchObject({
+    method: "GET",
+    url: "/v1/kv/default/k",
+    headers: { host: "n1", "kv-session": "s" },
+    rawHeaders: ["Host", "n1", "Kv-Session", "s"],
+  });
+  const put = read(`${PUT}${HOST}Content-Length: 4\r\n\r\n\r\n\r\n`);
+  expect(put?.method).toBe("PUT");
+  expect(latin1Text(put?.takeBody() ?? new Uint8Array())).toBe("\r\n\r\n");
+  expect(read(`DELETE /v1/kv64/b/YQ?w=1 HTTP/1.1\r\n${HOST}\r\n`)?.url).toBe("/v1/kv64/b/YQ?w=1");
+});
+
+test("a request of Java's HttpClient is read, and its offer of HTTP/2 is ignored", () => {
+  const offer =
+    "Connection: Upgrade, HTTP2-Settings\r\nHTTP2-Settings: AAEAAEAA\r\nUpgrade: h2c\r\n";
+  expect(read(`${GET}${HOST}Content-Length: 0\r\n${offer}\r\n`)?.method).toBe("GET");
+  expect(read(`${PUT}${HOST}Content-Length: 1\r\n${offer}\r\nv`)?.method).toBe("PUT");
+});
+
+test("headers that come again are read anew when they differ", () => {
+  const reader = new RequestReader(new Socket());
+  const ask = (more: string) => {
+    const request = reader.read(latin1(`${GET}${HOST}${more}\r\n`));
+    return request === "begun" ? undefined : request?.headers;
+  };
+  expect(ask("KV-Session: 1\r\n")).toBe(ask("KV-Session: 1\r\n"));
+  expect(ask("KV-Session: 2\r\n")).toEqual({ host: "n1", "kv-session": "2" });
+  expect(ask("Expect: x\r\n")).toBeUndefined();
+  expect(ask("Expect: x\r\n")).toBeUndefined();
+});
+
+test.each([
+  ["half a head", `${GET}${HOST}`],
+  ["more than one request", `${GET}${HOST}\r\n${GET}${HOST}\r\n`],
+  ["a body that nobody announced", `${PUT}${HOST}\r\nv`],
+  ["a GET with a body", `${GET}${HOST}Content-Length: 1\r\n\r\nv`],
+  ["two lengths", `${PUT}${HOST}Content-Length: 1\r\nContent-Length: 1\r\n\r\nv`],
+  ["a length in another notation", `${PUT}${HOST}Content-Length: +1\r\n\r\nv`],
+  ["chunks", `${PUT}${HOST}Transfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\n\r\n`],
+  ["a length and chunks", `${PUT}${HOST}Content-Length: 1\r\nTransfer-Encoding: x\r\n\r\nv`],
+  ["Expect", `${PUT}${HOST}Content-Length: 1\r\nExpect: 100-continue\r\n\r\nv`],
+  ["Connection: close", `${GET}${HOST}Connection: close\r\n\r\n`],
+  ["another upgrade", `${GET}${HOST}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`],
+  ["a line folded into the one before", `${GET}${HOST}X: a\r\n b\r\n\r\n`],
+  ["a space before the colon", `${GET}${HOST}X : a\r\n\r\n`],
+  ["a line that ends with LF", `${GET}Host: n1\nX: a\r\n\r\n`],
+  ["a control character", `${GET}${HOST}X: a\x01b\r\n\r\n`],
+  ["a character beyond ASCII", `${GET}${HOST}X: \xe4\r\n\r\n`],
+  ["no header", `${GET}\r\n`],
+  ["HTTP/1.0", `GET /v1/kv/default/k HTTP/1.0\r\n${HOST}\r\n`],
+  ["another method", `HEAD /v1/kv/default/k HTTP/1.1\r\n${HOST}\r\n`],
+  ["something else than keys", `GET /v1/buckets HTTP/1.1\r\n${HOST}\r\n`],
+  ["a read that waits for news", `GET /v1/kv/default/k?r=1&wait HTTP/1.1\r\n${HOST}\r\n`],
+  ["a space in the target", `GET /v1/kv/default/a b HTTP/1.1\r\n${HOST}\r\n`],
+  ["a long head", `${GET}${HOST}X: ${"x".repeat(4_096)}\r\n\r\n`],
+  ["a long body", `${PUT}${HOST}Content-Length: 16385\r\n\r\n${"x".repeat(16_385)}`],
+])("%s is left to node:http", (_, bytes) => {
+  expect(read(bytes)).toBeUndefined();
+});

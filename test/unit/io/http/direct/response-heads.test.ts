@@ -1,0 +1,26 @@
+import { STATUS_CODES } from "node:http";
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { ResponseHeads } from "../../../../../src/node/io/http/direct/response-heads.ts";
+import { forAll } from "../../../core/support/for-all.ts";
+
+const header = fc.tuple(fc.constantFrom("ETag", "Date", "Vary"), fc.constantFrom("", "a", "b"));
+const answer = fc.tuple(fc.constantFrom(200, 204, 404), fc.array(header, { maxLength: 4 }));
+
+test("a head has its own status and headers, whatever was answered before", () => {
+  forAll([fc.array(answer, { minLength: 2 })], (answers) => {
+    const heads = new ResponseHeads();
+    for (const [status, headers] of answers) {
+      const lines = headers.map(([name, value]) => `${name}: ${value}`);
+      const expected = [`HTTP/1.1 ${status} ${STATUS_CODES[status]}`, ...lines].join("\r\n");
+      expect(heads.text(status, headers.flat())).toBe(expected);
+    }
+  });
+});
+
+test("a value that would begin another header is refused, also when it comes again", () => {
+  const heads = new ResponseHeads();
+  const split = () => heads.text(200, ["Content-Type", "a\r\nSet-Cookie: b"]);
+  expect(split).toThrow("'Content-Type' has a character that no header has");
+  expect(split).toThrow("'Content-Type' has a character that no header has");
+});

@@ -1,0 +1,63 @@
+import { describe, expect, test } from "vitest";
+import { ERROR_DOCS } from "../../../../../src/core/error-docs.ts";
+import { ERRORS, isErrorCode, KvError } from "../../../../../src/core/errors.ts";
+import { problemBody, problemHeaders } from "../../../../../src/node/io/http/response/problem.ts";
+
+const CODES = Object.keys(ERRORS).filter(isErrorCode);
+
+describe("a problem document", () => {
+  test.each(CODES)("of %s says what the table says and where it is explained", (code) => {
+    const { outcome, retry, status = 500 } = ERRORS[code];
+    expect(JSON.parse(problemBody(new KvError(code, "the detail"), "request-1"))).toEqual({
+      type: `/v1/errors/${code}`,
+      title: ERROR_DOCS[code].title,
+      status,
+      detail: "the detail",
+      instance: "request-1",
+      code,
+      outcome,
+      retry,
+    });
+  });
+
+  test("carries the facts of the operation, and its outcome instead of the table's", () => {
+    const facts = { needed: 2, acked: 1, writeId: "w-1", retryAfterMs: 700, deleted: true };
+    const error = new KvError("write-unavailable", "d", { ...facts, outcome: "unknown" });
+    expect(JSON.parse(problemBody(error, "r"))).toMatchObject({ ...facts, outcome: "unknown" });
+  });
+});
+
+describe("problem headers", () => {
+  test("Retry-After is in whole seconds, rounded up: 1 ms asks for 1 s, 1,001 ms for 2 s", () => {
+    const headers = (retryAfterMs: number): string[] =>
+      problemHeaders(new KvError("overloaded", "d", { retryAfterMs }));
+    expect(headers(1)).toEqual(["Retry-After", "1"]);
+    expect(headers(1_000)).toEqual(["Retry-After", "1"]);
+    expect(headers(1_001)).toEqual(["Retry-After", "2"]);
+  });
+
+  test("a condition that does not hold names the write and the ETag that the key has instead", () => {
+    const facts = { writeId: "w-1", etag: '"a-b"' };
+    const unmet = new KvError("condition-unmet", "d", facts);
+    expect(problemHeaders(unmet)).toEqual(["KV-Write-Id", "w-1", "ETag", '"a-b"']);
+    expect(JSON.parse(problemBody(unmet, "r"))).toMatchObject(facts);
+  });
+
+  test("Allow and KV-Deleted stand where they belong, and nothing else does", () => {
+    expect(problemHeaders(new KvError("method-not-allowed", "d", { allow: "GET" }))).toEqual([
+      "Allow",
+      "GET",
+    ]);
+    expect(problemHeaders(new KvError("key-not-found", "d", { deleted: true }))).toEqual([
+      "Cache-Control",
+      "no-cache",
+      "KV-Deleted",
+      "true",
+    ]);
+    expect(problemHeaders(new KvError("key-not-found", "d", { deleted: false }))).toEqual([
+      "Cache-Control",
+      "no-cache",
+    ]);
+    expect(problemHeaders(new KvError("internal", "d"))).toEqual([]);
+  });
+});

@@ -1,0 +1,150 @@
+import { afterEach, describe, expect, test } from "vitest";
+import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
+import { DEFAULT_BUCKET } from "../../../../../src/core/buckets/bucket.ts";
+import { defaultBucketProperties } from "../../../../../src/core/buckets/bucket-properties.ts";
+import type { Mode } from "../../../../../src/core/buckets/bucket.ts";
+import { timestampOfMs } from "../../../../../src/core/hlc.ts";
+import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
+import { dotText } from "../../../../../src/core/version/dot.ts";
+import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { Version } from "../../../../../src/core/version/version.ts";
+import type { ReadResult, WriteRequest } from "../../../../../src/ports/operations.ts";
+import { fetchFrom, openApi } from "../api.ts";
+
+const quorum = { needed: 2, acked: 2, epoch: 1 };
+
+function sibling(name: string, value: string | undefined): Version {
+  const content = value === undefined ? undefined : { value: utf8(value), contentType: "text/x" };
+  return {
+    actor: parseActorId("a".repeat(24)),
+    stamp: timestampOfMs(1_700_000_000_000 + name.length),
+    writeId: parseWriteId(name),
+    content: content && { ...content, contentEncoding: undefined },
+    expiresAt: undefined,
+  };
+}
+
+const TWO: ReadResult = {
+  version: undefined,
+  expired: false,
+  siblings: [sibling("one", "1"), sibling("three", "3")],
+  context: "the-context",
+  quorum,
+};
+const [ONE, THREE] = TWO.siblings;
+const DELETE = sibling("the-delete", undefined);
+
+let api: HttpApi | undefined;
+const written: WriteRequest[] = [];
+
+afterEach(() => api?.drain());
+
+async function ask(
+  about: { result?: ReadResult; mode?: Mode; query?: string },
+  init: RequestInit = {},
+): Promise<Response> {
+  const { result = TWO, mode = "siblings", query = "" } = about;
+  const properties = { ...defaultBucketProperties(3), mode };
+  api = await openApi({
+    operations: {
+      read: () => Promise.resolve(result),
+      write: (request) => {
+        written.push(request);
+        const version = { stamp: timestampOfMs(5), writeId: parseWriteId("w") };
+        return Promise.resolve({ version, context: "the-next", quorum });
+      },
+    },
+    view: { bucket: () => properties },
+  });
+  return fetchFrom(api, `/v1/kv/${DEFAULT_BUCKET}/k${query}`, init);
+}
+
+describe("siblings", () => {
+  test("are 300 with every value, one context and one ETag", async () => {
+    const answer = await ask({});
+    expect([answer.status, answer.headers.get("kv-context")]).toEqual([300, "the-context"]);
+    expect(answer.headers.get("content-type")).toBe("application/json");
+    expect(await answer.json()).toEqual([
+      {
+        version: ONE && dotText(ONE),
+        value: "MQ==",
+        contentType: "text/x",
+        writeId: "one",
+        lastModified: "2023-11-14T22:13:20.003Z",
+      },
+      expect.objectContaining({ version: THREE && dotText(THREE), value: "Mw==" }),
+    ]);
+  });
+
+  test("are 200 for who names their type in Accept", async () => {
+    const type = "application/vnd.kv.siblings+json";
+    const answer = await ask({}, { headers: { accept: `text/html, ${type}` } });
+    expect([answer.status, answer.headers.get("content-type")]).toEqual([200, type]);
+  });
+
+  test("are told by their ETag: 304 while they are the same, another when one is written", async () => {
+    const etag = (await ask({})).headers.get("etag") ?? "";
+    await api?.drain();
+    const same = await ask({}, { headers: { "if-none-match": etag } });
+    expect([same.status, same.headers.get("kv-context")]).toEqual([304, "the-context"]);
+    await api?.drain();
+    const siblings = [sibling("one", "1"), sibling("others", "3")];
+    expect((await ask({ result: { ...TWO, siblings } })).headers.get("etag")).not.toBe(etag);
+  });
+
+  test("on HEAD have status and context without a body", async () => {
+    const answer = await ask({}, { method: "HEAD" });
+    expect([answer.status, answer.headers.get("kv-context")]).toEqual([300, "the-context"]);
+    expect(await answer.text()).toBe("");
+  });
+});
+
+describe("?version=", () => {
+  test("is that sibling, without the context", async () => {
+    const answer = await ask({ query: `?version=${ONE && dotText(ONE)}` });
+    expect([answer.status, await answer.text()]).toEqual([200, "1"]);
+    expect(answer.headers.get("kv-context")).toBeNull();
+  });
+
+  test("of no sibling is 404, in a bucket of single versions 409", async () => {
+    const query = `?version=${"b".repeat(24)}-1`;
+    const none = await ask({ query, result: { ...TWO, session: "s" } });
+    expect([none.status, none.headers.get("kv-session")]).toEqual([404, "s"]);
+    await api?.drain();
+    expect((await ask({ query, mode: "lww" })).status).toBe(409);
+  });
+});
+
+describe("KV-Context", () => {
+  test("stands on the 404 of a delete and of an absent key", async () => {
+    for (const version of [DELETE, undefined]) {
+      const answer = await ask({ result: { ...TWO, version, siblings: [] } });
+      expect([answer.status, answer.headers.get("kv-context")]).toEqual([404, "the-context"]);
+      await api?.drain();
+    }
+  });
+
+  test("stands on a single value, and goes from a PUT to the coordinator and back", async () => {
+    const one = await ask({ result: { ...TWO, version: ONE, siblings: [] } });
+    expect([one.status, one.headers.get("kv-context")]).toEqual([200, "the-context"]);
+    await api?.drain();
+    const init = { method: "PUT", body: "v", headers: { "kv-context": "mine" } };
+    const answer = await ask({}, init);
+    expect([answer.status, answer.headers.get("kv-context")]).toEqual([204, "the-next"]);
+    expect(written.at(-1)?.context).toBe("mine");
+  });
+});
+
+describe("a key that was deleted", () => {
+  const result: ReadResult = { ...TWO, version: DELETE, siblings: [], context: undefined };
+
+  test("is a 404 that names the delete; one of which nothing is known names nothing", async () => {
+    const deleted = await ask({ result, mode: "lww" });
+    expect(deleted.status).toBe(404);
+    expect(await deleted.json()).toMatchObject({ deleted: true, writeId: "the-delete" });
+    await api?.drain();
+    const absent = await ask({ result: { ...result, version: undefined }, mode: "lww" });
+    const problem = (await absent.json()) as Record<string, unknown>;
+    expect([problem["code"], problem["writeId"]]).toEqual(["key-not-found", undefined]);
+  });
+});

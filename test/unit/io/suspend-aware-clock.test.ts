@@ -1,0 +1,23 @@
+import { expect, test } from "vitest";
+import { suspendAwareClock } from "../../../src/node/io/suspend-aware-clock.ts";
+import { systemClock } from "../../../src/node/io/system-clock.ts";
+
+test("the time in which the machine was suspended counts, and a clock that is set a little does not", () => {
+  const shown = { now: 100, wallMs: 1_000_000 };
+  const clock = suspendAwareClock({
+    ...systemClock,
+    now: () => shown.now,
+    wallMs: () => shown.wallMs,
+  });
+  const pass = (ms: number, wallMs = ms): number => {
+    shown.now += ms;
+    shown.wallMs += wallMs;
+    return clock.now();
+  };
+  expect(pass(50)).toBe(150);
+  // It was asleep for a minute.
+  expect(pass(10, 60_010)).toBe(60_160);
+  expect(pass(10, 500)).toBe(60_170);
+  expect(pass(10, -5_000)).toBe(60_180);
+  expect(pass(10)).toBe(60_190);
+});

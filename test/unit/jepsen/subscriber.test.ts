@@ -1,0 +1,23 @@
+import { once } from "node:events";
+import { expect, test } from "vitest";
+import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { Follower } from "../../jepsen-like/workload/subscriber.ts";
+import type { Endpoint } from "../../jepsen-like/workload/session.ts";
+
+test("a follower that is disposed of stops following, although nobody has ended it", () => {
+  const signals: AbortSignal[] = [];
+  const client = {
+    async *changes(_bucket: string, { signal }: { signal: AbortSignal }) {
+      signals.push(signal);
+      await once(signal, "abort");
+      yield* [];
+    },
+    put: () => Promise.resolve(),
+  };
+  const endpoints = [{ node: "n1", client } as unknown as Endpoint];
+  {
+    using _follower = new Follower({ bucket: "b", endpoints, rng: new SeededRng("1") });
+    expect(signals.map(({ aborted }) => aborted)).toEqual([false]);
+  }
+  expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
+});

@@ -1,0 +1,45 @@
+import { expect, test } from "vitest";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import type { VoteRequest } from "../../../../src/core/messages/config-vote.ts";
+import { Ballots } from "../../../../src/node/cluster-config/ballots.ts";
+import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+
+const [N1, N2] = [parseNodeId("n1"), parseNodeId("n2")];
+const current = clusterConfigOf([N1, N2]);
+
+function promise(round: number): VoteRequest {
+  const ballot = { round, run: 1, by: N2 };
+  return { ask: "promise", version: current.version + 1, ballot };
+}
+
+test("a member votes on nothing while its directory may lack what it has promised", async () => {
+  const storage = await new MemoryDisk().open();
+  const resync = { hasListened: false };
+  const directory = { claims: false, isForsaken: false, state: { directoryId: "1".repeat(16) } };
+  const pledged: unknown[] = [];
+  const store = {
+    directory,
+    pledge: async (write: unknown) => void pledged.push(write),
+    space: { admits: () => true },
+  };
+  const ballots = await Ballots.open(storage, {
+    coordinators: { quietMs: Infinity },
+    documents: { current, stored: () => Promise.resolve(current), adopt: () => Promise.resolve() },
+    membership: {
+      configLease: { onAccepted: () => {} },
+      propagation: { previousLeaseAgesMs: () => ({}) },
+    },
+    resync,
+    store: store as unknown as Parameters<typeof Ballots.open>[1]["store"],
+  });
+  // It has started a moment ago, and others may remember more of it than it does.
+  expect(await ballots.answer(promise(1))).toMatchObject({ granted: false });
+  resync.hasListened = true;
+  directory.isForsaken = true;
+  expect(await ballots.answer(promise(2))).toMatchObject({ granted: false });
+  expect(pledged).toEqual([]);
+  directory.isForsaken = false;
+  expect(await ballots.answer(promise(3))).toMatchObject({ granted: true });
+  expect(pledged).toHaveLength(1);
+});

@@ -1,0 +1,93 @@
+import { expect, test } from "vitest";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { KvError } from "../../../../src/core/errors.ts";
+import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { finaliseChange, FIRST_FINAL_RELEASE } from "../../../../src/core/layout/finalisation.ts";
+import { readClusterConfig } from "../../../../src/core/messages/cluster-config.ts";
+import { ConfigChanges } from "../../../../src/node/cluster-config/config-changes.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+
+const FIRST = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
+
+function create(name: string): ConfigChange {
+  return { kind: "put", name: parseBucketName(name), given: {}, expect: "any" };
+}
+
+/** Makes a change through n1 while the members hold these documents, none of which is acknowledged. */
+async function changedBy(
+  change: ConfigChange,
+  [n1, n2, n3]: readonly [ClusterConfig, ClusterConfig, ClusterConfig],
+): Promise<readonly [made: ClusterConfig, versions: readonly number[]]> {
+  const held = new Map([
+    ["n1", n1],
+    ["n2", n2],
+    ["n3", n3],
+  ]);
+  const changes = new ConfigChanges({
+    self: parseNodeId("n1"),
+    clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
+    documents: {
+      checkMembers: () => undefined,
+      current: n1,
+      adopt: (document) => {
+        held.set("n1", document);
+        return Promise.resolve();
+      },
+    },
+    programs: () => [],
+    majority: { change: () => Promise.reject(new Error("no majority decides")) },
+    isResponding: () => true,
+    client: {
+      ask: (member, question) => {
+        if (question.ask === "adopt") {
+          const sent = readClusterConfig(question.document, FIRST.layout);
+          const own = held.get(member);
+          if (own === undefined || sent.version > own.version) held.set(member, sent);
+        }
+        return Promise.resolve({ kind: "ok", value: held.get(member) ?? FIRST });
+      },
+    },
+  });
+  const made = await changes.change(change);
+  return [made, [...held.values()].map(({ version }) => version)];
+}
+
+test("two documents of one version, of which nobody was told, are replaced by the next", async () => {
+  const [a, b] = [create("a"), create("b")];
+  const rivals = [FIRST, changedConfig(FIRST, a), changedConfig(FIRST, b)] as const;
+  const [made, versions] = await changedBy(a, rivals);
+  expect([made.version, [...made.buckets.keys()]]).toEqual([3, ["default", "a"]]);
+  expect(versions).toEqual([3, 3, 3]);
+});
+
+test("of two documents of one version the one that is final at a later release goes on", async () => {
+  const former = changedConfig(FIRST, finaliseChange(new Uint8Array(8), FIRST_FINAL_RELEASE));
+  const final = changedConfig(former, finaliseChange(new Uint8Array(8)));
+  const rivals = [changedConfig(former, create("a")), final, former] as const;
+  const [made, versions] = await changedBy(create("b"), rivals);
+  expect([made.finality, [...made.buckets.keys()]]).toEqual([final.finality, ["default", "b"]]);
+  expect(versions).toEqual([4, 4, 4]);
+});
+
+test("a member that knows none of the present ones changes nothing", async () => {
+  const changes = new ConfigChanges({
+    self: parseNodeId("n1"),
+    clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
+    documents: {
+      checkMembers: () => {
+        throw new KvError("starting-or-draining", "it has nobody to ask");
+      },
+      current: firstClusterConfig(parsePeers("n1=h1:1")),
+      adopt: () => Promise.reject(new Error("nothing is stored")),
+    },
+    programs: () => [],
+    majority: { change: () => Promise.reject(new Error("no majority decides")) },
+    isResponding: () => true,
+    client: { ask: () => Promise.reject(new Error("nobody is asked")) },
+  });
+  await expect(changes.change(create("a"))).rejects.toThrow("it has nobody to ask");
+});

@@ -1,0 +1,119 @@
+import { expect, test } from "vitest";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { FIRST_FINAL_RELEASE } from "../../../../src/core/layout/finalisation.ts";
+import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { ConfigManager } from "../../../../src/node/cluster-config/config-manager.ts";
+import { CurrentConfig } from "../../../../src/node/store/current-config.ts";
+import { findClusterConfig, isMember } from "../../../../src/node/store/stored-config.ts";
+import type { FoundConfig } from "../../../../src/node/store/stored-config.ts";
+import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
+import type { StorageWrite } from "../../../../src/ports/storage.ts";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+/** Of a node that asks nobody, and whose disk takes everything. */
+function documentsOf(
+  self: string,
+  { document, isStored }: FoundConfig,
+  put: (write: StorageWrite) => Promise<void> = () => Promise.resolve(),
+): ConfigManager {
+  return new ConfigManager({
+    self: parseNodeId(self),
+    hasPart: (by) => isMember(by, parseNodeId(self)),
+    clock: new VirtualTime({ drain }).clock(),
+    telemetry: new RecordingTelemetry(),
+    client: { ask: () => Promise.reject(new Error("nobody is asked")) },
+    current: new CurrentConfig(document),
+    membership: { follow: () => [], introductionOf: () => undefined, isRemoved: false },
+    store: { hadConfig: isStored, putDocument: put },
+  });
+}
+
+test("a document that is on its way to the disk is not overwritten by the one before", async () => {
+  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
+  const storage = await new MemoryDisk().open();
+  const documents = documentsOf("n1", { document: first, isStored: false }, (write) =>
+    storage.batch([write], { sync: true }),
+  );
+  const adopted = documents.adopt({ ...first, version: 2 });
+  await Promise.resolve();
+  // The last word that was awaited: n2 knows of no change yet.
+  documents.onHeard(parseNodeId("n2"), 0);
+  await adopted;
+  await drain();
+  expect(documents.current.version).toBe(2);
+  expect((await findClusterConfig(parseNodeId("n1"), first, storage)).document.version).toBe(2);
+});
+
+test("a stranger with a later layout stops no node that another member agrees with", async () => {
+  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const documents = documentsOf("n2", { document: { ...first, version: 5 }, isStored: true });
+  documents.onLaterEpoch();
+  expect(documents.isBehind).toBe(true);
+  const served = documents.caughtUp("not-applied", 1_000);
+  documents.onHeard(parseNodeId("n3"), 5);
+  await served;
+  documents.onLaterEpoch();
+  expect(documents.isBehind).toBe(false);
+});
+
+test("a change that only a lost disk had holds no node up once its owner is back without it", async () => {
+  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const documents = documentsOf("n2", { document: { ...first, version: 5 }, isStored: true });
+  const [n1, n3] = [parseNodeId("n1"), parseNodeId("n3")];
+  documents.onHeard(n1, 6);
+  documents.onHeard(n3, 5);
+  expect(documents.isBehind).toBe(true);
+  const served = documents.caughtUp("not-applied", 1_000);
+  documents.onHeard(n1, 0);
+  await served;
+  expect(documents.isBehind).toBe(false);
+});
+
+test("a node that knows none of the present members does not become a cluster of its own by a change", async () => {
+  const first = firstClusterConfig(parsePeers("n1=h:1"));
+  const documents = documentsOf("n1", { document: first, isStored: true });
+  documents.checkMembers();
+  documents.onLaterEpoch();
+  expect(() => documents.checkMembers()).toThrow("names none of the present members");
+  // A change that was under way at that moment.
+  await documents.adopt({ ...first, version: 2 });
+  expect(documents.isInformed).toBe(false);
+});
+
+test("a final document is followed by those of its own cluster alone, and by none that is final at an earlier release", async () => {
+  const finality = { release: FINAL_RELEASE, identity: "0123456789abcdef" };
+  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
+  const document = { ...first, version: 2, finality };
+  const documents = documentsOf("n1", { document, isStored: true });
+  const other = { ...finality, identity: "fedcba9876543210" };
+  const former = { ...finality, release: FIRST_FINAL_RELEASE };
+  for (const foreign of [undefined, other, former]) {
+    const adopted = documents.adopt({ ...first, version: 9, finality: foreign });
+    await expect(adopted).rejects.toThrow("another cluster");
+  }
+  expect(documents.current).toBe(document);
+  await documents.adopt({ ...document, version: 3 });
+  expect(documents.current).toMatchObject({ version: 3, finality });
+});
+
+test("a salvage in parts keeps the final document, though another part has a later version", async () => {
+  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
+  const finality = { release: "0.2.0", identity: "0123456789abcdef" };
+  const [former, final, to] = await Promise.all([0, 1, 2].map(() => new MemoryDisk().open()));
+  if (former === undefined || final === undefined || to === undefined)
+    throw new Error("three disks");
+  const adopting = async (storage: typeof to, document: typeof first): Promise<void> => {
+    const put = (write: StorageWrite) => storage.batch([write], { sync: true });
+    await documentsOf("n1", { document: first, isStored: true }, put).adopt(document);
+  };
+  await adopting(former, { ...first, version: 9 });
+  await adopting(final, { ...first, version: 2, finality });
+  for (const from of [former, final, former]) await salvageDatabase({ from, to, isPart: true });
+  const { document } = await findClusterConfig(parseNodeId("n1"), first, to);
+  expect(document).toMatchObject({ version: 2, finality });
+});

@@ -1,0 +1,92 @@
+import { expect, test } from "vitest";
+import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import { Layout } from "../../../../src/core/layout/layout.ts";
+import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
+import { JoinCheck } from "../../../../src/node/cluster-config/join-check.ts";
+import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
+import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+
+const A = parseZone("a");
+
+/** As if the node stood in zone a in its own list of members. */
+function inZoneA(document: ClusterConfig, own: string): ClusterConfig {
+  const members = document.layout.members.map((member) =>
+    member.id === own ? { ...member, zone: A } : member,
+  );
+  return { ...document, layout: new Layout({ number: 1, members }) };
+}
+
+test("a node that stands in another zone than the one it is added in is refused with both", async () => {
+  const cluster = await VirtualCluster.open();
+  const n1 = cluster.node(1);
+  const n4 = cluster.machine();
+  n4.toldDocument = inZoneA(n4.toldDocument, n4.id);
+  await cluster.run(n4.start());
+  const error = await cluster.errorOf(n1.change(additionOf(n4)));
+  expect(error).toMatchObject({
+    code: "members-refused",
+    message: "n4 says that it is in zone a, and the change puts it in no zone",
+  });
+  expect(n1.document.layout.transfer).toBeUndefined();
+  const member = { id: n4.id, zone: A, address: { host: "n4", port: 1 } };
+  await cluster.run(n1.change({ kind: "add-member", member }));
+  await cluster.time.runUntil(() => n1.document.layout.isFullMember(n4.id));
+});
+
+test("a node of another cluster is not added, and keeps serving its own keys", async () => {
+  const cluster = await VirtualCluster.open();
+  await cluster.coordinator();
+  const [n1, n4] = [cluster.node(1), cluster.machine()];
+  n4.toldDocument = clusterConfigOf([n4.id]);
+  await cluster.run(n4.start());
+  await cluster.time.runUntil(() => n4.document.finality !== undefined);
+  await cluster.run(n4.put("k", "mine"));
+  const error = await cluster.errorOf(n1.change(additionOf(n4)));
+  expect(error.code).toBe("members-refused");
+  expect(error.message).toContain("the node at n4:1 belongs to another cluster");
+  expect(n1.document.layout.transfer).toBeUndefined();
+  // The members go on dialling a node for a while after it has left.
+  await cluster.time.advance(5_000);
+  expect(valueOf(await cluster.run(n4.get("k")))).toBe("mine");
+});
+
+test("the peer address of a member is refused for another node, unless that member is dead", async () => {
+  const cluster = await VirtualCluster.open();
+  const [n1, n3] = [cluster.node(1), cluster.node(3)];
+  const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "n3", port: 1 } };
+  for (const change of [
+    { kind: "add-member", member } as const,
+    { ...NO_PLAN, join: [member], leave: [n3.id] },
+  ]) {
+    const { code, message } = await cluster.errorOf(n1.change(change));
+    expect(code).toBe("members-refused");
+    expect(message).toContain("n3:1 is already the peer address of n3");
+  }
+  n3.kill();
+  const { layout } = await cluster.run(n1.change({ ...NO_PLAN, join: [member], dead: [n3.id] }));
+  expect(layout.transfer?.to.map(({ id }) => id)).toEqual(["n1", "n2", "n4"]);
+});
+
+test.each([
+  [{}, /\(refused: this is node 'n3', not 'n4'\): check the id and the address$/],
+  [{ adjust: [{ id: parseNodeId("n1"), weight: 2 }] }, /the rest of the plan continues/],
+  [{ leave: [parseNodeId("n1")] }, /the plan still waits for n4, and `kv plan cancel`/],
+])("an alias of a member's address is refused, with what remains of %j", async (rest, message) => {
+  const cluster = await VirtualCluster.open();
+  const n1 = cluster.node(1);
+  const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "alias", port: 1 } };
+  const plan = { ...NO_PLAN, join: [member], ...rest };
+  const planned = changedConfig(n1.document, plan);
+  const state = { kind: "unreachable", reason: "refused: this is node 'n3', not 'n4'" } as const;
+  const newcomers = new JoinCheck({
+    changes: { change: async (change) => changedConfig(planned, change) },
+    clock: n1.clock,
+    membership: {
+      introductionOf: () => undefined,
+      view: () => ({ state, release: undefined, clockOffset: undefined }),
+    },
+  });
+  expect((await cluster.errorOf(newcomers.check(plan, planned))).message).toMatch(message);
+});

@@ -1,0 +1,49 @@
+import { expect, test } from "vitest";
+import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
+import type { NodeId } from "../../../../src/core/ids.ts";
+import type { ConfigVote, VoteRequest } from "../../../../src/core/messages/config-vote.ts";
+import { MajorityChanges } from "../../../../src/node/cluster-config/majority-changes.ts";
+import { StorageError } from "../../../../src/ports/storage.ts";
+import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
+import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+const [N1, N2, N3] = ["n1", "n2", "n3"].map(parseNodeId) as [NodeId, NodeId, NodeId];
+const directoryOf = (id: NodeId): string => id.slice(1).repeat(16);
+const voters = new Map([N1, N2, N3].map((id) => [id, directoryOf(id)]));
+const current = { ...clusterConfigOf([N1, N2, N3]), voters };
+
+/** A member that does all that it is asked, and has told others a moment ago that it knows no newer document. */
+function voteOf(id: NodeId, { ask }: VoteRequest): ConfigVote {
+  const version = current.version + (ask === "take" ? 1 : 0);
+  const quietMs = { [N1]: 0, [N2]: 0, [N3]: 0 };
+  return { directory: directoryOf(id), claims: false, version, granted: true, quietMs };
+}
+
+test("a change counts only after a while if the member that made it cannot store it", async () => {
+  const time = new VirtualTime({ drain });
+  const full = new StorageError("no-space", "the disk is full");
+  const changes = new MajorityChanges({
+    self: N1,
+    ballots: { answer: () => Promise.reject(full) },
+    client: { vote: async (id, request) => ({ kind: "ok", value: voteOf(id, request) }) },
+    clock: time.clock(),
+    documents: { current, adopt: () => Promise.reject(full) },
+    // Everybody has the document that this member still goes by.
+    membership: {
+      responseOf: () => undefined,
+      isAtLeast: () => true,
+      propagation: { checkInEffect: () => true, recordInEffect: () => undefined },
+    },
+    rng: new SeededRng(1),
+    store: { directory: { state: { startEpoch: 1 } } } as unknown as ConstructorParameters<
+      typeof MajorityChanges
+    >[0]["store"],
+  });
+  const put = { kind: "put", name: parseBucketName("b"), given: {}, expect: "any" } as const;
+  const changed = await time.settled(changes.change(put, 20_000));
+  expect(changed.version).toBe(current.version + 1);
+  // Until then this member itself may coordinate by the document before.
+  expect(time.now()).toBeGreaterThan(4_000);
+});

@@ -1,0 +1,362 @@
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { NO_TIMESTAMP, timestampOfMs, TIMESTAMPS_PER_MS } from "../../../../src/core/hlc.ts";
+import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
+import { StorageError } from "../../../../src/ports/storage.ts";
+import { dotText } from "../../../../src/core/version/dot.ts";
+import type { Dot } from "../../../../src/core/version/dot.ts";
+import { TimestampLease } from "../../../../src/node/store/timestamp-lease.ts";
+import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import type { VirtualClock } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+import { ACTOR } from "../support.ts";
+
+const LEASE_MS = 200;
+
+/** Stores leases as a disk does, after `persistMs`; a crash forgets what is not stored yet. */
+class Bench {
+  readonly time = new VirtualTime({ drain });
+  readonly persisted: HlcTimestamp[] = [];
+  persistMs = 0;
+  isFull = false;
+  /** How far the highest lease was ahead of the next stamp when it was asked for, in stamps. */
+  reach = 0;
+  clock!: VirtualClock;
+  timestamps!: TimestampLease;
+  /** In the order in which they were minted, over all runs. */
+  readonly minted: HlcTimestamp[] = [];
+  #lease: HlcTimestamp = NO_TIMESTAMP;
+  readonly #rng = new SeededRng(1);
+
+  async start(): Promise<void> {
+    const wallOffsetMs = this.clock?.wallOffsetMs ?? 0;
+    const clock = this.time.clock({ wallOffsetMs });
+    this.clock = clock;
+    const opening = TimestampLease.open(
+      { actor: ACTOR, lease: this.#lease },
+      {
+        clock,
+        rng: this.#rng,
+        clockOffsetMaxMs: 500,
+        checkClock: () => {},
+        persist: async (lease) => {
+          const next = Math.max(timestampOfMs(clock.wallMs()), this.timestamps.lastAssigned + 1);
+          this.reach = Math.max(this.reach, lease - next);
+          if (this.persistMs > 0) await sleep(clock, this.persistMs);
+          if (this.isFull) throw new StorageError("no-space", "the disk is full");
+          this.persisted.push(lease);
+          this.#lease = lease;
+        },
+      },
+    );
+    this.timestamps = await this.time.settled(opening);
+  }
+
+  /** As Directory.close does: the next start goes on from the last stamp. */
+  stop(): void {
+    this.#lease = this.timestamps.lastAssigned;
+    this.clock.stop();
+  }
+
+  crash(): void {
+    this.clock.stop();
+  }
+
+  async mint(): Promise<HlcTimestamp> {
+    const stamp = await this.time.settled(Promise.resolve(this.timestamps.mint()));
+    this.minted.push(stamp);
+    return stamp;
+  }
+
+  /** Stamps that are not above the one minted before them. */
+  get disorder(): readonly HlcTimestamp[] {
+    return this.minted.filter((stamp, i) => i > 0 && stamp <= (this.minted[i - 1] ?? 0));
+  }
+}
+
+async function open(): Promise<Bench> {
+  const bench = new Bench();
+  await bench.start();
+  return bench;
+}
+
+describe("one run", () => {
+  test("stamps follow the wall clock", async () => {
+    const bench = await open();
+    for (let i = 0; i < 5; i++) {
+      expect(await bench.mint()).toBe(timestampOfMs(bench.clock.wallMs()));
+      await bench.time.advance(7);
+    }
+  });
+
+  test("within one millisecond they count on, past its end too", async () => {
+    const bench = await open();
+    const first = await bench.mint();
+    for (let i = 1; i <= 3 * TIMESTAMPS_PER_MS; i++) expect(await bench.mint()).toBe(first + i);
+  });
+
+  test("one persist serves many mints, those at once as well as those of its 200 ms", async () => {
+    const bench = await open();
+    bench.persistMs = 5;
+    const burst = Array.from({ length: 500 }, async () => bench.timestamps.mint());
+    const timestamps = await bench.time.settled(Promise.all(burst));
+    expect(new Set(timestamps).size).toBe(500);
+    expect(bench.persisted).toHaveLength(1);
+    for (let i = 0; i < 19; i++) {
+      await bench.time.advance(10);
+      expect(typeof bench.timestamps.mint()).toBe("number");
+    }
+    expect(bench.persisted).toHaveLength(1);
+  });
+
+  test("prepare renews in the background, before the lease runs out: nobody ever waits", async () => {
+    const bench = await open();
+    bench.persistMs = 20;
+    await bench.mint();
+    for (let i = 0; i < 100; i++) {
+      await bench.time.advance(10);
+      bench.timestamps.prepare();
+      expect(typeof bench.timestamps.mint()).toBe("number");
+    }
+    // Once in about 100 ms, not once a stamp.
+    expect(bench.persisted.length).toBeLessThan(15);
+  });
+
+  test.each([0, 1, 100, 199, 200, 201, 1_000, 60_000])(
+    "a stamp is minted even if storing the lease takes %i ms",
+    async (persistMs) => {
+      const bench = await open();
+      bench.persistMs = persistMs;
+      const stamp = bench.time.settled(Promise.resolve(bench.timestamps.mint()), {
+        withinMs: 10 * persistMs + 1,
+      });
+      expect(await stamp).toBeGreaterThan(NO_TIMESTAMP);
+    },
+  );
+
+  test("no stamp is at or above the lease that is on the disk", async () => {
+    await fc.assert(
+      fc.asyncProperty(
+        fc.array(fc.record({ waitMs: fc.nat(300), jumpMs: fc.integer({ min: -500, max: 500 }) }), {
+          maxLength: 30,
+        }),
+        fc.nat(150),
+        async (steps, persistMs) => {
+          const bench = await open();
+          bench.persistMs = persistMs;
+          for (const { waitMs, jumpMs } of steps) {
+            await bench.time.advance(waitMs);
+            bench.clock.wallOffsetMs += jumpMs;
+            if (waitMs % 2 === 0) bench.timestamps.prepare();
+            expect(await bench.mint()).toBeLessThan(bench.persisted.at(-1) ?? NO_TIMESTAMP);
+          }
+        },
+      ),
+      { numRuns: 60 },
+    );
+  });
+
+  test("nor is one whose process stood still while it was minted", async () => {
+    const bench = await open();
+    await bench.mint();
+    const { clock } = bench;
+    const readWall = clock.wallMs.bind(clock);
+    // Between any two readings.
+    clock.wallMs = () => {
+      const wallMs = readWall();
+      clock.wallOffsetMs += 60;
+      return wallMs;
+    };
+    for (let i = 0; i < 20; i++) {
+      expect(await bench.mint()).toBeLessThan(bench.persisted.at(-1) ?? NO_TIMESTAMP);
+    }
+  });
+
+  test("while a disk hangs only so many wait for it, and all of these get their stamps in the end", async () => {
+    const bench = await open();
+    bench.persistMs = 60_000;
+    const waiting = Array.from({ length: 65_536 }, async () => bench.timestamps.mint());
+    await expect(bench.timestamps.mint()).rejects.toThrow(StorageError);
+    const timestamps = await bench.time.settled(Promise.all(waiting));
+    expect(new Set(timestamps).size).toBe(waiting.length);
+    bench.persistMs = 0;
+    expect(await bench.mint()).toBeGreaterThan(timestamps.at(-1) ?? NO_TIMESTAMP);
+  });
+
+  test("a lease that cannot be stored fails the mint, and the next one tries again", async () => {
+    const time = new VirtualTime({ drain });
+    let broken = true;
+    const timestamps = await TimestampLease.open(
+      { actor: ACTOR, lease: NO_TIMESTAMP },
+      {
+        clock: time.clock(),
+        rng: new SeededRng(1),
+        clockOffsetMaxMs: 500,
+        checkClock: () => {},
+        persist: () => (broken ? Promise.reject(new Error("disk full")) : Promise.resolve()),
+      },
+    );
+    timestamps.prepare();
+    await expect(timestamps.mint()).rejects.toThrow("disk full");
+    broken = false;
+    expect(await timestamps.mint()).toBeGreaterThan(NO_TIMESTAMP);
+  });
+});
+
+describe("a version that need not follow others of its actor", () => {
+  const mint = (bench: Bench): Promise<Dot> =>
+    bench.time.settled(Promise.resolve(bench.timestamps.assignPromptly()));
+
+  test("has the node's own actor while leases can be stored", async () => {
+    const bench = await open();
+    bench.persistMs = 20;
+    for (let i = 0; i < 5; i++) {
+      expect((await mint(bench)).actor).toBe(ACTOR);
+      await bench.time.advance(300);
+    }
+  });
+
+  test("is minted at once on a full disk, as an actor that lasts until the node ends", async () => {
+    const bench = await open();
+    bench.isFull = true;
+    const [first, second] = [await mint(bench), await mint(bench)];
+    expect(bench.time.now()).toBe(0);
+    expect(first.actor).not.toBe(ACTOR);
+    expect(second.actor).toBe(first.actor);
+    bench.crash();
+    await bench.start();
+    expect([ACTOR, first.actor]).not.toContain((await mint(bench)).actor);
+    bench.isFull = false;
+    expect((await mint(bench)).actor).toBe(ACTOR);
+  });
+
+  test("waits 100 ms for a disk that hangs, and once only", async () => {
+    const bench = await open();
+    bench.persistMs = 60_000;
+    await mint(bench);
+    expect(bench.time.now()).toBe(100);
+    for (let i = 0; i < 5; i++) await mint(bench);
+    expect(bench.time.now()).toBe(100);
+  });
+
+  test("leaves nothing behind that waits for a disk that hangs", async () => {
+    const bench = await open();
+    bench.persistMs = 60_000;
+    for (let i = 0; i < 50; i++) await mint(bench);
+    const last = bench.timestamps.lastAssigned;
+    await bench.time.advance(200_000);
+    // The first one alone had begun to wait. Whatever waits mints once the disk is back, all in one millisecond.
+    expect(bench.timestamps.lastAssigned).toBeGreaterThan(last);
+    expect(bench.timestamps.lastAssigned % TIMESTAMPS_PER_MS).toBe(0);
+  });
+
+  test("is never named like another one, whatever the disk does and however often the node crashes", async () => {
+    const turn = fc.record({
+      isFull: fc.boolean(),
+      persistMs: fc.constantFrom(0, 50, 5_000),
+      count: fc.nat(5),
+      waitMs: fc.nat(300),
+      jumpMs: fc.integer({ min: -500, max: 500 }),
+      crashes: fc.boolean(),
+    });
+    await fc.assert(
+      fc.asyncProperty(fc.array(turn, { maxLength: 30 }), async (turns) => {
+        const bench = await open();
+        const names: string[] = [];
+        for (const { isFull, persistMs, count, waitMs, jumpMs, crashes } of turns) {
+          Object.assign(bench, { isFull, persistMs });
+          for (let i = 0; i < count; i++) names.push(dotText(await mint(bench)));
+          await bench.time.advance(waitMs);
+          bench.clock.wallOffsetMs += jumpMs;
+          if (!crashes) continue;
+          bench.crash();
+          await bench.start();
+        }
+        expect(new Set(names).size).toBe(names.length);
+      }),
+      { numRuns: 200 },
+    );
+  });
+});
+
+describe("a start waits for what the last run may have minted", () => {
+  test("until the wall clock has passed the lease, 200 ms at most", async () => {
+    for (const aheadMs of [-5, 0, 1, 150, 200, 3_600_000]) {
+      const time = new VirtualTime({ drain });
+      const clock = time.clock();
+      const lease = timestampOfMs(clock.wallMs() + aheadMs);
+      const persist = (): Promise<void> => Promise.resolve();
+      const opening = TimestampLease.open(
+        { actor: ACTOR, lease },
+        { clock, rng: new SeededRng(1), clockOffsetMaxMs: 500, checkClock: () => {}, persist },
+      );
+      await time.settled(opening);
+      expect(time.now()).toBe(Math.min(Math.max(aheadMs, 0), LEASE_MS));
+    }
+  });
+});
+
+describe("across runs", () => {
+  const step = fc.oneof(
+    { weight: 6, arbitrary: fc.record({ kind: fc.constant("mint" as const), count: fc.nat(5) }) },
+    { weight: 3, arbitrary: fc.record({ kind: fc.constant("wait" as const), ms: fc.nat(400) }) },
+    {
+      weight: 2,
+      arbitrary: fc.record({
+        kind: fc.constant("jump" as const),
+        ms: fc.oneof(
+          fc.integer({ min: -300, max: 300 }),
+          fc.constantFrom(-86_400_000, -3_600_000, 3_600_000),
+        ),
+      }),
+    },
+    {
+      weight: 2,
+      arbitrary: fc.record({
+        kind: fc.constant("restart" as const),
+        how: fc.constantFrom("crash" as const, "stop" as const),
+        /** A crash in the middle of storing a lease. */
+        midway: fc.boolean(),
+      }),
+    },
+  );
+
+  test("stamps only ever grow, whatever crashes, stops and wall-clock jumps come between", async () => {
+    await fc.assert(
+      fc.asyncProperty(
+        fc.array(step, { minLength: 1, maxLength: 40 }),
+        fc.nat(60),
+        async (steps, persistMs) => {
+          const bench = await open();
+          bench.persistMs = persistMs;
+          for (const each of steps) {
+            switch (each.kind) {
+              case "mint":
+                for (let i = 0; i < each.count; i++) await bench.mint();
+                break;
+              case "wait":
+                await bench.time.advance(each.ms);
+                break;
+              case "jump":
+                bench.clock.wallOffsetMs += each.ms;
+                break;
+              case "restart":
+                if (each.how === "crash" && each.midway) {
+                  bench.timestamps.prepare();
+                  await bench.time.advance(persistMs / 2);
+                }
+                bench[each.how]();
+                await bench.start();
+            }
+          }
+          await bench.mint();
+          expect(bench.disorder).toEqual([]);
+          expect(bench.reach).toBeLessThanOrEqual(LEASE_MS * TIMESTAMPS_PER_MS);
+        },
+      ),
+      { numRuns: 300 },
+    );
+  });
+});

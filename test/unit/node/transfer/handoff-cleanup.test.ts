@@ -1,0 +1,88 @@
+import { expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
+import type { NodeId } from "../../../../src/core/ids.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { Layout } from "../../../../src/core/layout/layout.ts";
+import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
+import { metaKey, encodeMeta } from "../../../../src/node/store/meta.ts";
+import { HandoffCleanup } from "../../../../src/node/transfer/handoff-cleanup.ts";
+import { ValueSeparatingStorage } from "../../../../src/node/store/value-separation.ts";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+const REQUEST_MS_MAX = 1_000;
+const [N1, N4] = [parseNodeId("n1"), parseNodeId("n4")];
+const FOUR = parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4");
+const CLEARED_KEY = metaKey("cleared");
+
+interface Given {
+  readonly id: NodeId;
+  readonly layout: Layout;
+  readonly clearedEpoch: number;
+}
+
+/** @returns when the node drops the first key that is not its own; undefined: within a minute it drops none. */
+async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | undefined> {
+  const time = new VirtualTime({ drain });
+  const document = { ...firstClusterConfig(FOUR), layout };
+  const [bucket] = document.buckets.values();
+  const isForeign = (key: ReturnType<typeof recordKey>): boolean =>
+    bucket !== undefined && !layout.replicaSet(partitionOfRecordKey(key), bucket).list.includes(id);
+  const stored = Array.from({ length: 50 }, (_, i) =>
+    recordKey(DEFAULT_BUCKET, parseKey(utf8(`k${i}`))),
+  );
+  const storage = new ValueSeparatingStorage(await new MemoryDisk().open(), {
+    isFinal: () => true,
+  });
+  const cleared = { key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, clearedEpoch) };
+  const records = stored.filter(isForeign).map((key) => ({ key, value: utf8("v") }));
+  expect(records).not.toEqual([]);
+  await storage.batch([cleared, ...records], { sync: true });
+  const drops: number[] = [];
+  const leftovers = await HandoffCleanup.open(
+    { id, requestTimeoutMaxMs: REQUEST_MS_MAX, resyncBytesPerSecond: 1_000_000 },
+    {
+      clock: time.clock(),
+      commits: {
+        maintain: () => {
+          drops.push(time.now());
+          return Promise.resolve({ kind: "ok", value: "applied" });
+        },
+      },
+      document: () => document,
+      isSpread: () => true,
+      put: () => Promise.resolve(),
+      renewActor: () => Promise.resolve(),
+      storage,
+      telemetry: new RecordingTelemetry(),
+    },
+  );
+  leftovers.wake();
+  await time.advance(60_000);
+  return drops[0];
+}
+
+test("what has moved away is dropped once no request from before can be under way, though the next change has begun", async () => {
+  const transfer = { stage: "planned", to: FOUR.slice(0, 3) } as const;
+  // n4 joined in epoch 4, and is to leave again.
+  const layout = new Layout({ number: 5, members: FOUR, transfer });
+  expect(await dropsAt({ id: N1, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(REQUEST_MS_MAX);
+  expect(await dropsAt({ id: N1, layout, clearedEpoch: 4 })).toBeLessThan(REQUEST_MS_MAX);
+});
+
+test("a joining node whose transfer begins anew drops what it had copied, as late as any other", async () => {
+  const transfer = { stage: "planned", to: FOUR } as const;
+  const layout = new Layout({ number: 4, members: FOUR.slice(0, 3), transfer });
+  expect(await dropsAt({ id: N4, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(REQUEST_MS_MAX);
+});
+
+test("a node that was taken for dead by mistake drops nothing, because it may count again", async () => {
+  const transfer = { stage: "moving", to: FOUR.slice(1), dead: [N1] } as const;
+  const layout = new Layout({ number: 5, members: FOUR, transfer });
+  expect(await dropsAt({ id: N1, layout, clearedEpoch: 2 })).toBeUndefined();
+});

@@ -1,0 +1,80 @@
+import { describe, expect, test } from "vitest";
+import { parseBucketName } from "../../../../src/core/ids.ts";
+import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
+import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { Node } from "../../../../src/node/node.ts";
+import { formerNode } from "../../../support/former/former-node.ts";
+import { needsFormer } from "../../../support/former/release.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+
+const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
+
+describe.skipIf(!needsFormer())("a member restarts with the former release", () => {
+  /** All three had that one, and run the present release now. */
+  async function upgraded(): Promise<VirtualCluster> {
+    const former = await formerNode();
+    const cluster = await VirtualCluster.open({
+      options: { finaliseAfterMs: 0 },
+      programs: { 1: former, 2: former, 3: former },
+    });
+    await cluster.final();
+    for (const node of cluster.nodes) {
+      await cluster.run(node.stop());
+      node.program = Node;
+      await cluster.run(node.start());
+      await cluster.connected();
+    }
+    return cluster;
+  }
+
+  /** @returns whether it started */
+  async function restart(cluster: VirtualCluster, node: VirtualNode, program: typeof node.program) {
+    node.program = program;
+    const started = node.start().then(
+      () => true,
+      (error: unknown) => {
+        expect(error).toMatchObject({ code: "directory-refused" });
+        return false;
+      },
+    );
+    return cluster.run(started);
+  }
+
+  test.each([1, 2, 3])(
+    "while the upgrade becomes final: it is refused or goes on, and the upgrade ends with all (n%i)",
+    async (number) => {
+      const former = await formerNode();
+      const name = parseBucketName("carts");
+      const starts = new Set<boolean>();
+      for (let batches = 0; batches < 6; batches++) {
+        const cluster = await upgraded();
+        const identity = cluster.node(1).document.finality?.identity;
+        const victim = cluster.node(number);
+        const asker = cluster.node(number === 3 ? 2 : 3);
+        const before = victim.disk.calls.batch;
+        let isOver = false;
+        const end = (): void => {
+          isOver = true;
+        };
+        asker.change(FINALISE).then(end, end);
+        await cluster.time.runUntil(() => isOver || victim.disk.calls.batch >= before + batches);
+        victim.kill();
+        const isStarted = await restart(cluster, victim, former);
+        starts.add(isStarted);
+        if (isStarted) await cluster.time.advance(5_000);
+        victim.kill();
+        expect(await restart(cluster, victim, Node)).toBe(true);
+        await cluster.connected();
+        await cluster.whole();
+        await cluster.run(asker.change(FINALISE));
+        await cluster.run(victim.change({ kind: "put", name, given: {}, expect: "any" }));
+        await cluster.run(victim.put("k", "v", { w: 3 }));
+        const [first, ...others] = cluster.nodes.map(({ document }) => document);
+        expect(first?.finality).toEqual({ release: FINAL_RELEASE, identity });
+        for (const other of others) expect(other).toEqual(first);
+      }
+      expect(starts).toEqual(new Set([true, false]));
+    },
+  );
+});

@@ -1,0 +1,174 @@
+import { beforeAll, describe, expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { latin1Text } from "../../../../src/core/encoding/bytes.ts";
+import { parseBucketName } from "../../../../src/core/ids.ts";
+import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
+import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
+import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { Node } from "../../../../src/node/node.ts";
+import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation.ts";
+import type { Program } from "../../../../src/simulation/machine.ts";
+import { formerNode } from "../../../support/former/former-node.ts";
+import { FORMER_VERSION, needsFormer } from "../../../support/former/release.ts";
+import { Copy } from "../../../support/virtual/copy.ts";
+import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+
+const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
+const LARGE = "v".repeat(SEPARATED_BYTES_MIN);
+
+describe.skipIf(!needsFormer())("a cluster that the former release has made final", () => {
+  let former: Program;
+  beforeAll(async () => {
+    former = await formerNode();
+  });
+
+  async function finalFormerly(): Promise<VirtualCluster> {
+    const cluster = await VirtualCluster.open({
+      options: { finaliseAfterMs: 0 },
+      programs: { 1: former, 2: former, 3: former },
+    });
+    await cluster.final();
+    return cluster;
+  }
+
+  async function restart(cluster: VirtualCluster, node: VirtualNode, program: Program) {
+    await cluster.run(node.stop());
+    node.program = program;
+    await cluster.run(node.start());
+    await cluster.connected();
+    await cluster.whole();
+  }
+
+  /** The member that puts changes in order runs either release. */
+  test.each([1, 3])(
+    "has one text of its document on all disks while n%i is upgraded",
+    async (number) => {
+      const cluster = await finalFormerly();
+      const { finality } = cluster.node(1).document;
+      expect(finality?.release).toBe(FORMER_VERSION);
+      await restart(cluster, cluster.node(number), Node);
+      for (const node of cluster.nodes) {
+        const name = parseBucketName(`made-by-${node.id}`);
+        await cluster.run(node.change({ kind: "put", name, given: {}, expect: "absent" }));
+        const texts = cluster.nodes.map((each) => textIn(each, "mdocument"));
+        expect(new Set(texts).size).toBe(1);
+        expect(texts[0]).toContain(name);
+      }
+      expect(await failureOf(cluster.run(cluster.node(number).change(FINALISE)))).toMatchObject({
+        code: "upgrade-incomplete",
+        message: expect.stringContaining(`runs ${FORMER_VERSION}`),
+      });
+      for (const { document } of cluster.nodes) expect(document.finality).toEqual(finality);
+    },
+  );
+
+  test.each([1, 2])(
+    "is changed by a majority while n2 alone is upgraded and n3 is dead: a bucket, and a plan (through n%i)",
+    async (number) => {
+      const cluster = await finalFormerly();
+      await restart(cluster, cluster.node(2), Node);
+      const asked = cluster.node(number);
+      await cluster.run(asked.put("key", "value", { w: 3 }));
+      const n3 = cluster.node(3);
+      n3.kill();
+      const name = parseBucketName("carts");
+      await cluster.run(asked.change({ kind: "put", name, given: {}, expect: "absent" }));
+
+      const n4 = cluster.machine();
+      n4.program = number === 1 ? Node : former;
+      await cluster.run(n4.start());
+      const join = [{ id: n4.id, zone: undefined, address: { host: n4.id, port: 1 } }];
+      const adjust = [{ id: asked.id, weight: 2 }];
+      await cluster.run(asked.change({ ...NO_PLAN, join, adjust, dead: [n3.id] }));
+      await cluster.steady();
+      for (const node of [cluster.node(1), cluster.node(2), n4]) {
+        const { buckets, finality, layout } = node.document;
+        expect(layout.members.map(({ id }) => id)).toEqual(["n1", "n2", "n4"]);
+        expect(layout.members.find(({ id }) => id === asked.id)?.weight).toBe(2);
+        expect([buckets.has(name), finality?.release]).toEqual([true, FORMER_VERSION]);
+        expect(valueOf(await cluster.run(node.get("key", { r: 3 })))).toBe("value");
+      }
+    },
+  );
+
+  test("goes on storing large values apart, and a node that goes back has them", async () => {
+    const cluster = await finalFormerly();
+    for (const node of cluster.nodes) await restart(cluster, node, Node);
+    const n2 = cluster.node(2);
+    await cluster.run(n2.put("large", LARGE, { w: 3 }));
+    for (const { disk } of cluster.nodes) {
+      const apart = disk.entries().filter(([key]) => latin1Text(key).startsWith("v"));
+      expect(apart).toHaveLength(1);
+    }
+    await restart(cluster, n2, former);
+    expect(valueOf(await cluster.run(n2.get("large", { r: 3 })))).toBe(LARGE);
+  });
+
+  test("tells what changes through nodes of both releases, while each is upgraded and taken back", async () => {
+    const cluster = await finalFormerly();
+    const given = { changes: "on" } as const;
+    await cluster.run(
+      cluster.node(1).change({ kind: "put", name: DEFAULT_BUCKET, given, expect: "any" }),
+    );
+    const copy = new Copy(cluster);
+    const expected = new Map<string, string>();
+    for (const [step, program] of [Node, former].entries()) {
+      for (const restarted of cluster.nodes) {
+        await restart(cluster, restarted, program);
+        for (const node of cluster.nodes) {
+          const value = `${step} ${restarted.id}`;
+          await cluster.run(node.put(`by ${node.id}`, value));
+          expected.set(`by ${node.id}`, value);
+        }
+        await copy.follow(cluster.nodes, { limit: 1 });
+        expect(copy.values).toEqual(expected);
+      }
+    }
+  });
+
+  test("takes a new node of that release until it is final again", async () => {
+    const cluster = await finalFormerly();
+    for (const node of cluster.nodes) await restart(cluster, node, Node);
+    await cluster.run(cluster.node(1).put("key", "value", { w: 3 }));
+    const n4 = cluster.machine();
+    n4.program = former;
+    await cluster.run(n4.start());
+    const member = { id: n4.id, zone: undefined, address: { host: n4.id, port: 1 } };
+    await cluster.run(cluster.node(1).change({ kind: "add-member", member }));
+    await cluster.steady();
+    expect(valueOf(await cluster.run(n4.get("key")))).toBe("value");
+  });
+
+  test("keeps its identity when it is final again, and is closed to that release from then on", async () => {
+    const cluster = await finalFormerly();
+    const identity = cluster.node(1).document.finality?.identity;
+    for (const node of cluster.nodes) await restart(cluster, node, Node);
+    await cluster.run(cluster.node(2).change(FINALISE));
+    for (const { document } of cluster.nodes) {
+      expect(document.finality).toEqual({ release: FINAL_RELEASE, identity });
+    }
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    await cluster.run(n3.stop());
+    const before = n3.disk.entries();
+    n3.program = former;
+    const refused = await failureOf(cluster.run(n3.start()));
+    expect(refused.code).toBe("directory-refused");
+    expect(refused.message).toContain(
+      `the cluster's upgrade to ${FINAL_RELEASE} is final, and this is ${FORMER_VERSION}`,
+    );
+    expect(n3.disk.entries()).toEqual(before);
+
+    const stranger = cluster.machine();
+    stranger.program = former;
+    await cluster.run(stranger.start());
+    await cluster.time.advance(3_000);
+    for (const node of [n1, n2]) expect(stranger.sees(node)).toBe(false);
+  });
+});
+
+function textIn({ disk }: VirtualNode, name: string): string {
+  const [, value] = disk.entries().find(([key]) => latin1Text(key) === name) ?? [];
+  if (value === undefined) throw new Error(`the directory has no ${name}`);
+  return latin1Text(value);
+}

@@ -1,0 +1,144 @@
+import { describe, expect, test } from "vitest";
+import type { ClusterStatus } from "../../../../src/client/calls/cluster-status.ts";
+import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
+import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import { Layout } from "../../../../src/core/layout/layout.ts";
+import { standingsOf } from "../../../../src/health/effects.ts";
+import {
+  guaranteesOf,
+  spanText,
+} from "../../../../src/pages/console/cluster/buckets/guarantees.ts";
+
+const NUMERALS = ["none", "one", "two", "three", "four", "five"];
+
+function promises(given: Partial<BucketProperties>) {
+  const bucket = newBucket(given, 9);
+  return guaranteesOf({ ...bucket, ttlSeconds: bucket.ttlSeconds ?? null });
+}
+
+function subsets(size: number, of: number): readonly number[] {
+  return Array.from({ length: 2 ** of }, (_, set) => set).filter(
+    (set) => set.toString(2).replaceAll("0", "").length === size,
+  );
+}
+
+/** Every R and W that a bucket with this N can have. */
+function sizesOf(n: number): readonly Pick<BucketProperties, "n" | "r" | "w">[] {
+  return Array.from({ length: n * n }, (_, at) => ({
+    n,
+    r: 1 + (at % n),
+    w: 1 + Math.floor(at / n),
+  }));
+}
+
+/** How many members of a cluster of N can be away before some key cannot be read, or written. */
+function sparedOf(
+  layout: Layout,
+  sizes: ReturnType<typeof sizesOf>[number],
+  status: Partial<ClusterStatus>,
+) {
+  const count = (what: "isReadable" | "isWritable"): number =>
+    layout.members.filter((_, index) => {
+      const down = new Set(layout.members.slice(0, index + 1).map(({ id }) => id));
+      const absent = { down, unread: new Set<string>(), full: new Set<string>() };
+      const situation = { status: status as ClusterStatus, layout, absent };
+      const standings = standingsOf({ mode: "lww", ...sizes }, situation);
+      return standings.every((standing) => standing[what]);
+    }).length;
+  return { reads: count("isReadable"), writes: count("isWritable") };
+}
+
+/** Since then a majority of the members decides who holds the keys. */
+const FINAL = { release: "0.5.0", final: "0.5.0", identity: null, awaited: null, finalAt: null };
+
+describe.each([1, 2, 3, 4, 5])("N=%i, any R and W", (n) => {
+  test("reads see earlier writes if all R replicas have one of any W among them", () => {
+    for (const sizes of sizesOf(n)) {
+      const [reads, writes] = [subsets(sizes.r, n), subsets(sizes.w, n)];
+      const meets = reads.every((read) => writes.every((write) => (read & write) > 0));
+      expect([sizes, promises(sizes).main[1].startsWith("A read sees every write")]).toEqual([
+        sizes,
+        meets,
+      ]);
+    }
+  });
+
+  test("reads never go back if any R replicas have one of any other R among them", () => {
+    for (const sizes of sizesOf(n)) {
+      const reads = subsets(sizes.r, n);
+      const meets = reads.every((read) => reads.every((later) => (read & later) > 0));
+      const isSteady = (readRepair: "background" | "blocking"): boolean =>
+        promises({ ...sizes, readRepair }).more.some((one) => one.startsWith("Once a read"));
+      expect([sizes, isSteady("blocking"), isSteady("background")]).toEqual([sizes, meets, false]);
+    }
+  });
+
+  test("as many nodes may be away as `kv status` has it", () => {
+    const members = Array.from({ length: n }, (_, index) => ({
+      id: parseNodeId(`n${index + 1}`),
+      zone: undefined,
+      address: { host: "h", port: 1 },
+    }));
+    const layout = new Layout({ number: 1, members });
+    for (const sizes of sizesOf(n)) {
+      const text = promises(sizes).more.find((one) => /away|need/.test(one)) ?? "";
+      const [most, least = most] = [...text.matchAll(/any (\w+)|need|neither/g)].map(
+        ([, numeral]) => NUMERALS.indexOf(numeral ?? "none"),
+      );
+      const isMoreReads = /^(Reads go|Reads and|While)/.test(text);
+      const told = isMoreReads ? { reads: most, writes: least } : { reads: least, writes: most };
+      const spared = sparedOf(layout, sizes, {});
+      expect([text, told]).toEqual([text, spared]);
+      const decided = sparedOf(layout, sizes, { upgrade: FINAL });
+      const isSame = JSON.stringify(decided) === JSON.stringify(spared);
+      expect([text, text.includes("Most members")]).toEqual([text, !isSame]);
+    }
+  });
+});
+
+describe("what a bucket promises", () => {
+  test("an acknowledged write survives W - 1 disks, and without fsync no power cut", () => {
+    const survival = (given: Partial<BucketProperties>) => promises(given).main[0];
+    expect([1, 2, 3].map((w) => survival({ n: 3, w }))).toEqual([
+      expect.stringContaining("one disk only"),
+      expect.stringContaining("the loss of any one disk"),
+      expect.stringContaining("the loss of any two disks"),
+    ]);
+    expect(survival({ n: 1 })).toContain("each key is on one disk only");
+    expect(survival({ durability: "async" })).toContain("a power cut may take it");
+  });
+
+  test("each mode says what becomes of concurrent writes", () => {
+    const all = (given: Partial<BucketProperties>): string => {
+      const { main, more } = promises(given);
+      return [...main, ...more].join(" ");
+    };
+    expect(all({})).toContain("the other is gone");
+    expect(all({ mode: "siblings", siblingsMax: 5 })).toContain("up to 5 of them");
+    expect(all({ mode: "siblings", blindWrites: "refuse" })).toContain(
+      "context of a read is refused",
+    );
+    expect(all({ mode: "strong" })).toContain("as if on one machine");
+    expect(all({ mode: "strong" })).not.toMatch(/A read (sees|may)/);
+  });
+
+  test("what expires, what can be followed and how large values may be is told where it is chosen", () => {
+    expect(promises({}).more.join()).not.toMatch(/expires|follow|bytes/);
+    const chosen = promises({
+      ttlSeconds: 7_200,
+      changes: "on",
+      valueBytesMax: 65_536,
+    }).more.join();
+    expect(chosen).toMatch(/expires after 2 hours.*more than 7 days.*at most 65,536 bytes/);
+  });
+});
+
+test.each([
+  [1, "1 second"],
+  [90, "90 seconds"],
+  [3_600, "1 hour"],
+  [604_800, "7 days"],
+])("%i seconds are %s", (seconds, text) => {
+  expect(spanText(seconds)).toBe(text);
+});
