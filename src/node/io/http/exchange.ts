@@ -266,6 +266,11 @@ export class Exchange {
   /** The node stops: a stream would go on for as long as its client likes. */
   endStream(): void {
     this.#isStreamEnded = true;
+    this.endOpenStream();
+  }
+
+  /** For a half-close. A stream that is not open yet still sends its first page, then sees {@link hasClientClosed}. */
+  endOpenStream(): void {
     this.#stream?.end();
   }
 

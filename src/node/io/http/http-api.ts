@@ -158,7 +158,7 @@ export class HttpApi {
     this.#showConnections();
     // TLS sockets do not allow it by default.
     socket.allowHalfOpen = true;
-    socket.once("end", () => this.#connections.get(socket)?.endStream());
+    socket.once("end", () => this.#connections.get(socket)?.endOpenStream());
     socket.once("close", () => {
       this.#connections.delete(socket);
       this.#clientBytes.connectionClosed(socket);
