@@ -10,8 +10,11 @@ import type { TestSpecification } from "vitest/node";
 
 /** Unit tests that take seconds of CPU time: mostly long scenarios of whole clusters on virtual time. */
 const UNIT_CI = [
+  "test/unit/coordinator/changes/changing-members.test.ts",
   "test/unit/coordinator/sequencing/crowded-keys.test.ts",
   "test/unit/core/layout/replica-set.test.ts",
+  "test/unit/deploy/alerts.test.ts",
+  "test/unit/io/http/openapi.test.ts",
   "test/unit/node/cluster-config/{buckets,removed}.test.ts",
   "test/unit/node/tombstone-gc/tombstone-gc-hazards.test.ts",
   "test/unit/node/membership/{membership,unhealthy-peers}.test.ts",
@@ -19,11 +22,13 @@ const UNIT_CI = [
   "test/unit/node/resync/resync.test.ts",
   "test/unit/node/stopping.test.ts",
   "test/unit/node/transfer/*.test.ts",
-  "test/unit/node/upgrade/rollback.test.ts",
+  "test/unit/node/upgrade/*.test.ts",
 ];
 
-const SIM_QUICK = ["test/sim/{clients,first,scenario,states,world}/*.test.ts"];
-const SIM_CI = ["test/sim/directed/directed.test.ts"];
+const CONFORMANCE_CI = ["test/conformance/salvage.test.ts"];
+
+const SIM_QUICK = ["test/sim/{clients,scenario,smoke,states,world}/*.test.ts"];
+const SIM_CI = ["test/sim/directed/directed.test.ts", "test/sim/upgrade.test.ts"];
 
 const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/one-fault.test.ts"];
 /** None of these may assert on elapsed time or throughput. */
@@ -95,7 +100,13 @@ const E2E = {
 const PROJECTS = [
   { ...UNIT, name: "unit", include: ["test/unit/**/*.test.ts"], exclude: UNIT_CI },
   { ...UNIT, name: "unit-ci", include: UNIT_CI },
-  { ...IN_PROCESS, name: "conformance", include: ["test/conformance/**/*.test.ts"] },
+  {
+    ...IN_PROCESS,
+    name: "conformance",
+    include: ["test/conformance/**/*.test.ts"],
+    exclude: CONFORMANCE_CI,
+  },
+  { ...IN_PROCESS, name: "conformance-ci", include: CONFORMANCE_CI },
   { ...SIM, name: "sim-quick", include: SIM_QUICK },
   { ...SIM, name: "sim-ci", include: SIM_CI },
   { ...SIM, name: "sim", include: ["test/sim/**/*.test.ts"], exclude: [...SIM_QUICK, ...SIM_CI] },

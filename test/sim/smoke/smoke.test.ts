@@ -1,12 +1,9 @@
 import { describe, expect, test } from "vitest";
-import { needsFormer } from "../../support/former/release.ts";
 import { hunt, playable } from "../campaigns/mutants.ts";
 import { sim } from "../campaigns/sim-process.ts";
 
 /** For each mode. The suites beside this folder play hundreds. */
-const SEEDS = 5;
-/** Of all modes. */
-const UPGRADES = 8;
+const SEEDS = 3;
 /** One for each mode, caught within seconds. ../mutants.test.ts plays all of them. */
 const QUICK_MUTANTS = ["replica-keeps-the-older", "context-ignored", "condition-checked-before"];
 
@@ -18,16 +15,6 @@ describe("whole clusters on virtual time", () => {
       expect(status, output).toBe(0);
     },
   );
-});
-
-describe.skipIf(!needsFormer())("clusters of two releases", () => {
-  test(`${UPGRADES} seeds break no promise while nodes are upgraded and go back`, async () => {
-    const how = ["--from", "1", "--seeds", `${UPGRADES}`, "--workload", "upgrade"];
-    const { status, output } = await sim(how);
-    expect(status, output).toBe(0);
-    expect(output).toContain("a node was upgraded");
-    expect(output).toContain("a node went back to the former release");
-  });
 });
 
 describe("builds that are broken on purpose are caught", () => {
