@@ -8,15 +8,18 @@ const isNumber = (value: unknown): boolean => typeof value === "number" && !Numb
 const isWord = (value: unknown): boolean => typeof value === "string" || isNumber(value);
 
 /** These travel as text, so a number can be given as text, and text that is a number as a number. */
-const TEXT: Kind = { takes: "text", fits: isWord };
+const TEXT: Kind = { takes: "a string", fits: isWord };
 /** Where `null` has always meant that there is none, as with `headers.get("content-type")`. */
-const TEXT_OR_NONE: Kind = { takes: "text", fits: (value) => value === null || isWord(value) };
+const TEXT_OR_NONE: Kind = { takes: "a string", fits: (value) => value === null || isWord(value) };
 const COUNT: Kind = { takes: "a number", fits: isWord };
 const FLAG: Kind = {
   takes: "true or false",
   fits: (value) => value === null || typeof value === "boolean",
 };
-const MS: Kind = { takes: "a number of ms", fits: (value) => value === null || isNumber(value) };
+const MS: Kind = {
+  takes: "a number of milliseconds",
+  fits: (value) => value === null || isNumber(value),
+};
 
 const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["timeoutMs", MS],
@@ -26,7 +29,7 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["r", COUNT],
   ["w", COUNT],
   ["version", TEXT],
-  ["prefix", { takes: "text or bytes", fits: isTextOrBytes }],
+  ["prefix", { takes: "a string or bytes", fits: isTextOrBytes }],
   ["pageLimit", COUNT],
   ["cursor", TEXT],
   ["since", TEXT],
@@ -67,25 +70,27 @@ export function checkOptions(options: unknown, unfit: readonly string[] = []): v
 /** @throws TypeError unless it is an object, and has only fields with these names */
 export function checkNames(given: unknown, known: readonly string[]): void {
   if (typeof given !== "object" || given === null || Array.isArray(given)) {
-    throw new TypeError(`options are given as an object, not as ${shown(given)}`);
+    throw new TypeError(`options must be an object, not ${shown(given)}`);
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || known.includes(name)) continue;
     const meant = known.find((candidate) => isAlike(candidate, name));
-    const advice = meant === undefined ? `there are ${known.join(", ")}` : `say ${meant}`;
+    const advice =
+      meant === undefined ? `the options are ${known.join(", ")}` : `did you mean ${meant}?`;
     throw new TypeError(`there is no option '${name}': ${advice}`);
   }
 }
 
 /** @throws TypeError */
 export function checkWord(what: string, value: unknown): void {
-  if (!isWord(value)) throw new TypeError(`${what} is text, not ${shown(value)}`);
+  if (!isWord(value)) throw new TypeError(`${what} must be a string, not ${shown(value)}`);
 }
 
 /** How an error message shows a wrong argument. */
 export function shown(value: unknown): string {
   if (value === null || value === undefined) return String(value);
-  if (typeof value === "string") return value.length > 60 ? "a long text" : `the text '${value}'`;
+  if (typeof value === "string")
+    return value.length > 60 ? "a long string" : `the string '${value}'`;
   if (typeof value === "number" || typeof value === "boolean")
     return `the ${typeof value} ${value}`;
   if (typeof value !== "object") return `a ${typeof value}`;

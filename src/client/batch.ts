@@ -109,7 +109,7 @@ export function batchBodies(
 
 /** A node would refuse it too. But it does so before it has read all, and then the answer may get lost. */
 function tooLarge(bound: string): KvError {
-  return new KvError("batch-too-large", `more than ${bound}`);
+  return new KvError("batch-too-large", `the batch has more than ${bound}`);
 }
 
 /** What an operation has beside its options. */
@@ -121,7 +121,7 @@ function checkOperation(operation: BatchOperation<Value>): void {
   const options = Object.entries(operation).filter(([name]) => !PARTS.includes(name));
   checkOptions(Object.fromEntries(options), op === "delete" ? ["ifAbsent"] : []);
   if (["get", "put", "delete"].includes(op)) return;
-  throw new TypeError(`an operation's op is get, put or delete, not ${shown(op)}`);
+  throw new TypeError(`an operation's op must be get, put or delete, not ${shown(op)}`);
 }
 
 function itemOf(operation: BatchOperation<Value>, mintWriteId: () => string): Item {

@@ -122,7 +122,9 @@ export function endpointsOf(options: ClientSettings | undefined): readonly strin
   return urls.map((url: unknown) => {
     if (typeof url === "string") return url.trim();
     if (url instanceof URL) return url.href;
-    throw new TypeError(`an endpoint is text such as http://127.0.0.1:7080, not ${shown(url)}`);
+    throw new TypeError(
+      `an endpoint must be a string such as http://127.0.0.1:7080, not ${shown(url)}`,
+    );
   });
 }
 

@@ -61,7 +61,12 @@ describe.skipIf(!needs("openssl"))("files of certificates", () => {
       const wrong = name === "tlsKey" ? files.tlsCert : files.tlsKey;
       for (const [file, why] of [
         [none, "cannot be read: Error: ENOENT"],
-        [wrong, name === "tlsKey" ? "holds no private key" : "holds no certificate"],
+        [
+          wrong,
+          name === "tlsKey"
+            ? "contains no unencrypted PEM private key"
+            : "contains no PEM certificate",
+        ],
       ] as const) {
         const error: unknown = await open({ [name]: file }).catch((reason: unknown) => reason);
         expect(error).toMatchObject({ code: "option-invalid" });

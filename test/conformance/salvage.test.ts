@@ -498,7 +498,7 @@ test("a database whose process was killed while it compacted, and that is sound,
   await storage.close();
   expect(salvaged()).toBeUndefined();
   expect(telemetry.lines.map(({ message }) => message)).toEqual([
-    "the last run ended during a compaction: first trying it in a process of its own",
+    "the last run ended during a compaction; testing the compaction in a child process first",
   ]);
 });
 

@@ -67,7 +67,7 @@ test("a fourth node joins and the first one leaves, while a client writes and re
   await Promise.all(KEYS.map((key) => client.put(key, key, { w: "all" })));
   n4.start();
   const unready = await waitFor("n4 to say that it waits", () => readinessOf(n4));
-  expect(unready).toMatchObject([503, { detail: expect.stringContaining("it is new") }]);
+  expect(unready).toMatchObject([503, { detail: expect.stringContaining("the node is new") }]);
 
   const served = await meanwhile(cluster.urls, async () => {
     const own = (await membersOf(n4)).find(({ id }) => id === "n4");
@@ -86,7 +86,7 @@ test("a fourth node joins and the first one leaves, while a client writes and re
   });
   expect(served).toBeGreaterThan(COUNTERS);
 
-  expect(await readinessOf(n1)).toMatchObject([503, { detail: "it has left the cluster" }]);
+  expect(await readinessOf(n1)).toMatchObject([503, { detail: "the node has left the cluster" }]);
   await n1.stop();
   n1.start();
   expect((await n1.ended()).code).not.toBe(0);

@@ -106,10 +106,10 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     expect(none.stderr).toContain("no certificate was sent [forbidden]");
     const wrong = await asked(["get", "k"], { ca: authority.ca, ...foreign.issue(LOOPBACK) });
     expect(wrong).toMatchObject({ exitCode: 7 });
-    expect(wrong.stderr).toMatch(/the certificate is refused: \w+ \[forbidden\]/);
+    expect(wrong.stderr).toMatch(/the certificate was rejected: \w+ \[forbidden\]/);
   });
 
-  test("a session that began without a certificate is refused when it is resumed, too", async () => {
+  test("a session that began without a certificate was rejected when it is resumed, too", async () => {
     const first = await dial(cluster.node("n1").url, { ca: await text(authority.ca) });
     const session = once(first, "session");
     expect(await statusOf(first, "/v1/cluster")).toBe(403);
@@ -185,7 +185,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     const names = ["KV_TLS_CA", "KV_TLS_CLIENTS", "KV_TLS_CERT", "KV_TLS_KEY"];
     const plain = Object.fromEntries(names.map((name) => [name, undefined]));
     for (const [issued, env, toN1, toN3] of [
-      [stranger, {}, /unable to verify/, /refused: the certificate is refused/],
+      [stranger, {}, /unable to verify/, /refused: the certificate was rejected/],
       [client, {}, /does not match/, /refused: .* does not match/],
       [client, plain, /wrong version number/, /other side closed/],
     ] as const) {

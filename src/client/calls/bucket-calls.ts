@@ -59,7 +59,7 @@ export function putBucketCall(
   expect: BucketExpectation | undefined,
 ): ConfigCall<Bucket> {
   if (typeof given !== "object") {
-    throw new TypeError(`a bucket's properties are an object, not ${shown(given)}`);
+    throw new TypeError(`a bucket's properties must be an object, not ${shown(given)}`);
   }
   return {
     method: "PUT",

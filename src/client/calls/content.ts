@@ -53,7 +53,7 @@ export async function streamBytes(stream: Blob | AsyncIterable<unknown>): Promis
   for await (const chunk of stream) {
     const bytes = typeof chunk === "string" ? utf8(chunk) : bytesOf(chunk);
     if (bytes === undefined) {
-      throw new TypeError(`a stream yields text or bytes, not ${shown(chunk)}`);
+      throw new TypeError(`a stream must yield strings or bytes, not ${shown(chunk)}`);
     }
     length += bytes.length;
     if (length > VALUE_BYTES_MAX) throw tooLarge();
@@ -84,8 +84,8 @@ function jsonText(value: unknown): string {
     throw new TypeError(`the value cannot be written as JSON: ${String(error)}`, { cause: error });
   }
   if (json !== undefined) return json;
-  const detail = `a value is text, bytes, or an object or array for JSON, not ${shown(value)}`;
-  throw new TypeError(value === null ? `${detail}; delete removes a key` : detail);
+  const detail = `a value must be a string, bytes, or an object or array (stored as JSON), not ${shown(value)}`;
+  throw new TypeError(value === null ? `${detail}; use delete() to remove a key` : detail);
 }
 
 function checkedText(text: string): string {
@@ -103,5 +103,8 @@ function checkedSize(bytes: Uint8Array): Uint8Array {
 }
 
 function tooLarge(): KvError {
-  return new KvError("value-too-large", `no bucket takes more than ${VALUE_BYTES_MAX} bytes`);
+  return new KvError(
+    "value-too-large",
+    `the value has more than ${VALUE_BYTES_MAX} bytes, the limit for any bucket`,
+  );
 }

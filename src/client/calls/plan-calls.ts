@@ -93,7 +93,7 @@ export const CANCEL_PLAN: ConfigCall<PlanStatus> = { ...SHOW_PLAN, method: "DELE
 
 export function makePlanCall(given: PlanGiven): ConfigCall<PlanStatus> {
   if (typeof given !== "object" || given === null) {
-    throw new TypeError(`a plan is an object, not ${shown(given)}`);
+    throw new TypeError(`a plan must be an object, not ${shown(given)}`);
   }
   return {
     ...SHOW_PLAN,

@@ -50,7 +50,8 @@ export function percentText(bytes: Uint8Array): string {
 }
 
 export function keyBytes(key: string | Uint8Array): Uint8Array {
-  if (!isTextOrBytes(key)) throw new TypeError(`a key is text or bytes, not ${shown(key)}`);
+  if (!isTextOrBytes(key))
+    throw new TypeError(`a key must be a string or bytes, not ${shown(key)}`);
   if (typeof key !== "string") return key;
   // UTF-8 cannot hold lone surrogates: each would become U+FFFD, and different keys would become one.
   if (!key.isWellFormed()) throw new KvError("key-invalid", "the key is not valid Unicode");

@@ -57,14 +57,14 @@ function hidden(name: Method, method: (this: Data) => unknown): PropertyDescript
 function text(this: Data): string | undefined {
   const { value, siblings, contentEncoding } = this;
   if (siblings !== undefined) {
-    const detail = `the key holds ${siblings.length} concurrent values: read each of its siblings, or merge them with update`;
+    const detail = `the key has ${siblings.length} concurrent values: read each of its siblings, or merge them with update()`;
     throw new TypeError(detail);
   }
   if (value === undefined || value === null) return undefined;
   const told = utf8Text(value);
   if (told !== undefined) return told;
   const encoding = contentEncoding === undefined ? "" : ` (its encoding is ${contentEncoding})`;
-  throw new TypeError(`the value is no UTF-8 text${encoding}: take its bytes from 'value'`);
+  throw new TypeError(`the value is not UTF-8 text${encoding}: read its bytes from 'value'`);
 }
 
 function json(this: Data): unknown {

@@ -118,7 +118,7 @@ export function absentOf({ data, message }: KvError, context: string | undefined
 /** @throws KvError `answer-invalid` when there is none: nodes send an ETag with every value */
 export function etagOf({ etag }: Found | Conflict): string {
   if (etag !== undefined) return etag;
-  const detail = "a value arrived without its ETag: something in between removed it";
+  const detail = "the response has a value but no ETag; check whether a proxy removes the header";
   throw new KvError("answer-invalid", detail);
 }
 

@@ -216,8 +216,8 @@ function noPlace<T>(place: Place | NoPlace, call: Call<T>, { limits }: Means): K
   }
   const detail =
     place === "silence"
-      ? `no connection was free, and no endpoint answered anything for ${call.timeoutMs} ms; nothing was sent`
-      : `the time of ${call.timeoutMs} ms was over before the request was sent`;
+      ? `no connection was free, and no endpoint responded for ${call.timeoutMs} ms; nothing was sent`
+      : `the timeout of ${call.timeoutMs} ms expired before the request was sent`;
   return new KvError(isWrite(call) ? "write-unavailable" : "read-timeout", detail);
 }
 

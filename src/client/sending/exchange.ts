@@ -32,7 +32,8 @@ export function exchange(
       resolve(exchanged);
     });
     const abort = () => handler.abandon(new Error("aborted"));
-    const expire = () => handler.abandon(new Error(`no answer within ${Math.round(timeoutMs)} ms`));
+    const expire = () =>
+      handler.abandon(new Error(`no response within ${Math.round(timeoutMs)} ms`));
     // If the program was busy, the answer may have arrived meanwhile: Node.js reads it before it runs immediates.
     const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, TIMER_MS_MAX));
     if (signal !== undefined) onAbort(signal, abort);

@@ -152,6 +152,6 @@ function checkProgress(
   }: { readonly since: number; readonly now: number; readonly timeoutMs: number },
 ): void {
   if (failure === undefined || now - Math.max(since, succeededAt) < timeoutMs) return;
-  const detail = `no update of the key has succeeded for ${timeoutMs} ms; the last one: ${failure.message}`;
+  const detail = `no update of the key has succeeded for ${timeoutMs} ms; last error: ${failure.message}`;
   throw new KvError("write-unavailable", detail, {}, { cause: failure });
 }

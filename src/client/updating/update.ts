@@ -120,7 +120,7 @@ function contention(
   cause: KvError,
   { rounds, ms }: { readonly rounds: number; readonly ms: number },
 ): KvError {
-  const detail = `others were quicker to write the key in ${rounds} rounds within ${Math.round(ms)} ms`;
+  const detail = `the update conflicted with other writers for ${rounds} rounds in ${Math.round(ms)} ms; retry, or raise timeoutMs or roundsMax`;
   return new KvError("contention", detail, cause.data, { cause });
 }
 
@@ -144,6 +144,6 @@ function isUnwritten(error: unknown): error is KvError {
 }
 
 function keepsLastWrite(bucket = "default", cause: KvError): KvError {
-  const detail = `bucket '${bucket}' keeps only the last write: of two concurrent updates, one would be lost`;
+  const detail = `bucket '${bucket}' keeps only the last write, so a concurrent update could be lost; update() needs mode siblings or strong`;
   return new KvError("bucket-mode-unfit", detail, {}, { cause });
 }

@@ -120,7 +120,8 @@ export function certificateRejection(
   if (!(socket instanceof TLSSocket) || socket.getPeerX509Certificate() === undefined) {
     return "no certificate was sent";
   }
-  if (!socket.authorized) return `the certificate is refused: ${String(socket.authorizationError)}`;
+  if (!socket.authorized)
+    return `the certificate was rejected: ${String(socket.authorizationError)}`;
   if (member === undefined) return undefined;
   return checkServerIdentity(member.host, socket.getPeerCertificate())?.message;
 }
@@ -156,9 +157,9 @@ async function readCredentials(files: Files): Promise<Credentials> {
  */
 function check({ cert, key, ca }: Credentials, files: Files): void {
   const trials: readonly (readonly [keyof Files, string, () => unknown])[] = [
-    ["tlsCert", "holds no certificate (PEM)", () => new X509Certificate(cert)],
-    ["tlsKey", "holds no private key (PEM, no passphrase)", () => createPrivateKey(key)],
-    ["tlsCa", "holds no certificate (PEM), or a damaged one", () => ca && checkEach(ca)],
+    ["tlsCert", "contains no PEM certificate", () => new X509Certificate(cert)],
+    ["tlsKey", "contains no unencrypted PEM private key", () => createPrivateKey(key)],
+    ["tlsCa", "contains no PEM certificate, or a corrupt one", () => ca && checkEach(ca)],
     ["tlsKey", "cannot be used with --tls-cert", () => createSecureContext({ cert, key, ca })],
   ];
   for (const [name, objection, attempt] of trials) {

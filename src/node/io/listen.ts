@@ -42,7 +42,7 @@ export function holderOf({ host, port }: Address): Promise<string> {
       resolve(
         listens
           ? "another process listens there"
-          : "an outgoing connection of some process holds the port for now; ports below 32768 are safe from that",
+          : "the port is temporarily used by an outgoing connection; use a port below 32768 to avoid this",
       );
     };
     socket.setTimeout(CONNECT_TIMEOUT_MS, tell(true));

@@ -12,7 +12,7 @@ export async function openSecret(options: Options): Promise<ClusterSecret> {
   const former = options.secretFormer ?? (await textOf(options, "secretFormerFile"));
   if (former === undefined) return new ClusterSecret(present);
   if (former === present) {
-    const detail = `${flagOf("secretFormer")} is the same as ${flagOf("secret")}: the one is the old secret, the other the new one`;
+    const detail = `${flagOf("secretFormer")} is the same as ${flagOf("secret")}: set the first to the previous secret and the second to the new one`;
     throw new KvError("option-invalid", detail);
   }
   return new ClusterSecret(present, options.secretFormer === NO_SECRET ? undefined : former);

@@ -11,7 +11,10 @@ const TLS_HANDSHAKE = 22;
  */
 export function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }): void {
   const [beginTls, ...others] = server.listeners("connection");
-  assert(beginTls !== undefined && others.length === 0, "nobody else waits for connections yet");
+  assert(
+    beginTls !== undefined && others.length === 0,
+    "the server has only its own connection listener",
+  );
   server.removeAllListeners("connection");
   server.on("connection", (socket: Socket) => {
     const giveUp = (): void => void socket.destroy();

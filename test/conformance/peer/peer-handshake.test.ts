@@ -145,7 +145,7 @@ describe("a connection is refused, and the dialler's peerState says why", () => 
     left.transport.reach([]);
     await using dialler = await openPeer(one, members, { epoch: 2 });
     await until("it is refused", () => /has left/.test(reasonOf(dialler.transport, TWO)));
-    expect(reasonOf(dialler.transport, TWO)).toContain("with an empty directory it can be added");
+    expect(reasonOf(dialler.transport, TWO)).toContain("restart it with an empty data directory");
   });
 
   test("the protocol versions differ: the listener says so", async () => {

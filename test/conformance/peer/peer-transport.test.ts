@@ -245,7 +245,7 @@ describe("connections", () => {
     expect(dialler.telemetry.count("peerConnections", TWO, "lost")).toBe(1);
     const warnings = dialler.telemetry.lines.filter(({ level }) => level === "warn");
     expect(warnings.map(({ fields }) => fields["reason"])).toContain(
-      "silent for 150 ms with requests unanswered",
+      "no response for 150 ms with requests in flight",
     );
   });
 

@@ -21,7 +21,7 @@ test.each([
   ["http://127.0.0.1:7080", "a client needs endpoints"],
   [{ endpoints: 7080 }, "not the number 7080"],
   [{ endpoints: [7080] }, "not the number 7080"],
-  [{ endpoints: "127.0.0.1:7080", timeout: 5 }, "no option 'timeout': say timeoutMs"],
+  [{ endpoints: "127.0.0.1:7080", timeout: 5 }, "no option 'timeout': did you mean timeoutMs?"],
   [{ endpoints: "127.0.0.1:7080", timeoutMs: "soon" }, "timeoutMs takes a number"],
 ])("new KvClient(%j) names what is wrong", async (options, message) => {
   expect(await wrongness(() => new KvClient(options as never))).toContain(message);
@@ -55,7 +55,7 @@ test("every method names an unknown option and sends nothing", async () => {
     () => client.ready(node.url, wrong),
   ];
   for (const call of calls)
-    expect(await wrongness(call)).toContain("no option 'ttl': say ttlSeconds");
+    expect(await wrongness(call)).toContain("no option 'ttl': did you mean ttlSeconds?");
   expect(node.requests).toEqual([]);
 });
 
@@ -69,7 +69,7 @@ test("wrong keys, values and names are named, and nothing is written", async () 
   ] as const) {
     expect(await wrongness(() => client.put("k", given(json)))).toContain(`not ${shown}`);
     expect(await wrongness(() => client.get(given(json)))).toContain(
-      `a key is text or bytes, not ${shown}`,
+      `a key must be a string or bytes, not ${shown}`,
     );
     expect(await wrongness(() => client.update("k", () => given("7")))).toContain(
       "not the number 7",
@@ -81,7 +81,7 @@ test("wrong keys, values and names are named, and nothing is written", async () 
   );
   expect(await wrongness(() => client.put("k", { n: 1n }))).toContain("cannot be written as JSON");
   expect(await wrongness(() => client.put("k", "v", "bucket" as never))).toContain(
-    "not as the text 'bucket'",
+    "not the string 'bucket'",
   );
   expect(await wrongness(() => client.put("k", "v", { ifAbsent: given("1") }))).toContain(
     "ifAbsent takes true or",
@@ -94,10 +94,10 @@ test("wrong keys, values and names are named, and nothing is written", async () 
     await wrongness(() => client.batch([{ op: "set" as "put", key: "k", value: "" }])),
   ).toContain("'set'");
   expect(await wrongness(() => client.removeBucket(given('{"a":1}')))).toContain(
-    "a bucket's name is text",
+    "a bucket's name must be a string",
   );
   expect(await wrongness(() => client.removeMember(undefined as never))).toContain(
-    "a member's id is text",
+    "a member's id must be a string",
   );
   expect(node.requests.filter(({ method }) => method !== "GET")).toEqual([]);
 });

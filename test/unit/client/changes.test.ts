@@ -221,7 +221,7 @@ test("a signal and the end of the client end them while a node waits", async () 
 test("a wrong option is a TypeError that names it", async () => {
   await using client = new KvClient({ endpoints: ["http://127.0.0.1:1"] });
   const wrong = { sinc: "c" } as object;
-  await expect(client.changesPage("b", wrong)).rejects.toThrow("say since");
-  await expect(client.changes("b", wrong).next()).rejects.toThrow("say since");
+  await expect(client.changesPage("b", wrong)).rejects.toThrow("did you mean since?");
+  await expect(client.changes("b", wrong).next()).rejects.toThrow("did you mean since?");
   await expect(client.changesPage(7 as never, { limit: 1 } as object)).rejects.toThrow(TypeError);
 });

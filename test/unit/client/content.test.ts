@@ -65,7 +65,7 @@ test("a reading without a value has no text; one with siblings says what to do",
   if (conflict.kind !== "siblings") throw new Error("expected siblings");
   expect(conflict.siblings.map((sibling) => sibling.json())).toEqual([{ n: 1 }, undefined]);
   const packed = await client.get("k");
-  expect(() => packed.text()).toThrow("no UTF-8 text (its encoding is gzip)");
+  expect(() => packed.text()).toThrow("not UTF-8 text (its encoding is gzip)");
 });
 
 test("what was read can still be copied and compared", async () => {

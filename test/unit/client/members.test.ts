@@ -50,7 +50,7 @@ test("a plan is shown, made and taken back; who is dead is removed as such", asy
   expect(await client.cancelPlan()).toEqual(status);
   await client.removeMember("n4", { dead: true });
   await client.removeMember("n4", { dead: true, acceptDataLoss: true });
-  await expect(client.makePlan("n1" as never)).rejects.toThrow("a plan is an object");
+  await expect(client.makePlan("n1" as never)).rejects.toThrow("a plan must be an object");
   await client.close();
   const asked = node.requests.map(({ method, path, search, body }) => [
     method,

@@ -52,7 +52,7 @@ test("whoever never gets through is told of contention, not of a condition", asy
   // Rounds end it, not the time: a write that is cut off by its timeout has an unknown outcome.
   const error = await errorOf(client.update("hits", plusOne, { roundsMax: 5, timeoutMs: 60_000 }));
   expect(error).toMatchObject({ code: "contention", outcome: "not-applied" });
-  expect(error.message).toMatch(/others were quicker to write the key in 5 rounds/);
+  expect(error.message).toMatch(/conflicted with other writers for 5 rounds/);
 });
 
 test("an update whose merge hangs keeps the next one waiting for its own time only", async () => {

@@ -27,6 +27,8 @@ test("a port that an outgoing connection holds is not called one on which somebo
   const { localPort: port = 0 } = client;
   await expect(listen(createServer(), { host: "127.0.0.1", port })).rejects.toMatchObject({
     code: "address-in-use",
-    message: expect.stringContaining(`127.0.0.1:${port}: an outgoing connection`),
+    message: expect.stringContaining(
+      `127.0.0.1:${port}: the port is temporarily used by an outgoing connection`,
+    ),
   });
 });

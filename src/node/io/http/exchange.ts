@@ -100,7 +100,7 @@ export class Exchange {
 
   /** The request while its body arrives. */
   get incoming(): IncomingMessage {
-    if (this.#incoming === undefined) throw new Error("its body came with it");
+    if (this.#incoming === undefined) throw new Error("a buffered request has no body stream");
     return this.#incoming;
   }
 
@@ -260,7 +260,7 @@ export class Exchange {
 
   get #ofNodeHttp(): ServerResponse {
     if (this.#response instanceof ServerResponse) return this.#response;
-    throw new Error("a request that came in one piece is answered in one piece");
+    throw new Error("a buffered request cannot have a streamed response");
   }
 
   /** The node stops: a stream would go on for as long as its client likes. */
@@ -325,7 +325,7 @@ export class Exchange {
     const known =
       error instanceof KvError
         ? error
-        : new KvError("internal", "see the node's log under this request id");
+        : new KvError("internal", "unexpected error; search the node's log for this request id");
     metrics.problems.with(known.code).add();
     if (known.code === "internal") {
       const { requestId, traceparent } = this;

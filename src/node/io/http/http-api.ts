@@ -328,12 +328,15 @@ export class HttpApi {
     if (!hasBody(request)) exchange.endWithHead();
     checkHost(request);
     if (url.length > TARGET_LENGTH_MAX) {
-      throw new KvError("uri-too-long", `more than ${TARGET_LENGTH_MAX} characters`);
+      throw new KvError(
+        "uri-too-long",
+        `the request target has more than ${TARGET_LENGTH_MAX} characters`,
+      );
     }
     const route = routeOf(url) ?? this.#modules.console?.routeOf(url);
     if (route === undefined || !isHere(route, this.#modules)) {
       const all = ROUTES.filter((one) => isHere(one, this.#modules)).map(({ path }) => path);
-      throw new KvError("route-not-found", `the routes are ${all.join(", ")}`);
+      throw new KvError("route-not-found", `no such route; the routes are ${all.join(", ")}`);
     }
     const preflight = this.#cors.preflight(request, route.methods);
     if (preflight !== undefined) return exchange.answer(204, preflight);
@@ -345,7 +348,7 @@ export class HttpApi {
     }
     if (!route.methods.some((allowed) => allowed === method)) {
       const allow = route.methods.join(", ");
-      throw new KvError("method-not-allowed", `it takes ${allow}`, { allow });
+      throw new KvError("method-not-allowed", `this route accepts only ${allow}`, { allow });
     }
     if (route.isOpen !== true) this.#pages.check(request);
     checkBody(request);

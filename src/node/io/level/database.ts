@@ -138,7 +138,7 @@ async function isDeadly(path: string, { telemetry }: DatabaseModules): Promise<b
   // With a large database this takes up to a minute, in which the node gives no other sign of life.
   telemetry.log.info(
     {},
-    "the last run ended during a compaction: first trying it in a process of its own",
+    "the last run ended during a compaction; testing the compaction in a child process first",
   );
   return diesCompacting(path);
 }

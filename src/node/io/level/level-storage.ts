@@ -209,5 +209,5 @@ async function logsIn(path: string): Promise<readonly string[]> {
 async function checkBeginning(path: string): Promise<void> {
   const names = await readdir(path);
   if (names.includes(CURRENT) || !names.some((name) => TABLE_OR_LOG.test(name))) return;
-  throw new StorageError("corruption", `its file ${CURRENT} is gone`);
+  throw new StorageError("corruption", `LevelDB's file ${CURRENT} is missing`);
 }

@@ -303,7 +303,7 @@ export class PeerLink {
     // no peer is judged now.
     if (now - this.#sweptAt > 2 * everyMs) return;
     if (this.#silentSince !== undefined && now - this.#silentSince > peerSilenceMs) {
-      this.#connection?.destroy(`silent for ${peerSilenceMs} ms with requests unanswered`);
+      this.#connection?.destroy(`no response for ${peerSilenceMs} ms with requests in flight`);
       return;
     }
     for (const [correlation, request] of this.#pending.entries()) {

@@ -344,12 +344,15 @@ export class PeerListener {
     });
     this.#connections.set(peer, { connection, run, said });
     if (!isCoordinator(said)) return;
-    socket.setTimeout(COORDINATOR_SILENCE_MS, () => connection.destroy("it was silent for long"));
+    socket.setTimeout(COORDINATOR_SILENCE_MS, () =>
+      connection.destroy(`no traffic for ${COORDINATOR_SILENCE_MS} ms`),
+    );
   }
 }
 
 /** The other members log this when the node is added again but still runs: it learns of that only with a new start. */
-const LEFT = "this node has left the cluster; with an empty directory it can be added again";
+const LEFT =
+  "this node has left the cluster; to add it again, restart it with an empty data directory";
 
 function isCoordinator(said: Introduction | undefined): boolean {
   return said?.role === "coordinator";

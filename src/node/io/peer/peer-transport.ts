@@ -162,7 +162,10 @@ export class PeerTransport implements Transport {
     // Nobody is at the peer's address, but a node of another cluster may be misled to this one.
     const refusal = this.#opened?.listener?.refusalOf(peer);
     if (refusal === undefined) return state;
-    return { ...state, reason: `${state.reason}; who dials under its name is refused: ${refusal}` };
+    return {
+      ...state,
+      reason: `${state.reason}; a process that connects with its id is rejected: ${refusal}`,
+    };
   }
 
   introductionOf(peer: NodeId): Introduction | undefined {

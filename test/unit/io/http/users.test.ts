@@ -194,7 +194,7 @@ describe("who asks a node with users", () => {
     const token = await add("o", "--role", "operator");
     expect(await ask(token, "PUT /v1/buckets/carts", "{}")).toBe(200);
     expect(telemetry.lines.at(-1)).toMatchObject({
-      message: "a user has changed the cluster document",
+      message: "a user changed the cluster configuration",
       fields: { user: "o", change: { kind: "put", name: "carts" }, version: 2 },
     });
   });

@@ -61,7 +61,7 @@ export class Console {
       });
       return new Console((await Promise.all(found)).flat());
     } catch (error) {
-      log.warn({ err: error }, "there is no console: its files cannot be read");
+      log.warn({ err: error }, "the console is disabled: its files cannot be read");
       return undefined;
     }
   }

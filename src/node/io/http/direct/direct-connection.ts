@@ -43,7 +43,7 @@ const LF = 0x0a;
  */
 export function readDirectly(opts: DirectOptions, { server, serve }: DirectModules): void {
   const [listener] = server.listeners("connection");
-  if (listener === undefined) throw new Error("node:http takes connections by an event");
+  if (listener === undefined) throw new Error("expected node:http to have a connection listener");
   server.removeAllListeners("connection");
   const toNodeHttp = (socket: Socket): void => void listener.call(server, socket);
   const heads = new ResponseHeads();

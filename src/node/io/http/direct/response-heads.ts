@@ -47,7 +47,8 @@ export class ResponseHeads {
 }
 
 function rewrite(line: Line, name: string, value: string): void {
-  if (NO_HEADER_TEXT.test(value)) throw new Error(`'${name}' has a character that no header has`);
+  if (NO_HEADER_TEXT.test(value))
+    throw new Error(`'${name}' contains a character that is invalid in a header`);
   if (name !== line.name) line.beginning = flat("\r\n", name, ": ");
   line.name = name;
   line.value = value;

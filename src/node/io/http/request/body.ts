@@ -22,7 +22,7 @@ export async function readBody(exchange: Exchange, bounds: BodyLimits): Promise<
   const { bytesMax } = bounds;
   const tooLarge =
     bounds.tooLarge ??
-    ((): KvError => new KvError("value-too-large", `more than ${bytesMax} bytes`));
+    ((): KvError => new KvError("value-too-large", `the body has more than ${bytesMax} bytes`));
   const { request } = exchange;
   const announced = Number(request.headers["content-length"] ?? 0);
   if (announced > bytesMax) throw tooLarge();
@@ -38,7 +38,7 @@ export async function readBody(exchange: Exchange, bounds: BodyLimits): Promise<
   // The request was refused while its body arrived. What came later was read and dropped, so this is
   // not the whole body.
   if (exchange.response === "sent")
-    throw new KvError("request-timeout", "it was refused meanwhile");
+    throw new KvError("request-timeout", "the request was rejected while its body was arriving");
   return body;
 }
 

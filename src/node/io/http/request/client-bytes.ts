@@ -64,10 +64,14 @@ export class ClientBytes {
 
   #full(outcome: Outcome): KvError {
     this.#telemetry.metrics.refused.with("clientBytesMax").add();
-    return new KvError("overloaded", "this node's memory for clients' large values is full", {
-      outcome,
-      retryAfterMs: RETRY_AFTER_MS,
-    });
+    return new KvError(
+      "overloaded",
+      "this node's memory budget for request and response bodies is full; retry later or use another node",
+      {
+        outcome,
+        retryAfterMs: RETRY_AFTER_MS,
+      },
+    );
   }
 
   /**
@@ -102,7 +106,7 @@ export class ClientBytes {
       };
       const gone = (): void => {
         end();
-        reject(new KvError("request-invalid", "the client left before its body was read"));
+        reject(new KvError("request-invalid", "the client disconnected before its body was read"));
       };
       const late = (): void => {
         end();

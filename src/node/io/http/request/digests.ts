@@ -47,7 +47,7 @@ function compare(
   const told = given.digest.slice(0, 100);
   throw new KvError(
     "digest-unmet",
-    `${what}: what arrived (${given.body.length} bytes) has ${digest}, not '${told}'`,
+    `${what}: the received body (${given.body.length} bytes) has the digest ${digest}, not '${told}'`,
   );
 }
 
@@ -58,7 +58,7 @@ function membersOf(field: string, text: string): ReadonlyMap<string, string> {
     text.split(",").map((member) => {
       const [, name, digest] = MEMBER.exec(member) ?? [];
       if (name !== undefined && digest !== undefined) return [name, digest];
-      throw new KvError("header-invalid", `${field} must be like sha-256=:BASE64:`);
+      throw new KvError("header-invalid", `${field} must have the form sha-256=:BASE64:`);
     }),
   );
 }

@@ -53,7 +53,7 @@ export class OriginGuard {
     if (this.#publicNames.has(name) || this.#modules.isMember(name)) return;
     throw new KvError(
       "forbidden",
-      `a browser asked for '${name}', which may be anybody's name for this node: allow it by --public-names, or have users log in`,
+      `a browser used the unknown host name '${name}', which could be DNS rebinding: add it to --public-names, or require authentication with --users`,
     );
   }
 }
@@ -72,7 +72,7 @@ function checkOrigin({ method, headers }: RequestHead): void {
   }
   throw new KvError(
     "forbidden",
-    `the request comes from a page of another origin, '${(origin ?? "unknown").slice(0, 80)}', which --cors-origins does not name`,
+    `the request comes from a page of another origin, '${(origin ?? "unknown").slice(0, 80)}', which is not listed in --cors-origins`,
   );
 }
 

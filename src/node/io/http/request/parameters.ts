@@ -161,7 +161,10 @@ function parseTtl(text: string | undefined): number | undefined {
 
 function parseVersion(text: string | undefined): string | undefined {
   if (text === undefined || DOT.test(text)) return text;
-  throw new KvError("parameter-invalid", "version must be one that an answer with siblings named");
+  throw new KvError(
+    "parameter-invalid",
+    "version must be the version of a sibling from an earlier response",
+  );
 }
 
 function parseExplain(text: string | undefined): ExplainChoice | undefined {
@@ -172,12 +175,18 @@ function parseExplain(text: string | undefined): ExplainChoice | undefined {
 
 function parseWait(text: string | undefined): boolean {
   if (text === undefined || text === "") return text === "";
-  throw new KvError("parameter-invalid", "wait takes no value: timeout says how long to wait");
+  throw new KvError(
+    "parameter-invalid",
+    "wait takes no value: use timeout to set how long to wait",
+  );
 }
 
 function parseValues(text: string | undefined): boolean {
   if (text === undefined || text === "") return text === "";
-  throw new KvError("parameter-invalid", "values takes no value: it asks for those of the keys");
+  throw new KvError(
+    "parameter-invalid",
+    "values takes no value: write ?values to include the value of each key",
+  );
 }
 
 /** A prefix that is longer than any key is a mistake. */
@@ -236,10 +245,7 @@ export function checkKvHeaders(request: RequestHead, kind: keyof typeof KV_HEADE
  */
 export function checkWhole({ headers }: RequestHead): void {
   if (headers["content-range"] !== undefined) {
-    throw new KvError(
-      "header-invalid",
-      "a value can only be written whole: Content-Range is not supported",
-    );
+    throw new KvError("header-invalid", "Content-Range is not supported: send the complete value");
   }
 }
 

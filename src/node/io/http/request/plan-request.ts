@@ -24,7 +24,7 @@ const LISTS = {
     looks: '{"id": "ID", "zone": "NAME" or null, "weight": 1 to 100}',
   },
 } as const;
-const SIZES = '{"n": 1 to 999}, with "r" and "w" if they are not to follow n';
+const SIZES = '{"n": 1 to 999}, with optional "r" and "w"';
 const FIELDS = [...Object.keys(LISTS), "sizes", "acceptDataLoss", "dryRun"];
 
 /** Names what is wrong: whoever changes a cluster in trouble has no time to guess. @throws KvError `request-invalid` */
@@ -47,21 +47,22 @@ export function parsePlanRequest(body: unknown): PlanRequest {
   const isDry = flagIn(given, "dryRun");
   const acceptsLoss = flagIn(given, "acceptDataLoss");
   const plan = sound(() => parsePlan({ ...Object.fromEntries(given), acceptsLoss }));
-  if (plan === undefined) throw invalid(`the plan has ${FIELDS.join(", ")}`);
+  if (plan === undefined) throw invalid(`the plan is invalid; its fields are ${FIELDS.join(", ")}`);
   checkSense(plan);
   return { change: plan, isDry };
 }
 
 function checkSense({ acceptsLoss, adjust, dead, join, leave, sizes }: PlanChange): void {
   const ids = [...leave, ...dead, ...[...join, ...adjust].map(({ id }) => id)];
-  if (ids.length + sizes.size === 0) throw invalid(`it names no change: ${FIELDS.join(", ")}`);
+  if (ids.length + sizes.size === 0)
+    throw invalid(`the plan contains no change; its fields are ${FIELDS.join(", ")}`);
   const twice = ids.find((id, at) => ids.indexOf(id) !== at);
   if (twice !== undefined)
-    throw invalid(`${twice} is named twice: one plan does one thing with it`);
+    throw invalid(`${twice} is named twice: a plan can make only one change to each member`);
   const idle = adjust.find(({ weight, zone }) => weight === undefined && zone === undefined);
-  if (idle !== undefined) throw invalid(`adjust: ${idle.id} gets no other zone or weight`);
+  if (idle !== undefined) throw invalid(`adjust: ${idle.id} needs a zone or a weight`);
   if (acceptsLoss && dead.length === 0) {
-    throw invalid("acceptDataLoss is for members that are named in dead");
+    throw invalid("acceptDataLoss requires at least one member in dead");
   }
 }
 
@@ -82,8 +83,8 @@ function knownFields(
   what: string,
 ): ReadonlyMap<string, unknown> {
   const fields = fieldsOf(json);
-  const has = names === undefined ? "is an object" : `has ${names.join(", ")}`;
-  if (fields === undefined) throw invalid(`${what} ${has}: ${shown(json)} is no object`);
+  const has = names === undefined ? "must be an object" : `takes the fields ${names.join(", ")}`;
+  if (fields === undefined) throw invalid(`${what} ${has}: ${shown(json)} is not an object`);
   const unknown = [...fields.keys()].find((name) => names?.includes(name) === false);
   if (unknown !== undefined) throw invalid(`${what} ${has}, not ${shown(unknown)}`);
   return fields;
@@ -92,13 +93,13 @@ function knownFields(
 function listIn(fields: ReadonlyMap<string, unknown>, name: string): readonly unknown[] {
   const list = fields.get(name) ?? [];
   if (Array.isArray(list)) return list;
-  throw invalid(`${name} is a list, not ${shown(list)}`);
+  throw invalid(`${name} must be a list, not ${shown(list)}`);
 }
 
 function flagIn(fields: ReadonlyMap<string, unknown>, name: string): boolean {
   const flag = fields.get(name) ?? false;
   if (typeof flag === "boolean") return flag;
-  throw invalid(`${name} is true or false, not ${shown(flag)}`);
+  throw invalid(`${name} must be true or false, not ${shown(flag)}`);
 }
 
 function shown(json: unknown): string {

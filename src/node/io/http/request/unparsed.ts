@@ -58,9 +58,12 @@ export class Unparsed {
     const code = "code" in error ? error.code : undefined;
     switch (code) {
       case "HPE_HEADER_OVERFLOW":
-        return new KvError("headers-too-large", `more than ${this.#headerBytesMax} bytes`);
+        return new KvError(
+          "headers-too-large",
+          `the headers have more than ${this.#headerBytesMax} bytes`,
+        );
       case "ERR_HTTP_REQUEST_TIMEOUT":
-        return new KvError("request-timeout", "its headers or its body arrived too slowly");
+        return new KvError("request-timeout", "the request's headers or body arrived too slowly");
       case "ERR_SSL_HTTP_REQUEST":
         return new KvError("request-invalid", "this port speaks only TLS: use https://");
       default:

@@ -14,7 +14,7 @@ export function keyNotFound({
     ? "the key was deleted"
     : expired
       ? "the value expired"
-      : "no replica that answered holds a value";
+      : "no replica that responded has a value";
   return new KvError("key-not-found", why, {
     deleted,
     ...(deleted && { writeId: version.writeId }),

@@ -6,9 +6,9 @@ import type { Traffic } from "../../traffic/traffic-log.ts";
 import { clusterJson } from "./cluster-json.ts";
 
 const OUT_OF_SERVICE: ReadonlyMap<NodeView["state"], string> = new Map([
-  ["starting", "it is new, and has not heard from its cluster yet"],
-  ["draining", "it is draining"],
-  ["left", "it has left the cluster"],
+  ["starting", "the node is new and has not reached its cluster yet"],
+  ["draining", "the node is draining"],
+  ["left", "the node has left the cluster"],
 ]);
 
 /**
@@ -62,6 +62,6 @@ export function heardReport(heard: PeerReport): NodeReport {
     // It comes from a node that knows the secret, and what a later release adds is for the page to judge.
     return { ...(JSON.parse(utf8Text(heard.report) ?? "") as NodeReport), node };
   } catch {
-    return { ...silent, state: "not-ready", reason: "it sent a report that nobody can read" };
+    return { ...silent, state: "not-ready", reason: "the node's status report is not valid JSON" };
   }
 }

@@ -99,7 +99,7 @@ function operationsOf(body: Uint8Array): readonly unknown[] {
 }
 
 function tooLarge(bound: string): KvError {
-  return new KvError("batch-too-large", `more than ${bound}`);
+  return new KvError("batch-too-large", `the batch has more than ${bound}`);
 }
 
 /** An error in one operation is the result of that operation alone. */

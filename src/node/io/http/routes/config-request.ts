@@ -42,7 +42,7 @@ export async function changeConfig(
     change: changeJson(asked),
     version: document.version,
   };
-  telemetry.log.info(made, "a user has changed the cluster document");
+  telemetry.log.info(made, "a user changed the cluster configuration");
   return document;
 }
 
@@ -61,7 +61,7 @@ export function checkDead(
   });
   if (alive.length === 0) return;
   const who = alive.length === 1 ? `${alive.join()} is` : `${alive.join(", ")} are`;
-  const advice = "stop what is to be dead for good, or let it leave without being dead";
+  const advice = "stop a member permanently before declaring it dead, or decommission it normally";
   throw new KvError("members-refused", `${who} running and connected: ${advice}`);
 }
 

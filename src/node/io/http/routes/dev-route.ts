@@ -27,7 +27,7 @@ export async function handleDev(exchange: Exchange, { dev }: DevRouteModules): P
   const id = path.slice(PATH.length);
   const known = dev.all?.map(({ node }) => node) ?? [];
   if (!known.includes(id)) {
-    const detail = `kv dev runs ${known.join(", ")}, and no '${id.slice(0, 80)}'`;
+    const detail = `kv dev runs ${known.join(", ")}, but not '${id.slice(0, 80)}'`;
     throw new KvError("route-not-found", detail);
   }
   const answered = await dev.act(id, action);
@@ -40,5 +40,5 @@ function actionOf(body: unknown): DevAction {
   const action = DEV_ACTIONS.find((one) => one === fields?.get("action"));
   if (action !== undefined && fields?.size === 1) return action;
   const all = DEV_ACTIONS.map((one) => `"${one}"`).join(" or ");
-  throw new KvError("request-invalid", `the body is {"action": ${all}}`);
+  throw new KvError("request-invalid", `the body must be {"action": ${all}}`);
 }

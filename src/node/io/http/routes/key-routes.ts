@@ -75,11 +75,17 @@ async function getKey(
   checkConditionals(request, "read");
   const { r, timeoutMs, version: dot, wait } = parseQuery(query, "read");
   if (wait && dot !== undefined) {
-    throw new KvError("parameter-invalid", "a version never changes: there is nothing to wait for");
+    throw new KvError(
+      "parameter-invalid",
+      "wait cannot be combined with version: a version never changes",
+    );
   }
   const mode = view.bucket(bucket)?.mode;
   if (dot !== undefined && mode !== undefined && mode !== "siblings") {
-    throw new KvError("bucket-mode-unfit", `bucket '${bucket}' keeps a single version of a key`);
+    throw new KvError(
+      "bucket-mode-unfit",
+      `bucket '${bucket}' keeps a single version of a key; the version parameter needs mode siblings`,
+    );
   }
   const { requestId, traceparent } = exchange;
   exchange.timing.begin("quorum");

@@ -63,7 +63,7 @@ function checkFrom(from: Key, prefix: Uint8Array, cursor: string | undefined): v
   if (cursor !== undefined) {
     throw new KvError(
       "parameter-invalid",
-      "from is for the first page: cursor says where to go on",
+      "from cannot be combined with cursor: use from for the first page only",
     );
   }
   if (!beginsWith(from, prefix)) {

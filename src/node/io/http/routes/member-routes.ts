@@ -51,7 +51,7 @@ function removalOf(
 ): ConfigChange {
   if (dead) return { ...NO_PLAN, dead: [id], acceptsLoss: acceptDataLoss };
   if (!acceptDataLoss) return { kind: "remove-member", id };
-  throw new KvError(INVALID, "acceptDataLoss is for a member that is dead=true");
+  throw new KvError(INVALID, "acceptDataLoss requires dead=true");
 }
 
 /** Unknown fields are refused, so that a misspelt `zone` does not count as no zone. */
@@ -62,7 +62,7 @@ function memberOf(id: string, body: unknown): Member {
   if (member !== undefined) return member;
   throw new KvError(
     INVALID,
-    'the body is {"address": "HOST:PORT", "zone": "NAME" or null, "weight": 1 to 100}',
+    'the body must be {"address": "HOST:PORT", "zone": "NAME" or null, "weight": 1 to 100}',
   );
 }
 

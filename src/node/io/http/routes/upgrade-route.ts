@@ -26,9 +26,10 @@ export async function handleUpgrade(
   checkConditionals(exchange.request, "write");
   const release = path.slice(PATH.length);
   const shown = release.slice(0, 40);
-  if (!isRelease(release)) throw new KvError("request-invalid", `'${shown}' is no release`);
+  if (!isRelease(release))
+    throw new KvError("request-invalid", `'${shown}' is not a release number`);
   if (isEarlier(release, FIRST_FINAL_RELEASE)) {
-    const detail = `no cluster is final at ${shown}: ${FIRST_FINAL_RELEASE} is the first release that shuts others out`;
+    const detail = `cannot finalise ${shown}: ${FIRST_FINAL_RELEASE} is the first release that supports finalisation`;
     throw new KvError("request-invalid", detail);
   }
   const { document, upgrade } = modules.view;

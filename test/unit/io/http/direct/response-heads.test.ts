@@ -21,6 +21,6 @@ test("a head has its own status and headers, whatever was answered before", () =
 test("a value that would begin another header is refused, also when it comes again", () => {
   const heads = new ResponseHeads();
   const split = () => heads.text(200, ["Content-Type", "a\r\nSet-Cookie: b"]);
-  expect(split).toThrow("'Content-Type' has a character that no header has");
-  expect(split).toThrow("'Content-Type' has a character that no header has");
+  expect(split).toThrow("'Content-Type' contains a character that is invalid in a header");
+  expect(split).toThrow("'Content-Type' contains a character that is invalid in a header");
 });

@@ -51,9 +51,9 @@ test("/readyz of a node that is cut off: 503 cut-off, and what it hears of the o
 });
 
 test.for([
-  ["draining", "it is draining"],
-  ["starting", "it is new, and has not heard from its cluster yet"],
-  ["left", "it has left the cluster"],
+  ["draining", "the node is draining"],
+  ["starting", "the node is new and has not reached its cluster yet"],
+  ["left", "the node has left the cluster"],
 ] as const)("/readyz of a node that is %s: 503, %s", async ([state, detail]) => {
   const answer = await ask("/readyz", { state });
   expect(answer.status).toBe(503);

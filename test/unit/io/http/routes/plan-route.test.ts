@@ -105,24 +105,27 @@ test("until the upgrade is final no plan is made", async () => {
 
 describe("POST names what is wrong in", () => {
   test.each([
-    [[], /the plan has join, .*: \[\] is no object/],
-    [{}, /names no change/],
-    [{ remove: ["n1"] }, /the plan has join, .*, not "remove"/],
-    [{ leave: "n1" }, /leave is a list, not "n1"/],
+    [[], /the plan takes the fields join, .*: \[\] is not an object/],
+    [{}, /contains no change/],
+    [{ remove: ["n1"] }, /the plan takes the fields join, .*, not "remove"/],
+    [{ leave: "n1" }, /leave must be a list, not "n1"/],
     [{ leave: [1] }, /leave: 1 is not "ID"/],
     [{ dead: ["N1"] }, /'N1' is not a node id/],
-    [{ join: ["n5"] }, /each item of join has id, address, zone, weight: "n5" is no object/],
+    [
+      { join: ["n5"] },
+      /each item of join takes the fields id, address, zone, weight: "n5" is not an object/,
+    ],
     [{ join: [{ id: "n5" }] }, /join: \{"id":"n5"\} is not .*"address": "HOST:PORT"/],
     [{ join: [{ id: "n5", adress: "h:1" }] }, /not "adress"/],
     [{ join: [{ id: "n5", address: "h" }] }, /'h' is not HOST:PORT/],
     [{ adjust: [{ id: "n1", weight: 0 }] }, /0 is not a weight: use a whole number from 1 to 100/],
     [{ adjust: [{ id: "n1", weight: "2" }] }, /"2" is not a weight/],
-    [{ adjust: [{ id: "n1" }] }, /n1 gets no other zone or weight/],
-    [{ sizes: { default: 5 } }, /sizes of default has n, r, w: 5 is no object/],
+    [{ adjust: [{ id: "n1" }] }, /n1 needs a zone or a weight/],
+    [{ sizes: { default: 5 } }, /sizes of default takes the fields n, r, w: 5 is not an object/],
     [{ sizes: { default: { r: 1 } } }, /sizes of default: \{"r":1\} is not \{"n": 1 to 999\}/],
     [{ leave: ["n1"], dead: ["n1"] }, /n1 is named twice/],
-    [{ leave: ["n1"], acceptDataLoss: true }, /members that are named in dead/],
-    [{ leave: ["n1"], dryRun: "yes" }, /dryRun is true or false, not "yes"/],
+    [{ leave: ["n1"], acceptDataLoss: true }, /requires at least one member in dead/],
+    [{ leave: ["n1"], dryRun: "yes" }, /dryRun must be true or false, not "yes"/],
   ])("%j", async (body, detail) => {
     const { ask, asked } = await open();
     const answer = await statusOf(await ask("POST", body));
