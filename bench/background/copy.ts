@@ -41,7 +41,7 @@ export async function copy(options: BackgroundOptions): Promise<string> {
   const before = { at: performance.now(), senders: cpuOf(n1, n2), receiver: cpuOf(wiped) };
   let seconds = 0;
   const met = await duringLoad(cluster, options.rate, async () => {
-    await said(wiped, "the directory is whole again");
+    await said(wiped, "resync complete", "the directory is whole again");
     seconds = (performance.now() - before.at) / 1_000;
   });
   const perKey = (cpuSeconds: number): string => ((1e6 * cpuSeconds) / options.keys).toFixed(1);
@@ -52,6 +52,9 @@ export async function copy(options: BackgroundOptions): Promise<string> {
   );
 }
 
-async function said(node: ClusterNode, line: string): Promise<void> {
-  while (!node.log().includes(line)) await sleep(POLL_MS);
+/** Waits for one of the log lines. Releases up to 0.5.0 word some of them differently. */ async function said(
+  node: ClusterNode,
+  ...lines: string[]
+): Promise<void> {
+  while (!lines.some((line) => node.log().includes(line))) await sleep(POLL_MS);
 }

@@ -113,7 +113,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     heartbeats.start();
     membership.start();
     coordination.start();
-    telemetry.log.info({ actor: timestamps.actor }, "node is open, and coordinates only");
+    telemetry.log.info({ actor: timestamps.actor }, "coordinator-only node is open");
     const changes = new ForwardedChanges({ client, clock, documents, membership });
     return new CoordinatorNode({
       environment,

@@ -152,9 +152,9 @@ function warnOfTransition(
   { secret, telemetry }: Pick<Outside, "secret" | "telemetry">,
 ): void {
   const { log } = telemetry;
-  if (secret.accepted.length > 1) log.warn({}, "the former secret is accepted, too");
+  if (secret.accepted.length > 1) log.warn({}, "the previous secret is still accepted");
   if (tlsOptional !== "none")
-    log.warn({ tlsOptional }, "connections without TLS are accepted, too");
+    log.warn({ tlsOptional }, "connections without TLS are still accepted");
 }
 
 async function openApi(
@@ -166,7 +166,7 @@ async function openApi(
   if (clientConnectionsMax < config.clientConnectionsMax) {
     telemetry.log.warn(
       { clientConnectionsMax },
-      "too few open files are allowed for all client connections: raise `ulimit -n`",
+      "the open-file limit reduces the maximum number of client connections: raise `ulimit -n`",
     );
   }
   return HttpApi.open(
@@ -200,7 +200,7 @@ async function drained(
   };
   const modules = { clock: systemClock, edge, operations: node };
   if (await drain({ noticeMs, timeoutMs }, modules)) return;
-  const message = "requests are still in flight; the node stops without them";
+  const message = "drain timed out; stopping with requests still in flight";
   telemetry.log.info({ timeoutMs }, message);
 }
 

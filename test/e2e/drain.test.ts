@@ -114,7 +114,7 @@ describe("a node that is asked to stop", () => {
     const slow = await connectTo(node);
     await slow.holdNode();
     expect(await node?.stop()).toEqual(ENDED);
-    expect(node?.log()).toContain("requests are still in flight; the node stops without them");
+    expect(node?.log()).toContain("drain timed out; stopping with requests still in flight");
   });
 
   test(`closes a connection whose last answer had begun before, once its client has read all (${LARGE_READS} of 1 MiB)`, async () => {

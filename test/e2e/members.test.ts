@@ -90,5 +90,5 @@ test("a fourth node joins and the first one leaves, while a client writes and re
   await n1.stop();
   n1.start();
   expect((await n1.ended()).code).not.toBe(0);
-  expect(n1.log()).toContain("n1 has left the cluster; with an empty directory it can be added");
+  expect(n1.log()).toContain("n1 has left the cluster; to add it again, start it with an empty");
 });

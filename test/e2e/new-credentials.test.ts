@@ -117,8 +117,8 @@ test.skipIf(!needs("openssl"))(
     const logs = Object.values(cluster.nodes).map((node) => node.log());
     expect(logs.join("\n")).not.toMatch(/the (old|new) one/);
     const warnings = [
-      "the former secret is accepted, too",
-      "connections without TLS are accepted, too",
+      "the previous secret is still accepted",
+      "connections without TLS are still accepted",
     ];
     // One start of each node had the one, another start the other.
     expect(warnings.map((one) => logs.map((log) => log.split(one).length - 1))).toEqual([

@@ -108,7 +108,7 @@ export class LogKeeper {
   }
 
   #failed(error: unknown): void {
-    this.#modules.telemetry.log.warn({ err: error }, "the log of changes was not kept");
+    this.#modules.telemetry.log.warn({ err: error }, "change log maintenance failed");
   }
 
   /** A log that began with an empty bucket tells all that this directory ever held. */

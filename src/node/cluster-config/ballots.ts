@@ -65,7 +65,7 @@ export class Ballots {
     }
     throw new KvError(
       "directory-damaged",
-      "the directory's vote on the cluster document is damaged",
+      "the stored vote on the cluster configuration is damaged",
     );
   }
 
@@ -104,7 +104,10 @@ export class Ballots {
         : isLater(entry.promised, ballot));
     if (isPassed) return this.#told({ granted: false, promised: entry.promised });
     if (!store.space.admits("upkeep")) {
-      throw new KvError("change-unknown", "this member has no disk space for another document");
+      throw new KvError(
+        "change-unknown",
+        "this member has no disk space to store a new cluster configuration; free some space and retry",
+      );
     }
     const accepted =
       request.ask === "accept" ? { ballot, document: request.document } : entry?.accepted;

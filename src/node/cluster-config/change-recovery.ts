@@ -47,7 +47,10 @@ export class ChangeRecovery {
     try {
       await changes.inOrder(NO_CHANGE, clock.now() + CHANGE_MS_MAX);
     } catch (error) {
-      telemetry.log.info({ why: messageOf(error) }, "the newest cluster document is still missing");
+      telemetry.log.info(
+        { why: messageOf(error) },
+        "could not recover the newest cluster configuration yet",
+      );
     }
     this.#missingSince = undefined;
     this.#isCompleting = false;

@@ -104,7 +104,7 @@ export class ConfigChanges {
       await this.#adopt(answer.value, "change-unknown");
       return answer.value;
     }
-    const why = `${first}, which puts changes in order, ${reasonText(answer.reason)}`;
+    const why = `${first}, which orders configuration changes, ${reasonText(answer.reason)}`;
     throw new KvError(answer.kind === "refused" ? "members-missing" : "change-unknown", why);
   }
 
@@ -114,7 +114,10 @@ export class ConfigChanges {
     try {
       const changed = await deadline.race(change, "change");
       if (changed !== "deadline") return changed;
-      throw new KvError("change-unknown", "the change did not end in time");
+      throw new KvError(
+        "change-unknown",
+        "the configuration change timed out; it may still take effect",
+      );
     } finally {
       deadline.cancel();
     }
@@ -136,7 +139,7 @@ export class ConfigChanges {
   /** Makes the change after those that wait already. Only for the member that puts changes in order. */
   inOrder(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     if (this.#waiting >= CHANGES_MAX) {
-      const detail = `${this.#waiting} changes are waiting already`;
+      const detail = `${this.#waiting} configuration changes are already queued; retry later`;
       return Promise.reject(new KvError("overloaded", detail));
     }
     this.#waiting += 1;
@@ -156,7 +159,7 @@ export class ConfigChanges {
     const change = this.#withVoters(asked);
     // The change before this one may have made another member the one that puts changes in order.
     if (!this.isSequencer) {
-      const detail = `${this.#sequencer} puts changes in order, not ${this.#modules.self}`;
+      const detail = `${this.#sequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
     }
     const told = await this.#readFromOthers({ ask: "tell", toTake: true }, deadline);
@@ -211,7 +214,7 @@ export class ConfigChanges {
     } catch (error) {
       throw new KvError(
         code,
-        "this member could not store the cluster document",
+        "this member could not store the cluster configuration",
         {},
         { cause: error },
       );

@@ -33,7 +33,8 @@ export class ConfigClient {
     const answer = await this.#told(member, question, deadline);
     if (answer.kind !== "ok") return answer;
     try {
-      if (answer.value.kind !== "document") throw new DecodeError("no document");
+      if (answer.value.kind !== "document")
+        throw new DecodeError("the response contains no cluster configuration");
       const json = answer.value.document;
       // A document that names no layout has the first one, which this node may have left behind while it waited.
       const { layout } = fieldsOf(json)?.has("layout") === true ? this.#modules.document() : before;

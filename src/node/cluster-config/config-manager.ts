@@ -14,7 +14,8 @@ import type { ConfigClient } from "./config-client.ts";
 /** How long an operation waits for a newer document that this node has heard of. */
 const CATCH_UP_MS_MAX = 2_000;
 const RETRY_AFTER_MS = 1_000;
-const OUTDATED = "its --peers names none of the present members, so it has nobody to ask";
+const OUTDATED =
+  "this node's --peers lists none of the current members; restart it with the current members in --peers";
 
 interface ConfigManagerModules {
   readonly self: NodeId;
@@ -104,7 +105,7 @@ export class ConfigManager {
     this.#isOutdated = true;
     this.#modules.telemetry.log.error(
       {},
-      "the members have changed: restart this node with the present ones in --peers",
+      "the cluster membership has changed: restart this node with the current members in --peers",
     );
   }
 
@@ -151,7 +152,7 @@ export class ConfigManager {
   caughtUp(outcome: Outcome, until: Instant): Promise<void> | undefined {
     if (!this.isBehind) return undefined;
     if (!this.isMember) {
-      const detail = "it has left the cluster";
+      const detail = "this node has left the cluster; try another node";
       return Promise.reject(new KvError("starting-or-draining", detail, { outcome }));
     }
     const { clock } = this.#modules;
@@ -166,7 +167,7 @@ export class ConfigManager {
         const from = this.#awaited.size > 0 ? [...this.#awaited].join(", ") : "another member";
         const detail = this.#isOutdated
           ? OUTDATED
-          : `it has not heard from ${from} yet which buckets exist`;
+          : `this node has not received the current cluster configuration from ${from} yet; retry, or try another node`;
         const data = { outcome, retryAfterMs: RETRY_AFTER_MS };
         reject(new KvError("starting-or-draining", detail, data));
       });
@@ -176,7 +177,10 @@ export class ConfigManager {
   async #store(document: ClusterConfig): Promise<void> {
     if (document.version <= this.current.version) return;
     if (!canSucceed(document, this.current)) {
-      throw new KvError("change-unknown", "this member belongs to another cluster, which is final");
+      throw new KvError(
+        "change-unknown",
+        "this member belongs to a different cluster, which is already finalised",
+      );
     }
     await this.#modules.store.putDocument(clusterConfigWrite(document), document);
     this.#modules.current.set(document);
@@ -190,7 +194,7 @@ export class ConfigManager {
       stage: layout.transfer?.stage,
       final: document.finality?.release,
     };
-    this.#modules.telemetry.log.info(about, "the cluster document has changed");
+    this.#modules.telemetry.log.info(about, "the cluster configuration has changed");
     for (const onChange of this.#onChange) onChange();
     this.#notifyWaiters();
   }
@@ -250,7 +254,7 @@ export class ConfigManager {
   }
 
   #notStored(error: unknown): void {
-    this.#modules.telemetry.log.warn({ err: error }, "the cluster document was not stored");
+    this.#modules.telemetry.log.warn({ err: error }, "could not store the cluster configuration");
   }
 
   #notifyWaiters(): void {

@@ -45,7 +45,10 @@ export class ConfigServer {
     const { layout } = documents.current;
     if (request.ask === "change") return changes.inOrder(request.change, deadline);
     if (request.ask === "tell" && request.toTake === true && !store.space.admits("upkeep")) {
-      throw new KvError("change-unknown", "this member has no disk space for another document");
+      throw new KvError(
+        "change-unknown",
+        "this member has no disk space to store a new cluster configuration; free some space and retry",
+      );
     }
     if (request.ask === "adopt") {
       await documents.adopt(readClusterConfig(request.document, layout));
@@ -59,7 +62,7 @@ function told(error: unknown): KvError {
   const why = error instanceof DecodeError ? "cannot read" : "could not store";
   return new KvError(
     "change-unknown",
-    `this member ${why} the cluster document`,
+    `this member ${why} the cluster configuration`,
     {},
     { cause: error },
   );

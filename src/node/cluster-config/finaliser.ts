@@ -93,7 +93,7 @@ export class Finaliser {
     this.#announcedMs = atMs;
     this.#modules.telemetry.log.info(
       { release: FINAL_RELEASE, inMs },
-      "the upgrade will become final by itself",
+      "the upgrade will be finalised automatically",
     );
   }
 
@@ -101,10 +101,14 @@ export class Finaliser {
     const { changes, rng, telemetry } = this.#modules;
     try {
       const { finality } = await changes.change(finaliseChange(rng.bytes(IDENTITY_BYTES), release));
-      telemetry.log.info({ ...finality }, "the cluster is final: no earlier release can join it");
+      telemetry.log.info(
+        { ...finality },
+        "the upgrade is finalised: earlier releases can no longer join the cluster",
+      );
     } catch (error) {
       const why = messageOf(error);
-      if (why !== this.#lastFailure) telemetry.log.info({ why }, "the cluster is not final yet");
+      if (why !== this.#lastFailure)
+        telemetry.log.info({ why }, "could not finalise the upgrade yet");
       this.#lastFailure = why;
     }
   }

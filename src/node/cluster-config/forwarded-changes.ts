@@ -31,7 +31,7 @@ export class ForwardedChanges {
     if (member === undefined) {
       throw new KvError(
         "members-missing",
-        "this node reaches no member that could make the change",
+        "this coordinator-only node has no responsive member to forward the change to; retry, or send it to a member",
       );
     }
     const deadline = clock.now() + Math.min(timeoutMs, CHANGE_MS_MAX);
@@ -40,7 +40,7 @@ export class ForwardedChanges {
       await documents.adopt(answer.value);
       return answer.value;
     }
-    const why = `${member.id}, which was to make the change, ${reasonText(answer.reason)}`;
+    const why = `the change was forwarded to ${member.id}, which ${reasonText(answer.reason)}`;
     throw new KvError(answer.kind === "refused" ? "members-missing" : "change-unknown", why);
   }
 }

@@ -67,7 +67,7 @@ export class JoinCheck {
   #wrongZone({ id, zone }: Member): string | undefined {
     const own = this.#modules.membership.introductionOf(id)?.zone;
     if (own === undefined || own === zone) return undefined;
-    return `${id} says that it is in zone ${own}, and the change puts it in ${zone === undefined ? "no zone" : `zone ${zone}`}`;
+    return `${id} was started in zone ${own}, but the change puts it in ${zone === undefined ? "no zone" : `zone ${zone}`}`;
   }
 
   #wrongAddress({ address, id }: Member, layout: Layout): string | undefined {

@@ -87,7 +87,7 @@ export class MajorityChanges {
       begun: this.#modules.clock.now(),
       deadline: deadline - SPARE_MS,
       isInDoubt: false,
-      failures: "nobody was asked",
+      failures: "no voter was contacted",
     };
     for (;;) {
       const base = documents.current;
@@ -154,7 +154,7 @@ export class MajorityChanges {
       return false;
     }
     if (votes.granted >= votes.needed) return true;
-    attempt.failures = `${votes.granted} of ${votes.needed} votes that decide${votes.failures}`;
+    attempt.failures = `the change got ${votes.granted} of the ${votes.needed} votes that it needs${votes.failures}`;
     for (const { promised } of votes.told.values()) {
       if (promised !== undefined) this.#round = Math.max(this.#round, promised.round);
     }

@@ -68,7 +68,7 @@ export class RemovedBucketNames {
         // Members may be missing for a change. The next round finds the same names again.
         this.#modules.telemetry.log.info(
           { why: messageOf(error) },
-          "names of removed buckets were not forgotten",
+          "could not free the names of removed buckets",
         );
       }
     }

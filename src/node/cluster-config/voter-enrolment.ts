@@ -97,7 +97,7 @@ export class VoterEnrolment {
       if (isAdmitted && directory.claims)
         await directory.admitted((writes) => store.put(...writes));
     } catch (error) {
-      telemetry.log.info({ why: messageOf(error) }, "the voters have not changed yet");
+      telemetry.log.info({ why: messageOf(error) }, "could not update the voters; will retry");
       await this.#pauses.pause(RETRY_MS);
     }
     this.#isChanging = false;

@@ -78,8 +78,12 @@ export class ClockGuard {
     const isWrong = this.#problem !== undefined;
     if (isWrong === (before !== undefined)) return;
     telemetry.metrics.clockUnsafe.with().set(isWrong ? 1 : 0);
-    if (isWrong) telemetry.log.error({ detail: this.#problem }, "this node's clock is wrong");
-    else telemetry.log.info({}, "this node's clock is right again");
+    if (isWrong)
+      telemetry.log.error(
+        { detail: this.#problem },
+        "this node's clock is skewed; it refuses to coordinate requests",
+      );
+    else telemetry.log.info({}, "this node's clock is no longer skewed");
   }
 
   /** Whether this node's wall clock was set since it was last judged. */

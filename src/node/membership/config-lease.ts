@@ -169,7 +169,7 @@ export class ConfigLease {
 }
 
 function refusal(outcome: Outcome): KvError {
-  const detail = "no majority of the members has told it lately that its buckets are the newest";
+  const detail = `no contact with a majority of members in the last ${RIGHT_MS / 1_000} s; try another node`;
   return new KvError("starting-or-draining", detail, { outcome, retryAfterMs: RETRY_AFTER_MS });
 }
 

@@ -131,7 +131,10 @@ export class Coordinators {
       await this.#modules.put({ key: ATTENDED_KEY, value: encodeMeta(ATTENDED_KEY, true) });
       this.#isNoted = true;
     } catch (error) {
-      this.#modules.telemetry.log.warn({ err: error }, "no coordinator is served yet");
+      this.#modules.telemetry.log.warn(
+        { err: error },
+        "cannot serve coordinator-only nodes yet: a metadata write failed",
+      );
     } finally {
       this.#isNoting = false;
     }

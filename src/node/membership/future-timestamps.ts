@@ -37,6 +37,9 @@ export class FutureTimestamps {
     if (clock.now() - this.#loggedAt < LOG_EVERY_MS) return;
     this.#loggedAt = clock.now();
     const actor = record.versions.find((version) => version.stamp === stamp)?.actor;
-    telemetry.log.warn({ aheadMs, actor }, "a new write is stamped ahead of this node's clock");
+    telemetry.log.warn(
+      { aheadMs, actor },
+      "a new write has a timestamp ahead of this node's clock",
+    );
   }
 }

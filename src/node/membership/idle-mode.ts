@@ -68,7 +68,7 @@ export class IdleMode {
 
   #begin(): void {
     this.#modules.membership.isResting = true;
-    this.#modules.telemetry.log.debug({}, "nothing happens: this node asks its peers rarely");
+    this.#modules.telemetry.log.debug({}, "entering idle mode: heartbeats are sent less often");
     this.#lookLater();
   }
 

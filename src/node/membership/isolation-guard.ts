@@ -62,8 +62,12 @@ export class IsolationGuard {
     this.#problem = isIsolated ? sentence(states, isMember) : undefined;
     if (isIsolated === (before !== undefined)) return;
     const log = telemetry.log;
-    if (isIsolated) log.warn({ detail: this.#problem }, "this node is cut off: it is not ready");
-    else log.info({}, "this node reaches enough members again");
+    if (isIsolated)
+      log.warn(
+        { detail: this.#problem },
+        "this node is partitioned from most members and reports not ready",
+      );
+    else log.info({}, "this node can reach enough members again");
   }
 }
 
@@ -81,6 +85,6 @@ function sentence(states: readonly (readonly [NodeId, MemberState])[], isMember:
   const count = states.length + (isMember ? 1 : 0);
   const reached = count - [...byReason.values()].flat().length;
   const others = [...byReason].map(([reason, peers]) => `${peers.join(", ")} (${reason})`);
-  const own = isMember ? ", itself included" : "";
-  return `it reaches ${reached} of ${count} members${own}; not ${others.join(", ")}`;
+  const own = isMember ? ", including itself" : "";
+  return `it reaches ${reached} of ${count} members${own}; unreachable: ${others.join(", ")}`;
 }

@@ -86,7 +86,10 @@ export class LivenessMonitor {
     switch (this.liveness(node)) {
       case "away":
       case "connected":
-        return { kind: "unreachable", reason: "connected, but it has answered no heartbeat yet" };
+        return {
+          kind: "unreachable",
+          reason: "connected, but it has not responded to a heartbeat yet",
+        };
       case "answered":
         return { kind: "unreachable", reason: `connected, but ${this.#noInboundHeartbeat()}` };
       case "met":
@@ -111,8 +114,8 @@ export class LivenessMonitor {
 
   #noInboundHeartbeat(): string {
     const own = this.#modules.document().layout.members.find(({ id }) => id === this.#options.id);
-    const where = own === undefined ? "" : ` to ${addressText(own.address)}, where this node is`;
-    return `it has sent no heartbeat yet${where}`;
+    const where = own === undefined ? "" : ` to this node's address, ${addressText(own.address)}`;
+    return `it has not yet sent a heartbeat${where}`;
   }
 
   #scheduleCheck(): void {

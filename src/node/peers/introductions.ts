@@ -51,7 +51,7 @@ export class Introductions {
     const { documents, self, store } = this.#modules;
     const { since } = FEATURES.coordinators;
     if (said?.role === "coordinator" && !isFinal(documents.current, since)) {
-      return `'${peer}' coordinates only, which takes a cluster whose upgrade to ${since} is final`;
+      return `'${peer}' is a coordinator-only node, which requires the cluster's upgrade to ${since} to be finalised`;
     }
     const host = {
       id: self,

@@ -127,7 +127,10 @@ export class PeerServer {
     const suppressed = this.#newerLines.take(clock.now());
     if (suppressed === undefined) return;
     const release = asker?.release ?? SILENT_RELEASE;
-    telemetry.log.warn({ release, suppressed }, "a peer sent a request of a newer version");
+    telemetry.log.warn(
+      { release, suppressed },
+      "a peer sent a request in the format of a newer release",
+    );
   }
 
   #dispatch(request: PeerRequest, remainingMs: number, to: Asker): void {

@@ -95,7 +95,11 @@ export class Reports {
     const said = membership.introductionOf(node);
     if (membership.view(node).release !== undefined && !isKnownTo(said, "reports")) {
       const release = said?.release ?? SILENT_RELEASE;
-      return { node, state: "ready", reason: `it runs release ${release}, which tells no more` };
+      return {
+        node,
+        state: "ready",
+        reason: `it runs release ${release}, which does not send status reports`,
+      };
     }
     const deadline = clock.now() + ANSWER_MS_MAX;
     const answer = await requestPeer(

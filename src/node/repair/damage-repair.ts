@@ -136,7 +136,7 @@ export class DamageRepair {
       await this.#renewal;
       return true;
     } catch (error) {
-      this.#modules.telemetry.log.warn({ err: error }, "the new actor could not be stored");
+      this.#modules.telemetry.log.warn({ err: error }, "could not store the new actor id");
       return false;
     }
   }

@@ -58,7 +58,10 @@ export class ValueCheck {
       try {
         await this.#check();
       } catch (error) {
-        this.#modules.telemetry.log.warn({ err: error }, "large values were not checked");
+        this.#modules.telemetry.log.warn(
+          { err: error },
+          "the integrity check of large values failed",
+        );
       }
       await this.#pauses.pause(CHECK_EVERY_MS);
     }

@@ -125,7 +125,7 @@ export class Lister {
       );
       return lacks ? DAMAGED : { kind: "ok", value: page };
     } catch (error) {
-      this.#modules.telemetry.log.error({ err: error }, "a list failed");
+      this.#modules.telemetry.log.error({ err: error }, "a key listing failed");
       return STORAGE_ERROR;
     }
   }

@@ -78,7 +78,7 @@ export class LogReader {
     try {
       return { kind: "ok", value: await this.#page(request, logged) };
     } catch (error) {
-      telemetry.log.error({ err: error }, "the log of changes was not read");
+      telemetry.log.error({ err: error }, "could not read the change log");
       return { kind: "unknown", reason: "storage-error" };
     }
   }
@@ -190,5 +190,5 @@ function beginsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
   return prefix.every((byte, at) => bytes[at] === byte);
 }
 
-const DAMAGED = "a part of the log is damaged";
+const DAMAGED = "part of the change log is damaged";
 const OTHER_CONFIG: Failure = { kind: "refused", reason: "epoch-mismatch" };

@@ -73,7 +73,7 @@ export class Replica implements PeerHandler {
     const { clockReading } = this.#modules;
     this.#read({ key, withValues: true }, deadline, (answer) => {
       if (answer.kind !== "ok") return onResponse(answer);
-      assert(answer.value.kind === "whole", "the record was read whole");
+      assert(answer.value.kind === "whole", "the record was read with its values");
       onResponse({ kind: "ok", value: { record: answer.value.record, clock: clockReading() } });
     });
   }

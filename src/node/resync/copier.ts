@@ -138,7 +138,7 @@ export class Copier {
       const waitsFor = [...this.#obstacles].map((obstacle) => obstacle.join(" "));
       if (!brought && waitsFor.join() !== told) {
         told = waitsFor.join();
-        telemetry.log.warn({ for: waitsFor }, "the copy is waiting");
+        telemetry.log.warn({ for: waitsFor }, "copying partitions is blocked");
       }
       pauseMs = brought ? PASS_PAUSE_MS : Math.min(2 * pauseMs, PASS_PAUSE_MS_MAX);
       if (lacking.toCopy.length > 0) await this.#pauses.pause(pauseMs);
@@ -160,7 +160,7 @@ export class Copier {
         if (!(error instanceof StorageError)) throw error;
         telemetry.log.warn(
           { err: error, partition },
-          "this node's own records could not be read for the copy",
+          "could not read the local records of a partition that is being copied",
         );
       }
     }
@@ -201,7 +201,7 @@ export class Copier {
       );
       // All others were copied, so only the dead may have had the rest. An operator has to accept that.
       const dead = failed.size === 0 ? at.document.layout.transfer?.dead : undefined;
-      for (const peer of dead ?? []) this.#obstacles.set(peer, "taken for dead");
+      for (const peer of dead ?? []) this.#obstacles.set(peer, "declared dead");
       return;
     }
     const isClean = await (missed?.forget(copied) ?? true);

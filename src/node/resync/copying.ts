@@ -34,7 +34,7 @@ export class Copying {
       ...copying,
       lacking: resync.lacking,
       onCopied: () => {
-        telemetry.log.info({}, "the directory is whole again");
+        telemetry.log.info({}, "resync complete: the data directory is in sync");
         return onCopied();
       },
     });
@@ -42,7 +42,7 @@ export class Copying {
       ...copying,
       lacking: arrivals,
       onCopied: async () => {
-        telemetry.log.info({}, "all partitions have arrived");
+        telemetry.log.info({}, "inbound transfer complete: all partitions are copied");
         // A node that joins held nothing before: like a lost directory, it has everything from others.
         if (!document().layout.isFullMember(options.id)) await onCopied();
       },

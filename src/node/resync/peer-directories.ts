@@ -57,7 +57,8 @@ export class PeerDirectories {
       const state = decodeMeta(peerKey(peer), bytes);
       const persistedAt = modules.clock.now();
       if (isDirectoryState(state)) known.set(peer, { state, persisted: state, persistedAt });
-      else modules.telemetry.log.warn({ peer }, "the stored state of the peer is damaged");
+      else
+        modules.telemetry.log.warn({ peer }, "the stored directory history of the peer is damaged");
     }
     return new PeerDirectories(modules, known);
   }
@@ -96,7 +97,10 @@ export class PeerDirectories {
     } catch (error) {
       // The next heartbeat tries again. Only the first failure is logged.
       if (!this.#unstored.has(peer)) {
-        this.#modules.telemetry.log.warn({ err: error, peer }, "the peer's state was not stored");
+        this.#modules.telemetry.log.warn(
+          { err: error, peer },
+          "could not store the directory history of the peer",
+        );
       }
       this.#unstored.add(peer);
     } finally {

@@ -35,7 +35,7 @@ export function resyncWrite({ cause, missing, predecessors }: ResyncEntry): Stor
 export function parseResyncEntry(bytes: Uint8Array): ResyncEntry {
   const value = decodeMeta(RESYNC_KEY, bytes);
   if (!isStoredEntry(value)) {
-    throw new KvError("directory-damaged", "the directory's resynchronisation entry is damaged");
+    throw new KvError("directory-damaged", "the data directory's resync entry is damaged");
   }
   const { settled: predecessors, ...entry } = value;
   return { ...entry, predecessors };

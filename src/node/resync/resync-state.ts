@@ -92,7 +92,7 @@ export class ResyncState {
     await directory.replace([resyncWrite(accepted)], undefined, { claims: true });
     telemetry.log.warn(
       { partitions: entry.missing.length },
-      "data loss accepted: writes that only this node's lost directory held are gone, and reads do not report it",
+      "data loss accepted: writes stored only in this node's lost data directory are gone, and reads will not report the loss",
     );
     return new ResyncState(options, modules, accepted);
   }
@@ -259,7 +259,10 @@ export class ResyncState {
     }
     // A peer contradicted during the write. The entry that records this is already queued behind it.
     if (this.#state.phase !== "confirming") return;
-    this.#modules.telemetry.log.info({}, "this is the node's first directory: it is whole");
+    this.#modules.telemetry.log.info(
+      {},
+      "peers confirm that this is the node's first data directory; no resync is needed",
+    );
     this.#applyWritten(event, before);
   }
 
@@ -290,7 +293,7 @@ export class ResyncState {
   }
 
   #logWriteFailure(error: unknown): void {
-    this.#modules.telemetry.log.warn({ err: error }, "the progress of the copy was not stored");
+    this.#modules.telemetry.log.warn({ err: error }, "could not store the resync progress");
   }
 
   /** The peers whose reports are needed. Members that are being removed as dead will never send one. */
@@ -319,4 +322,4 @@ function allPartitions({ layout }: ClusterConfig): readonly number[] {
 }
 
 const DATA_MISSING =
-  "this node's directory lacks data that the node once had; it is being copied from other replicas";
+  "the data directory is missing data that this node once stored; resyncing from other replicas";

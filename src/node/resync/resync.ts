@@ -124,7 +124,7 @@ export class Resync {
     if (cause === undefined) return undefined;
     const awaited = yetToConfirm.map((node) => ({
       node,
-      what: "its word on whether this node had an earlier directory",
+      what: "its report on whether this node had an earlier data directory",
     }));
     return { cause, partitions: missing.size, awaited };
   }

@@ -337,5 +337,5 @@ export async function holdsOnly(
 function parseState(bytes: Uint8Array): State {
   const value = decodeMeta(STATE_KEY, bytes);
   if (typeof value === "object" && value !== null && "lease" in value) return value as State;
-  throw new KvError("directory-damaged", "the directory's entry about changes is damaged");
+  throw new KvError("directory-damaged", "the data directory's change log entry is damaged");
 }

@@ -349,11 +349,11 @@ function parseIdentity(bytes: Uint8Array): Identity {
   if (format !== undefined && format > FINAL_FORMAT) {
     throw new KvError(
       "directory-refused",
-      `it has format ${format}; this version reads up to ${FINAL_FORMAT}`,
+      `the data directory has format ${format}, but this release reads formats up to ${FINAL_FORMAT}; run a newer release`,
     );
   }
   if (!isIdentity(value)) {
-    throw new KvError("directory-damaged", "the directory's identity entry is damaged");
+    throw new KvError("directory-damaged", "the data directory's identity entry is damaged");
   }
   return value;
 }
@@ -401,7 +401,7 @@ function isPlacement(value: unknown): boolean {
 function parseLease(bytes: Uint8Array): HlcTimestamp {
   const value = decodeMeta(LEASE_KEY, bytes);
   if (typeof value !== "number" || !isTimestamp(value)) {
-    throw new KvError("directory-damaged", "the directory's clock lease entry is damaged");
+    throw new KvError("directory-damaged", "the data directory's timestamp lease entry is damaged");
   }
   return value;
 }
@@ -409,20 +409,22 @@ function parseLease(bytes: Uint8Array): HlcTimestamp {
 function parsePosition(bytes: Uint8Array): number {
   const value = decodeMeta(POSITION_KEY, bytes);
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
-    throw new KvError("directory-damaged", "the directory's position entry is damaged");
+    throw new KvError("directory-damaged", "the data directory's commit position entry is damaged");
   }
   return value;
 }
 
 function checkOwner(identity: Identity, mine: { clusterId: string; nodeId: string }): void {
   const refuse = (what: string): never => {
-    throw new KvError("directory-refused", `it ${what}`);
+    throw new KvError("directory-refused", `the data directory ${what}`);
   };
   if (identity.clusterId !== mine.clusterId) {
-    refuse(`belongs to cluster '${identity.clusterId}', not '${mine.clusterId}'`);
+    refuse(
+      `belongs to cluster '${identity.clusterId}', not '${mine.clusterId}'; check --data and --cluster-id`,
+    );
   }
   if (identity.nodeId !== mine.nodeId) {
-    refuse(`belongs to node '${identity.nodeId}', not '${mine.nodeId}'`);
+    refuse(`belongs to node '${identity.nodeId}', not '${mine.nodeId}'; check --data and --id`);
   }
 }
 
@@ -452,10 +454,10 @@ async function holdsRecords(storage: Storage): Promise<boolean> {
 function refusePlaced(before: Placement, now: Placement): never {
   const other =
     before.members === now.members
-      ? "and this version places keys differently"
+      ? "and this release places keys differently"
       : `not ${now.members}`;
   throw new KvError(
     "directory-refused",
-    `its keys were placed on the members ${before.members}, ${other}: some could no longer be found`,
+    `the keys in the data directory were placed on the members ${before.members}, ${other}: reads would miss some of them. Start with the original --peers and release`,
   );
 }

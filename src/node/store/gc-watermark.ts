@@ -59,5 +59,5 @@ function parse(bytes: Uint8Array): readonly [HlcTimestamp, HlcTimestamp] {
   ) {
     return [fence, floor];
   }
-  throw new KvError("directory-damaged", "the directory's floor entry is damaged");
+  throw new KvError("directory-damaged", "the data directory's GC watermark entry is damaged");
 }

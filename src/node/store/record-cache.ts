@@ -159,7 +159,7 @@ export class RecordCache {
     while (this.#bytes > this.#bytesMax) {
       this.#hand ??= this.#entries.entries();
       const { value } = this.#hand.next();
-      assert(value !== undefined, "what is over the bound is there");
+      assert(value !== undefined, "a cache over its limit has an entry to evict");
       const [id, entry] = value;
       this.#entries.delete(id);
       if (entry.used) {

@@ -137,8 +137,8 @@ export class SpaceWatch {
     if (this.readOnly)
       telemetry.log.warn(
         { lacks: this.lacks },
-        "the disk is nearly full: the node takes no writes",
+        "the disk is nearly full: the node rejects client writes",
       );
-    else telemetry.log.info({}, "the disk has room again: the node takes writes");
+    else telemetry.log.info({}, "the disk has free space again: the node accepts client writes");
   }
 }

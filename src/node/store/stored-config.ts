@@ -40,11 +40,11 @@ export async function findClusterConfig(
   if (bytes === undefined) return { document: first, isStored };
   const json = decodeMeta(isStored ? DOCUMENT_KEY : SALVAGED_KEY, bytes);
   if (json === undefined) {
-    throw new KvError("directory-damaged", "the directory's cluster document is damaged");
+    throw new KvError("directory-damaged", "the stored cluster configuration is damaged");
   }
   const document = readStored(json, first);
   if (isMember(document, self)) return { document, isStored };
-  const detail = `${self} has left the cluster; with an empty directory it can be added again`;
+  const detail = `${self} has left the cluster; to add it again, start it with an empty data directory`;
   throw new KvError("directory-refused", detail);
 }
 
@@ -66,7 +66,7 @@ function readStored(json: unknown, first: ClusterConfig): ClusterConfig {
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     if (hasCode(error.cause, "directory-refused")) throw error.cause;
-    const detail = `its buckets do not fit the members in --peers: ${error.message}`;
+    const detail = `the stored buckets do not fit the members in --peers: ${error.message}`;
     throw new KvError("directory-refused", detail, {}, { cause: error });
   }
 }

@@ -70,7 +70,7 @@ export class StoredRecords {
     const { storage } = this.#modules;
     const found = await this.#read(keys, (some) => storage.getMany(some));
     return found.map((each) => {
-      assert(each.kind !== "outlined", "records are read whole");
+      assert(each.kind !== "outlined", "records are read with their values");
       return each;
     });
   }
@@ -154,7 +154,7 @@ export class StoredRecords {
     if (suppressed === undefined) return;
     telemetry.log.error(
       { bucket: bucketOfRecordKey(key), keyHash: keyHash(key), suppressed },
-      "a newer version wrote a stored record; it is kept, and refused until that version runs here again",
+      "a newer version wrote a stored record; the record is kept, but requests for it are rejected until this node is upgraded again",
     );
   }
 }

@@ -144,7 +144,10 @@ export class TimestampLease implements Timestamps {
   /** The clock may have passed the new lease before that was on the disk. The stamp then lags behind the clock. */
   async #assignLater(): Promise<HlcTimestamp> {
     if (this.#waiting >= WAITING_MAX) {
-      throw new StorageError("io", "too many writes wait for the clock lease to be stored");
+      throw new StorageError(
+        "io",
+        "too many writes are waiting for the timestamp lease to be stored",
+      );
     }
     this.#waiting += 1;
     try {

@@ -72,7 +72,7 @@ export class Sweeper {
       try {
         await this.#sweep();
       } catch (error) {
-        this.#modules.telemetry.log.warn({ err: error }, "old tombstones were not dropped");
+        this.#modules.telemetry.log.warn({ err: error }, "tombstone garbage collection failed");
       }
     }
   }

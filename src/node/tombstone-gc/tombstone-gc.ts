@@ -139,7 +139,7 @@ export class TombstoneGc {
       await this.#raiseWatermark();
       await this.#raiseFence();
     } catch (error) {
-      this.#modules.telemetry.log.warn({ err: error }, "the floor was not stored");
+      this.#modules.telemetry.log.warn({ err: error }, "could not store the GC watermark");
       return NO_TIMESTAMP;
     }
     return this.#lowest("fence");
@@ -157,7 +157,7 @@ export class TombstoneGc {
    */
   async copied(): Promise<void> {
     const { floor, peers, put, telemetry } = this.#modules;
-    assert(peers().length > 0, "a lone node copies from nobody");
+    assert(peers().length > 0, "a node that has copied partitions has peers");
     const floors = peers().flatMap((peer) => this.floorOf(peer) ?? []);
     const lowest = Math.min(...(floors.length === 0 ? [NO_TIMESTAMP] : floors)) as HlcTimestamp;
     if (lowest <= floor.floor) return;
@@ -165,7 +165,7 @@ export class TombstoneGc {
       await put(floor.raise({ floor: lowest }));
       this.#announce({ floor: lowest });
     } catch (error) {
-      telemetry.log.warn({ err: error }, "the floor was not stored");
+      telemetry.log.warn({ err: error }, "could not store the GC watermark");
     }
   }
 

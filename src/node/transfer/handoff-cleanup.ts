@@ -121,12 +121,15 @@ export class HandoffCleanup {
       const cleared = await this.#clear(epoch);
       if (cleared === undefined) return;
       const { dropped, failure } = cleared;
-      if (failure !== undefined) throw new Error(`a record was not dropped: ${failure}`);
+      if (failure !== undefined) throw new Error(`could not delete a record: ${failure}`);
       await put({ key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, epoch) });
       this.#cleared = epoch;
-      telemetry.log.info({ records: dropped }, "records that moved to other members were dropped");
+      telemetry.log.info(
+        { records: dropped },
+        "handoff cleanup complete: deleted the records that moved to other members",
+      );
     } catch (error) {
-      telemetry.log.warn({ err: error }, "records that moved to other members were not dropped");
+      telemetry.log.warn({ err: error }, "handoff cleanup failed; will retry");
       await this.#pauses.pause(RETRY_MS);
     }
   }

@@ -97,7 +97,7 @@ export class InboundTransfers implements Lacking {
     } catch (error) {
       this.#modules.telemetry.log.warn(
         { err: error },
-        "the progress of the transfer was not stored",
+        "could not store the progress of the inbound transfer",
       );
       return;
     }

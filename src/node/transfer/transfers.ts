@@ -92,7 +92,7 @@ export class Transfers {
       await changes.inOrder(next, clock.now() + ADVANCE_MS_MAX);
     } catch (error) {
       if (!(error instanceof KvError)) telemetry.log.error({ err: error }, "bug");
-      else telemetry.log.warn({ err: error }, "the change of the members is waiting");
+      else telemetry.log.warn({ err: error }, "could not advance the rebalance; will retry");
       await this.#pauses.pause(RETRY_MS);
     }
     this.#isAdvancing = false;

@@ -64,8 +64,9 @@ export function countStates(
     sometimes.note("a peer was suspect", telemetry.count("suspicions", id));
   }
   for (const { message } of telemetry.lines) {
-    if (message === "the directory is whole again") sometimes.note("a node was whole again");
-    if (message.startsWith("nothing happens")) sometimes.note("a node rested");
+    if (/^(resync complete|the directory is whole again)/.test(message))
+      sometimes.note("a node was whole again");
+    if (/^(entering idle mode|nothing happens)/.test(message)) sometimes.note("a node rested");
     if (message.startsWith("the disk is ")) sometimes.note("a disk was full");
   }
   for (const op of ["read", "learn"]) {

@@ -148,7 +148,9 @@ describe("a change of the buckets (3 nodes)", () => {
     cluster.node(3).kill();
     const failure = await failureOf(cluster.run(n1.change(CREATE)));
     expect(failure).toMatchObject({ code: "members-missing", outcome: "not-applied" });
-    expect(failure.message).toContain("1 of 2 votes that decide (n2 cannot be reached, n3 cannot");
+    expect(failure.message).toContain(
+      "1 of the 2 votes that it needs (n2 cannot be reached, n3 cannot",
+    );
     expect(n1.document.buckets.has(CARTS)).toBe(false);
   });
 

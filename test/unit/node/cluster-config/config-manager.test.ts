@@ -79,7 +79,7 @@ test("a node that knows none of the present members does not become a cluster of
   const documents = documentsOf("n1", { document: first, isStored: true });
   documents.checkMembers();
   documents.onLaterEpoch();
-  expect(() => documents.checkMembers()).toThrow("names none of the present members");
+  expect(() => documents.checkMembers()).toThrow("lists none of the current members");
   // A change that was under way at that moment.
   await documents.adopt({ ...first, version: 2 });
   expect(documents.isInformed).toBe(false);
@@ -94,7 +94,7 @@ test("a final document is followed by those of its own cluster alone, and by non
   const former = { ...finality, release: FIRST_FINAL_RELEASE };
   for (const foreign of [undefined, other, former]) {
     const adopted = documents.adopt({ ...first, version: 9, finality: foreign });
-    await expect(adopted).rejects.toThrow("another cluster");
+    await expect(adopted).rejects.toThrow("a different cluster");
   }
   expect(documents.current).toBe(document);
   await documents.adopt({ ...document, version: 3 });

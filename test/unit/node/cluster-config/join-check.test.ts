@@ -27,7 +27,7 @@ test("a node that stands in another zone than the one it is added in is refused 
   const error = await cluster.errorOf(n1.change(additionOf(n4)));
   expect(error).toMatchObject({
     code: "members-refused",
-    message: "n4 says that it is in zone a, and the change puts it in no zone",
+    message: "n4 was started in zone a, but the change puts it in no zone",
   });
   expect(n1.document.layout.transfer).toBeUndefined();
   const member = { id: n4.id, zone: A, address: { host: "n4", port: 1 } };

@@ -106,7 +106,7 @@ describe("the first start of a cluster (N=3 R=W=2)", () => {
     expect(n1.resync).toEqual({
       cause: "new",
       partitions: 256,
-      awaited: [{ node: "n3", what: expect.stringContaining("its word") }],
+      awaited: [{ node: "n3", what: expect.stringContaining("its report") }],
     });
     expect(await cluster.errorOf(n1.get("k"))).toMatchObject({
       code: "starting-or-draining",

@@ -243,7 +243,7 @@ describe("a peer is relied on", () => {
     expect(membership.isAtLeast(N2, "met")).toBe(false);
     expect(membership.view(N2).state).toEqual({
       kind: "unreachable",
-      reason: "connected, but it has sent no heartbeat yet to n1:1, where this node is",
+      reason: "connected, but it has not yet sent a heartbeat to this node's address, n1:1",
     });
     heartbeats.answer({ from: N2, directory: DIRECTORY, remembered: REMEMBERED });
     expect(membership.isAtLeast(N2, "met")).toBe(true);

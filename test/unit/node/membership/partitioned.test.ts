@@ -18,13 +18,15 @@ describe("a node that says that it is cut off", () => {
       expect(cutOff(cluster)).toEqual([]);
       await cluster.time.advance(2_500);
       expect(cutOff(cluster)).toEqual([3]);
-      expect(n3.cutOff).toMatch(/^it reaches 1 of 3 members, itself included; not n1, n2 \(.+\)$/);
+      expect(n3.cutOff).toMatch(
+        /^it reaches 1 of 3 members, including itself; unreachable: n1, n2 \(.+\)$/,
+      );
       cluster.heal([n3], [n1, n2]);
       cluster.unsilence([n3]);
       await cluster.time.advance(2_000);
       expect(cutOff(cluster)).toEqual([]);
       const said = n3.telemetry.lines.filter(({ message }) =>
-        /cut off|members again/.test(message),
+        /is partitioned|members again/.test(message),
       );
       expect(said.map(({ level }) => level)).toEqual(["warn", "info"]);
     },
@@ -38,7 +40,7 @@ describe("a node that says that it is cut off", () => {
     await cluster.run(n3.start());
     await cluster.time.advance(5_000);
     expect(cutOff(cluster)).toEqual([3]);
-    expect(n3.cutOff).toContain("it has sent no heartbeat yet to n3:1, where this node is");
+    expect(n3.cutOff).toContain("it has not yet sent a heartbeat to this node's address, n3:1");
   });
 
   test("is not the last one whose process runs, nor any while all restart", async () => {

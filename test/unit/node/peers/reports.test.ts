@@ -52,8 +52,8 @@ test("a node of the former release is asked nothing that it does not know", asyn
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.connected();
   expect(await heard(cluster, n1)).toEqual({
-    n2: "ready: it runs release 0.4.0, which tells no more",
-    n3: "ready: it runs release 0.1.0, which tells no more",
+    n2: "ready: it runs release 0.4.0, which does not send status reports",
+    n3: "ready: it runs release 0.1.0, which does not send status reports",
   });
   expect(cluster.requests.filter(({ kind }) => kind === "report")).toEqual([]);
 });

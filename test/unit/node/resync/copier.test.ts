@@ -155,7 +155,7 @@ test("a lost directory that nobody but the dead could complete says so", async (
   const lost = { id: N1, document, partition: 0, areInbound: false };
   const { copier, lacking } = await copying(time, lost);
   await time.advance(60_000);
-  expect([...copier.obstacles]).toEqual([[N2, "taken for dead"]]);
+  expect([...copier.obstacles]).toEqual([[N2, "declared dead"]]);
   expect(lacking.toCopy).toHaveLength(1);
   await time.settled(copier.close());
 });

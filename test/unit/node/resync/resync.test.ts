@@ -340,7 +340,9 @@ describe("a directory that lacks what its node acknowledged (N=3 R=W=2)", () => 
     await cluster.run(n2.start());
     await cluster.connected();
     await cluster.time.advance(10_000);
-    expect(n1.telemetry.lines.some(({ message }) => message.includes("whole again"))).toBe(true);
+    expect(n1.telemetry.lines.some(({ message }) => message.includes("resync complete"))).toBe(
+      true,
+    );
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("new");
   });
 
@@ -386,7 +388,7 @@ describe("a directory that lacks what its node acknowledged (N=3 R=W=2)", () => 
     n1.disk.fail("batch", { kind: "no-space", key: metaKey("identity") });
     await cluster.time.runUntil(() => n1.readOnly);
     await cluster.time.runUntil(() => !n1.readOnly);
-    const complaints = n1.telemetry.lines.filter(({ message }) => /was not stored/.test(message));
+    const complaints = n1.telemetry.lines.filter(({ message }) => /could not store/.test(message));
     // One for each peer that told it, not one for each heartbeat.
     expect(complaints.length).toBeLessThanOrEqual(2);
     // More than it lacks: its peers remember no greater position of it any more.

@@ -330,7 +330,7 @@ describe("a directory that is not for this node is refused, and nothing is writt
   ])("one whose keys were placed on other members than %s", async (peers, said) => {
     const error = await refusal(await used(), OWNER, layoutOf(peers));
     expect(error).toMatchObject({ code: "directory-refused" });
-    expect(String(error)).toContain(`placed on the members n1,n2@b,n3, ${said}: some could no`);
+    expect(String(error)).toContain(`placed on the members n1,n2@b,n3, ${said}: reads would miss`);
   });
 
   test.each([

@@ -93,8 +93,8 @@ describe("below the watermark", () => {
     expect(bench.telemetry.gauge("readOnly")).toBe(0);
     const said = bench.telemetry.lines.map(({ level, message }) => `${level}: ${message}`);
     expect(said).toEqual([
-      "warn: the disk is nearly full: the node takes no writes",
-      "info: the disk has room again: the node takes writes",
+      "warn: the disk is nearly full: the node rejects client writes",
+      "info: the disk has free space again: the node accepts client writes",
     ]);
     expect(bench.recoveries).toBe(0);
   });

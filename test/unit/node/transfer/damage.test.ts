@@ -34,7 +34,9 @@ test.each([
   const holder = cluster.nodes.find((node) => node.record(key) !== undefined);
   holder?.rot(key);
   expect(await isSteadyAfter(3, cluster)).toBe(ends);
-  const line = four.telemetry.lines.find(({ message }) => message === "the copy is waiting");
+  const line = four.telemetry.lines.find(
+    ({ message }) => message === "copying partitions is blocked",
+  );
   // Where it ends, the copy may have had to wait for the repair.
   expect(ends || String(line?.fields["for"]) === `${holder?.id} damaged-record`).toBe(true);
 });

@@ -58,7 +58,7 @@ describe("a node that lost its disk and is started with the peer list of its fir
     await cluster.time.advance(10_000);
     const failure = await cluster.errorOf(one.get(key));
     expect([failure.code, failure.outcome]).toEqual(["starting-or-draining", "not-applied"]);
-    expect(failure.message).toContain("its --peers names none of the present members");
+    expect(failure.message).toContain("--peers lists none of the current members");
   });
 
   test("serves nobody where the others in that list have left, until it is told of the present ones", async () => {

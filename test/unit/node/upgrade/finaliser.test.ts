@@ -123,9 +123,9 @@ describe("an upgrade", () => {
     await cluster.time.advance(AFTER_MS - 10_000);
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
     const lines = cluster.node(1).telemetry.lines.map(({ message }) => message);
-    expect(lines.filter((line) => line === "the upgrade will become final by itself")).toHaveLength(
-      1,
-    );
+    expect(
+      lines.filter((line) => line === "the upgrade will be finalised automatically"),
+    ).toHaveLength(1);
     await cluster.time.advance(11_000);
     expect(new Set(finalities(cluster).map((it) => it?.identity)).size).toBe(1);
     expect(cluster.node(3).document.finality).toBeDefined();
