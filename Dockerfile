@@ -5,7 +5,7 @@
 FROM node:24.24.0-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
-# Scripts would build before there are sources. LevelDB comes prebuilt, so nothing else needs them.
+# Install scripts would start the build before the sources are copied. LevelDB comes prebuilt and needs none.
 RUN npm ci --include=dev --ignore-scripts --no-audit --no-fund
 COPY tsconfig.json tsconfig.build.json ./
 COPY scripts scripts
@@ -19,7 +19,7 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 
 FROM node:24.24.0-bookworm-slim
-# The second one as in the script kv, where the reason for it is.
+# The script `kv` explains MALLOC_ARENA_MAX.
 ENV NODE_ENV=production MALLOC_ARENA_MAX=2
 WORKDIR /app
 COPY --from=packages /app/node_modules node_modules
@@ -29,10 +29,10 @@ COPY --from=build /app/dist/playground dist/playground
 COPY package.json LICENSE kv ./
 # For operators: docker compose exec kv1 kv status
 RUN ln -s /app/kv /usr/local/bin/kv
-# A named volume takes over the owner of the directory that it covers.
+# A named volume inherits the owner of the directory that it is mounted on.
 RUN install -d -o node -g node /data
 USER node
 EXPOSE 7080 7180
-# The same flags as in the script kv, where the reasons for them are.
+# The same flags as in the script `kv`, which explains them.
 ENTRYPOINT ["node", "--max-semi-space-size=32", "--no-allocation-site-pretenuring", "dist/kv/main.js"]
 CMD ["serve"]

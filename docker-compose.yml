@@ -1,7 +1,7 @@
-# Three nodes behind nginx on http://127.0.0.1:8080, and what watches them: Grafana on
+# Three nodes behind nginx on http://127.0.0.1:8080, with monitoring: Grafana on
 # http://127.0.0.1:3000, Prometheus on http://127.0.0.1:9090, Alertmanager on http://127.0.0.1:9093.
 #
-#   echo "KV_SECRET=$(openssl rand -hex 32)" > .env     once: every later command needs the same
+#   echo "KV_SECRET=$(openssl rand -hex 32)" > .env     once: every later command needs the same secret
 #   docker compose up --build
 #
 # CI has no container engine: this file is parsed and cross-checked against nginx.conf, the Dockerfile,
@@ -48,7 +48,7 @@ x-node: &node
     timeout: 3s
     retries: 3
     start_period: 30s
-  stop_grace_period: 20s # above drainTimeoutMs (10 s), or the drain is cut off
+  stop_grace_period: 20s # above drainTimeoutMs (10 s), or the drain is interrupted
   mem_limit: 1g
   cpus: 2
 
@@ -63,7 +63,7 @@ x-node-environment: &node-environment
 services:
   kv1:
     <<: *node
-    build: . # the image of all three
+    build: . # builds the image for all three nodes
     environment:
       <<: *node-environment
       KV_ID: n1
@@ -97,18 +97,18 @@ services:
 
   nginx:
     <<: *hardened
-    image: nginx:1.22.1-alpine # the version that test/e2e/front*.test.ts measure
+    image: nginx:1.22.1-alpine # the version that test/e2e/front*.test.ts run
     user: "101:101" # nginx in this image
     entrypoint:
       ["nginx", "-p", "/tmp/", "-c", "/etc/nginx/nginx.conf", "-e", "stderr", "-g", "daemon off;"]
     tmpfs:
-      - /tmp:size=192m # values above client_body_buffer_size wait here
-    stop_signal: SIGQUIT # finishes requests; SIGTERM would cut them off
+      - /tmp:size=192m # values above client_body_buffer_size are buffered here
+    stop_signal: SIGQUIT # finishes requests in flight; SIGTERM would abort them
     stop_grace_period: 35s # above the longest read timeout
     volumes:
       - ./nginx.conf:/etc/nginx/nginx.conf:ro
     ports:
-      - "127.0.0.1:8080:8080" # set KV_USERS before you publish it wider: without it anybody may do anything
+      - "127.0.0.1:8080:8080" # set KV_USERS before you expose it further: without it there is no authentication
     healthcheck:
       test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8080/healthz"]
       interval: 5s
@@ -138,7 +138,7 @@ services:
       - --storage.tsdb.path=/prometheus
       - --storage.tsdb.retention.time=15d
       - --storage.tsdb.retention.size=8GB
-    stop_grace_period: 30s # it writes what it holds in memory to the disk
+    stop_grace_period: 30s # time to flush its memory to disk
     volumes:
       - ./deploy/prometheus:/etc/prometheus:ro
       - prometheus:/prometheus
@@ -183,7 +183,7 @@ services:
     image: grafana/grafana:11.5.2
     user: "472:0"
     environment:
-      # Everybody on this machine may look and nobody may edit: dashboards are changed in their files.
+      # Anonymous users get read-only access. To change a dashboard, edit its file.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
       GF_AUTH_DISABLE_LOGIN_FORM: "true"

@@ -1,5 +1,5 @@
-# Where alerts go. As it stands, they are shown on Alertmanager's own page and sent to nobody. To change
-# that, put a receiver into "page" and "ticket" (https://prometheus.io/docs/alerting/latest/configuration).
+# Alert routing. By default, alerts appear only in Alertmanager's UI and notify no one. To be notified,
+# configure the receivers "page" and "ticket" (https://prometheus.io/docs/alerting/latest/configuration).
 
 route:
   receiver: ticket
@@ -17,7 +17,7 @@ inhibit_rules:
   - source_matchers: ['alertname="KvNodeDown"']
     target_matchers: ['alertname=~"KvPeerDisconnected|KvPeerSuspect|KvPartitionsDegraded"']
     equal: [job]
-  # Somebody who was paged already needs no ticket for the same problem.
+  # A page suppresses the ticket for the same problem.
   - source_matchers: ['alertname="KvErrorBudgetFastBurn"']
     target_matchers: ['alertname="KvErrorBudgetSlowBurn"']
     equal: [job]

@@ -1,4 +1,4 @@
-# Nodes without data beside those of quorate.yaml, as many as the load needs; their clients ask
+# Autoscaled coordinator-only nodes for the members of quorate.yaml. Clients connect to
 # http://quorate-coordinators:7080.
 #
 #   kubectl apply -f deploy/kubernetes/coordinators.yaml
@@ -59,7 +59,7 @@ spec:
                 secretKeyRef:
                   name: quorate
                   key: secret
-            - name: KV_DRAIN_NOTICE_MS # until every machine has heard that the pod is leaving
+            - name: KV_DRAIN_NOTICE_MS # time for the pod's removal from the Service to reach every machine
               value: "5000"
           ports:
             - name: client
@@ -97,7 +97,7 @@ spec:
           emptyDir:
             sizeLimit: 64Mi
 ---
-# One core is all that a node can use, so a busy one shows as its whole request.
+# A node can use only one core, so a saturated node uses all of its CPU request.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
@@ -117,7 +117,7 @@ spec:
           type: Utilization
           averageUtilization: 60
 ---
-# Lets them reach the members, and clients reach them.
+# Allows traffic from the coordinators to the members, and from clients to the coordinators.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# Three nodes, each on a machine and a volume of its own; clients ask http://quorate:7080.
+# Three nodes, each with its own machine and volume. Clients connect to http://quorate:7080.
 #
 #   docker build -t REGISTRY/quorate:0.6.0 . && docker push REGISTRY/quorate:0.6.0    # and name it below
 #   kubectl create secret generic quorate --from-literal=secret="$(openssl rand -hex 32)"
@@ -21,7 +21,7 @@ spec:
       port: 7080
       targetPort: client
 ---
-# Gives each node a name of its own, even before it is ready: to become ready it must hear from the others.
+# Gives each node a DNS name even before it is ready, because it must reach the others to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -48,10 +48,10 @@ metadata:
     app.kubernetes.io/name: quorate
 spec:
   serviceName: quorate-peers
-  replicas: 3 # as many as KV_PEERS names; docs/OPERATIONS.md tells how to add more
+  replicas: 3 # as many as KV_PEERS lists; to add more, see docs/operate/membership.md
   podManagementPolicy: Parallel # the first start of a cluster needs all of them
-  # With Parallel, a rolling update would replace a pod even while another one is down. docs/OPERATIONS.md tells
-  # how to update instead.
+  # With Parallel, a rolling update would replace a pod even while another one is down. See
+  # docs/operate/upgrade.md for the procedure to use instead.
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: *labels
@@ -109,7 +109,7 @@ spec:
                 secretKeyRef:
                   name: quorate
                   key: secret
-            - name: KV_DRAIN_NOTICE_MS # until every machine has heard that the pod is leaving
+            - name: KV_DRAIN_NOTICE_MS # time for the pod's removal from the Service to reach every machine
               value: "5000"
             - name: KV_ENDPOINTS # for the kv command within the pod
               value: http://quorate-0.quorate-peers:7080,http://quorate-1.quorate-peers:7080,http://quorate-2.quorate-peers:7080
@@ -118,7 +118,7 @@ spec:
               containerPort: 7080
             - name: peer
               containerPort: 7180
-          startupProbe: # the port opens once the directory is open, and a damaged one is salvaged first
+          startupProbe: # the port opens only after the data directory is opened and, if corrupt, salvaged
             httpGet:
               path: /livez
               port: client
@@ -143,7 +143,7 @@ spec:
               cpu: "1"
               memory: 1Gi
             limits:
-              memory: 1Gi # no limit of cpu: a node that is throttled answers its peers late
+              memory: 1Gi # no CPU limit: a throttled node responds slowly to its peers
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -167,7 +167,7 @@ spec:
           requests:
             storage: 20Gi
 ---
-# Machines are drained one after the other: two nodes are a quorum, one is not.
+# Drains one machine at a time, because a quorum needs two nodes.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -178,7 +178,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: quorate
 ---
-# Without KV_TLS_CERT neither port encrypts, and the client port does not ask clients who they are.
+# Without KV_TLS_CERT neither port is encrypted, and the client port does not authenticate clients.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,6 +1,6 @@
-# Severity: page wakes somebody, ticket waits for the morning. runbook_url is a path in this repository,
-# which has no public address: put yours in front. docs/runbooks has one page for each alert.
-# test/unit/deploy/alerts.test.ts shows by promtool when each fires and when it does not.
+# Severity `page` needs action now; `ticket` can wait for working hours. runbook_url is a path in this
+# repository, which has no public address: prefix it with yours. docs/runbooks has one page for each alert.
+# test/unit/deploy/alerts.test.ts checks with promtool when each alert fires and when it does not.
 
 groups:
   - name: quorate
@@ -11,7 +11,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "{{ $labels.instance }} does not answer: it is down or cannot be reached"
+          summary: "{{ $labels.instance }} is down or unreachable"
           runbook_url: docs/runbooks/KvNodeDown.md
       - alert: KvPartitionsWithoutQuorum
         expr: kv_partitions{state="no-quorum"} > 0
@@ -19,7 +19,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "{{ $labels.instance }} reaches no majority of the replicas of some partitions: their keys fail there"
+          summary: "{{ $labels.instance }} cannot reach a majority of the replicas of some partitions; requests for their keys fail on this node"
           runbook_url: docs/runbooks/KvPartitionsWithoutQuorum.md
       - alert: KvPartitionsDegraded
         expr: kv_partitions{state="degraded"} > 0
@@ -27,7 +27,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} has lacked a replica of some partitions for a quarter of an hour: one more failure may cost their quorum"
+          summary: "{{ $labels.instance }} has been missing a replica of some partitions for 15 minutes; one more failure may lose their quorum"
           runbook_url: docs/runbooks/KvPartitionsDegraded.md
       - alert: KvErrorBudgetFastBurn
         expr: >-
@@ -37,7 +37,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "operations of {{ $labels.job }} fail so often that a month's budget of 99.9 % is gone in two days"
+          summary: "Over 1.44% of requests to {{ $labels.job }} fail; the monthly error budget (99.9%) lasts two days at this rate"
           runbook_url: docs/runbooks/KvErrorBudgetFastBurn.md
       - alert: KvErrorBudgetSlowBurn
         expr: >-
@@ -47,7 +47,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "operations of {{ $labels.job }} fail so often that a month's budget of 99.9 % is gone in five days"
+          summary: "Over 0.6% of requests to {{ $labels.job }} fail; the monthly error budget (99.9%) lasts five days at this rate"
           runbook_url: docs/runbooks/KvErrorBudgetSlowBurn.md
       - alert: KvSlowOperations
         expr: job_op:kv_request_duration_seconds:p99_5m{op!="explain"} > 0.5
@@ -55,7 +55,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "one {{ $labels.op }} in a hundred takes longer than half a second"
+          summary: "p99 latency of {{ $labels.op }} requests is above 500 ms"
           runbook_url: docs/runbooks/KvSlowOperations.md
       - alert: KvSlowReplica
         expr: instance_peer_op:kv_replica_answer_duration_seconds:p99_5m > 0.5
@@ -63,7 +63,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} waits long for {{ $labels.op }} answers of {{ $labels.peer }}"
+          summary: "p99 latency of {{ $labels.op }} requests from {{ $labels.instance }} to replica {{ $labels.peer }} is above 500 ms"
           runbook_url: docs/runbooks/KvSlowReplica.md
       - alert: KvSlowCommits
         expr: >-
@@ -72,7 +72,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "the disk of {{ $labels.instance }} takes long for fsync"
+          summary: "p99 latency of commits with fsync on {{ $labels.instance }} is above 250 ms"
           runbook_url: docs/runbooks/KvSlowCommits.md
       - alert: KvPeerDisconnected
         expr: kv_peer_connected == 0
@@ -88,7 +88,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} has asked {{ $labels.peer }} last for most of ten minutes: it is silent or late"
+          summary: "{{ $labels.instance }} has suspected {{ $labels.peer }} of being slow or unresponsive for most of the last 10 minutes"
           runbook_url: docs/runbooks/KvPeerSuspect.md
       - alert: KvReadRepairStorm
         expr: >-
@@ -98,7 +98,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "more than a tenth of the reads of {{ $labels.job }} find replicas that are behind"
+          summary: "Over 10% of reads in {{ $labels.job }} find a stale replica and need a read repair"
           runbook_url: docs/runbooks/KvReadRepairStorm.md
       - alert: KvClockUnsafe
         expr: kv_clock_unsafe == 1
@@ -106,16 +106,16 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "the clock of {{ $labels.instance }} is wrong: it coordinates nothing"
+          summary: "The clock of {{ $labels.instance }} differs too much from the majority; the node has stopped coordinating requests"
           runbook_url: docs/runbooks/KvClockUnsafe.md
       - alert: KvClockOffset
-        # For a peer that is away, the gauge keeps its last value.
+        # The gauge keeps its last value for a peer that is down.
         expr: abs(kv_clock_offset_seconds) > 0.25 and kv_peer_connected == 1
         for: 5m
         labels:
           severity: ticket
         annotations:
-          summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ by more than a quarter of a second"
+          summary: "Clock skew between {{ $labels.instance }} and {{ $labels.peer }} is above 250 ms"
           runbook_url: docs/runbooks/KvClockOffset.md
       - alert: KvNodeReadOnly
         expr: kv_node_read_only == 1
@@ -123,7 +123,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full: it takes no writes of clients"
+          summary: "The disk of {{ $labels.instance }} is nearly full; the node has stopped storing client writes"
           runbook_url: docs/runbooks/KvNodeReadOnly.md
       - alert: KvDiskWillFill
         expr: >-
@@ -133,7 +133,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full within a day if it goes on like this"
+          summary: "The disk of {{ $labels.instance }} will be full within 24 hours at the current rate"
           runbook_url: docs/runbooks/KvDiskWillFill.md
       - alert: KvCertificateExpires
         # 0: the node has no certificate.
@@ -142,16 +142,16 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "the certificate of {{ $labels.instance }} ends within a week"
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 7 days"
           runbook_url: docs/runbooks/KvCertificateExpires.md
       - alert: KvUnusableFiles
-        # Files that are being exchanged may not fit each other for some seconds.
+        # While files are being replaced, they may not match each other for a few seconds.
         expr: kv_unusable_files == 1
         for: 5m
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} cannot use its files of {{ $labels.files }}, and goes on with what they held before"
+          summary: "{{ $labels.instance }} cannot reload its {{ $labels.files }} from disk and still uses the previous ones"
           runbook_url: docs/runbooks/KvUnusableFiles.md
       - alert: KvDamagedRecords
         expr: >-
@@ -160,7 +160,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} found damaged records on its disk: {{ $labels.reason }}"
+          summary: "{{ $labels.instance }} found corrupt records on its disk (reason: {{ $labels.reason }})"
           runbook_url: docs/runbooks/KvDamagedRecords.md
       - alert: KvQuarantineNotEmpty
         expr: kv_quarantined_records > 0
@@ -168,7 +168,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "damaged records of {{ $labels.instance }} could not be repaired from other replicas"
+          summary: "{{ $labels.instance }} has had corrupt records for 30 minutes that it cannot repair from other replicas"
           runbook_url: docs/runbooks/KvQuarantineNotEmpty.md
       - alert: KvResyncStuck
         expr: kv_resync_partitions > 0
@@ -176,7 +176,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} still lacks data that it once acknowledged"
+          summary: "{{ $labels.instance }} has been resyncing partitions for over 30 minutes"
           runbook_url: docs/runbooks/KvResyncStuck.md
       - alert: KvBoundExceeded
         expr: >-
@@ -185,16 +185,16 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} refuses work at its bound {{ $labels.bound }}"
+          summary: "{{ $labels.instance }} is rejecting work at the limit {{ $labels.bound }}"
           runbook_url: docs/runbooks/KvBoundExceeded.md
       - alert: KvEventLoopLag
-        # The longest delay since the scrape before: one long stall is one sample, which no percentile shows.
+        # Uses the longest delay since the previous scrape: one long stall is one sample, which no percentile shows.
         expr: quantile_over_time(0.75, nodejs_eventloop_lag_max_seconds{job="quorate"}[10m]) > 0.25
         for: 5m
         labels:
           severity: ticket
         annotations:
-          summary: "the process of {{ $labels.instance }} is held up: requests wait for the processor"
+          summary: "The event loop of {{ $labels.instance }} repeatedly stalls for over 250 ms"
           runbook_url: docs/runbooks/KvEventLoopLag.md
       - alert: KvBug
         expr: >-
@@ -203,17 +203,17 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} met a bug of its own"
+          summary: "{{ $labels.instance }} returned an internal error, which indicates a bug"
           runbook_url: docs/runbooks/KvBug.md
       - alert: KvRestarts
         expr: changes(process_start_time_seconds{job="quorate"}[1h]) > 2
         labels:
           severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} started more than twice within an hour"
+          summary: "{{ $labels.instance }} restarted more than twice in the last hour"
           runbook_url: docs/runbooks/KvRestarts.md
       - alert: KvVersionSkew
-        # 0.2.0 and 0.2.1 are one release: they may stay side by side.
+        # 0.2.0 and 0.2.1 count as one release: they may run side by side indefinitely.
         expr: >-
           count by (job) (
             count by (job, release) (
@@ -224,7 +224,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "the nodes of {{ $labels.job }} run different releases"
+          summary: "The nodes of {{ $labels.job }} have run different releases for a day"
           runbook_url: docs/runbooks/KvVersionSkew.md
       - alert: KvDocumentSkew
         expr: >-
@@ -233,7 +233,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "the nodes of {{ $labels.job }} work by different versions of the cluster document"
+          summary: "The nodes of {{ $labels.job }} use different versions of the cluster configuration"
           runbook_url: docs/runbooks/KvDocumentSkew.md
       - alert: KvManySiblings
         expr: >-
@@ -242,5 +242,5 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "keys of {{ $labels.job }} gather concurrent versions that nobody merges"
+          summary: "Over 1% of reads of siblings buckets in {{ $labels.job }} find more than 8 siblings; clients are not merging them"
           runbook_url: docs/runbooks/KvManySiblings.md

@@ -1,10 +1,10 @@
-# Queries that the alerts and the dashboard use again and again. Names are level:metric:operation.
+# Queries that the alerts and the dashboard share. Names are level:metric:operation.
 # The nodes are scraped as job "quorate".
 
 groups:
-  # The share of operations in which the service failed to do what it should. An operation counts as
-  # failed if it ends with a code of docs/errors.md that has status 429 or 5xx; mistakes of clients do not
-  # count. Before the first failure there is no series of failures. The share is zero then, not unknown.
+  # The error ratio. An operation counts as failed if it ends with an error code that has status 429 or 5xx
+  # (docs/errors.md); other client errors do not count. Before the first failure there is no series of
+  # failures, and the ratio is then zero, not absent.
   - name: quorate-failures
     rules:
       - record: job:kv_requests:rate5m
@@ -75,7 +75,7 @@ groups:
         expr: >-
           sum by (job, instance) (rate(kv_record_cache_lookups_total{result="hit"}[5m]))
           / sum by (job, instance) (rate(kv_record_cache_lookups_total[5m]))
-      # The share of all reads that had to write the newest version back.
+      # The fraction of reads that needed a read repair.
       - record: job:kv_read_repairs:ratio_rate5m
         expr: >-
           (
