@@ -1,5 +1,5 @@
 /**
- * `npm run bench:background`: what nodes do when no client asks for it, in processor time: copying a lost directory,
+ * `npm run bench -- background`: what nodes do when no client asks for it, in processor time: copying a lost directory,
  * handing over missed writes, and nothing at all.
  */
 import process from "node:process";

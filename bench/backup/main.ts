@@ -1,5 +1,5 @@
 /**
- * `npm run bench:backup`: how long a whole backup takes, and an increment after some of the keys have changed. Exits with 1
+ * `npm run bench -- backup`: how long a whole backup takes, and an increment after some of the keys have changed. Exits with 1
  * when the increment takes more than its share.
  */
 import process from "node:process";

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:compare`: compares Quorate with what a user might take instead. This command starts every contender,
+ * `npm run bench -- compare`: compares Quorate with what a user might take instead. This command starts every contender,
  * and drives them in turns on one machine. bench/README.md says how, and how to read the results.
  */
 import type { Contender } from "../contenders/contender.ts";

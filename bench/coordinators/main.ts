@@ -1,5 +1,5 @@
 /**
- * `npm run bench:coordinators`: what an operation costs the members of a cluster, and what it costs the nodes without data
+ * `npm run bench -- coordinators`: what an operation costs the members of a cluster, and what it costs the nodes without data
  * that coordinate it. The first of the two says how many operations a second the members can do when others coordinate.
  */
 import { readFile, mkdtemp, rm } from "node:fs/promises";

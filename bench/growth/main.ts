@@ -1,5 +1,5 @@
 /**
- * `npm run bench:growth`: what an operation costs with 10 thousand keys and with millions, at three nodes and
+ * `npm run bench -- growth`: what an operation costs with 10 thousand keys and with millions, at three nodes and
  * at nine, over one connection and over a thousand.
  */
 import process from "node:process";

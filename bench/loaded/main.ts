@@ -1,5 +1,5 @@
 /**
- * `npm run bench:loaded`: processor time of the one thread on which a node coordinates, for each request that it takes
+ * `npm run bench -- loaded`: processor time of the one thread on which a node coordinates, for each request that it takes
  * from clients. With `--build FOLDER`, given once or more, other builds of this project are driven in turns with each
  * other: their ratio holds on a machine that is shared, too.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:members`: the members of clusters and the N of buckets change, also while members are dead, and clients
+ * `npm run bench -- members`: the members of clusters and the N of buckets change, also while members are dead, and clients
  * read and write. Exits with 1 when a request fails or an acknowledged write is missing.
  */
 import process from "node:process";

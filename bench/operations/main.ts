@@ -1,5 +1,5 @@
 /**
- * `npm run bench:operations`: processor time of an operation on three nodes in this one process, connected over
+ * `npm run bench -- operations`: processor time of an operation on three nodes in this one process, connected over
  * loopback, without HTTP, LevelDB and fsync. Unlike time on the clock, processor time is about the same on a quiet
  * machine and on one that is merely shared, so two builds can be compared in turns.
  */

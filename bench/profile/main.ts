@@ -1,5 +1,5 @@
 /**
- * `npm run bench:profile`: where a node's time goes under load. V8 samples three nodes while one op is driven at the
+ * `npm run bench -- profile`: where a node's time goes under load. V8 samples three nodes while one op is driven at the
  * first. A flame graph is written of each node's samples during the load.
  */
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:soak`: three nodes under a steady load for half an hour, one of them restarted every five
+ * `npm run bench -- soak`: three nodes under a steady load for half an hour, one of them restarted every five
  * minutes. Exits with 1 when a request fails at two nodes, or when memory, handles, files or the delay of
  * the event loop rise in the nodes that run throughout.
  */

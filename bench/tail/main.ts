@@ -1,5 +1,5 @@
 /**
- * `npm run bench:tail`: the slowest requests while a replica is paused, while its disk is slow, while
+ * `npm run bench -- tail`: the slowest requests while a replica is paused, while its disk is slow, while
  * LevelDB compacts and in a burst, with spares and without.
  */
 import process from "node:process";

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:upgrade`: a cluster of a former release is upgraded node by node, taken back, and upgraded for good,
+ * `npm run bench -- upgrade`: a cluster of a former release is upgraded node by node, taken back, and upgraded for good,
  * while clients read and write through nginx. Exits with 1 when a request fails or an acknowledged write is missing.
  */
 import process from "node:process";

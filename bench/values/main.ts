@@ -1,5 +1,5 @@
 /**
- * `node dist/bench/values/main.js`: processor time that values of several sizes cost one replica, kept inline and apart
+ * `npm run bench -- values`: processor time that values of several sizes cost one replica, kept inline and apart
  * from their records. `SEPARATED_BYTES_MIN` belongs where "apart" stops being dearer. It is the time of all threads,
  * LevelDB's among them. The records are on the disk and nothing is cached but by LevelDB and the system; nothing waits
  * for an fsync.

@@ -1,4 +1,4 @@
-/** What `npm run bench:k6` and `k6 run -e NAME=value` may set. */
+/** What `npm run bench -- k6` and `k6 run -e NAME=value` may set. */
 const { KV_URL = "", KV_RATE = "", KV_SECONDS = "", KV_P99_MS = "" } = __ENV;
 
 /** Nodes or proxies, separated by commas; a second try goes to another one. */

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:k6 -- SCRIPT`: runs a script of bench/k6 with k6. Where k6 is missing it says so, and runs the script
+ * `npm run bench -- k6 SCRIPT`: runs a script of bench/k6 with k6. Where k6 is missing it says so, and runs the script
  * with a small shim in Node.
  */
 import { spawn, spawnSync } from "node:child_process";
@@ -19,7 +19,7 @@ const { values, positionals } = parseArgs({
 const [script = ""] = positionals;
 if (!scriptNames().includes(script)) {
   console.error(
-    `usage: npm run bench:k6 -- ${scriptNames().join("|")} [--url URL,…] [--rate N] [--seconds N] [--shim]`,
+    `usage: npm run bench -- k6 ${scriptNames().join("|")} [--url URL,…] [--rate N] [--seconds N] [--shim]`,
   );
   process.exit(2);
 }

@@ -17,7 +17,7 @@ import { recordBytesAt, ValueReader } from "./value-reader.ts";
 
 /**
  * Records of this size and more stand apart. From here on that costs reads and writes nothing that could be measured,
- * and whoever looks at keys alone takes less than half of the processor time (`bench:values`). Records of 4 KiB gain
+ * and whoever looks at keys alone takes less than half of the processor time (`npm run bench -- values`). Records of 4 KiB gain
  * little. It may be lowered at any time. If it is raised, values between the two sizes stay behind until the next
  * `repair/value-check.ts`.
  */

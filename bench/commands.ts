@@ -1,0 +1,199 @@
+/** The subcommands of `npm run bench`, with their help. bench/README.md explains the methods and the results. */
+import { join } from "node:path";
+
+export interface BenchCommand {
+  readonly name: string;
+  readonly summary: string;
+  /** Each option with its default, or with its choices. */
+  readonly options: readonly string[];
+  /** The program to run, relative to the project's root. Default: dist/bench/NAME/main.js. */
+  readonly program?: string;
+  readonly nodeFlags?: readonly string[];
+  readonly programArgs?: readonly string[];
+}
+
+const OUT = "--out bench-results";
+const PORT = "--port 17080";
+
+const DEFAULT_COMMAND: BenchCommand = {
+  name: "cost",
+  summary: "CPU time per GET and PUT on three nodes, relative to a bare HTTP server (default)",
+  options: ["--seconds 1", "--rounds 15", PORT],
+  program: "dist/bench/run.js",
+};
+
+export const COMMANDS: readonly BenchCommand[] = [
+  DEFAULT_COMMAND,
+  {
+    name: "compare",
+    summary: "throughput and latency compared with Redis, etcd and NATS KV",
+    options: [
+      "--matrix small|basic|full",
+      "--rounds 3",
+      "--seconds 3",
+      "--rate 1000",
+      "--only NAME",
+      PORT,
+      OUT,
+    ],
+  },
+  {
+    name: "tail",
+    summary: "tail latency under faults and bursts, with and without hedged requests",
+    options: ["--seconds 10", "--rate 500", OUT],
+  },
+  {
+    name: "growth",
+    summary: "how the cost of a request grows with keys, nodes and connections",
+    options: [
+      "--keys 10000,1000000",
+      "--nodes 3,5,9",
+      "--connections 1,10,100,1000",
+      "--seconds 5",
+      OUT,
+    ],
+  },
+  {
+    name: "soak",
+    summary: "steady load with restarts; fails on lost requests or resource leaks",
+    options: [
+      "--minutes 30",
+      "--share 0.7",
+      "--rate N",
+      "--restart-seconds 300",
+      "--sample-seconds 5",
+      OUT,
+    ],
+  },
+  {
+    name: "members",
+    summary: "membership changes under load; fails on a failed request or a lost write",
+    options: [
+      "--only dead|growth",
+      "--rate 200",
+      "--keys 1000",
+      "--value-bytes 1000",
+      "--request-timeout-max-ms 30000",
+      OUT,
+    ],
+  },
+  {
+    name: "upgrade",
+    summary: "rolling upgrade and rollback under load; fails on a failed request or a lost write",
+    options: ["--rate 500", "--nginx present|former", OUT],
+  },
+  {
+    name: "background",
+    summary: "CPU time of a resync, of catching up on missed writes, and of an idle cluster",
+    options: [
+      "--only copy|missed|idle",
+      "--keys 200000",
+      "--missed 20000",
+      "--nodes 3",
+      "--buckets 1",
+      "--seconds 15",
+      "--awake",
+      "--rate 0",
+      "--profile DIR",
+    ],
+  },
+  {
+    name: "backup",
+    summary: "duration of a full and of an incremental backup",
+    options: ["--keys 100000", "--rounds 3"],
+  },
+  {
+    name: "coordinators",
+    summary: "CPU time per request on members and on coordinator-only nodes",
+    options: ["--coordinators 2", "--seconds 5", "--rounds 3", "--port 17380"],
+  },
+  {
+    name: "loaded",
+    summary: "CPU time per request on the coordinator's main thread; compares builds",
+    options: ["--build DIR", "--seconds 1", "--rounds 16", PORT],
+  },
+  {
+    name: "operations",
+    summary: "CPU time per operation of three nodes in one process, without HTTP or disk",
+    options: ["--seconds 3"],
+    // The nodes run in the benchmark's own process, so it needs the flags of the script `kv`.
+    nodeFlags: ["--max-semi-space-size=32", "--no-allocation-site-pretenuring"],
+  },
+  {
+    name: "values",
+    summary: "CPU time by value size on one replica, with and without key-value separation",
+    options: ["--rounds 7"],
+  },
+  {
+    name: "profile",
+    summary: "flame graphs of three nodes under load",
+    options: ["--op put|get", "--seconds 10", PORT, OUT],
+  },
+  {
+    name: "micro",
+    summary: "microbenchmarks of single components, with vitest",
+    options: ["FILE"],
+    program: "node_modules/vitest/vitest.mjs",
+    programArgs: ["bench", "--run", "--config", "vitest.bench.config.ts"],
+  },
+  {
+    name: "k6",
+    summary: "a k6 script of bench/k6; uses a Node shim if k6 is not installed",
+    options: ["SCRIPT", "--url URL,…", "--rate N", "--seconds N", "--shim"],
+    program: "dist/bench/k6/run/main.js",
+  },
+];
+
+export type BenchRequest =
+  | { readonly kind: "run"; readonly command: BenchCommand; readonly args: readonly string[] }
+  | { readonly kind: "help"; readonly command: BenchCommand | undefined }
+  | { readonly kind: "unknown"; readonly name: string };
+
+/** Arguments that do not begin with a command name go to the default command. */
+export function parseCommand(argv: readonly string[]): BenchRequest {
+  const [name, ...rest] = argv;
+  const wantsHelp = argv.includes("--help") || argv.includes("-h");
+  if (name === undefined || name.startsWith("-")) {
+    if (wantsHelp) return { kind: "help", command: undefined };
+    return { kind: "run", command: DEFAULT_COMMAND, args: argv };
+  }
+  const command = COMMANDS.find((it) => it.name === name);
+  if (command === undefined) return { kind: "unknown", name };
+  return wantsHelp ? { kind: "help", command } : { kind: "run", command, args: rest };
+}
+
+/** The arguments for `node` that start the command. */
+export function commandLine(command: BenchCommand, root: string): readonly string[] {
+  const {
+    name,
+    program = `dist/bench/${name}/main.js`,
+    nodeFlags = [],
+    programArgs = [],
+  } = command;
+  return [...nodeFlags, join(root, program), ...programArgs];
+}
+
+/** The help of one command, or the list of all commands. */
+export function helpFor(command: BenchCommand | undefined): string {
+  if (command !== undefined) {
+    return [
+      `Usage: npm run bench -- ${command.name} [options]`,
+      "",
+      `${command.name}: ${command.summary}`,
+      "",
+      "Options, with their defaults or choices:",
+      ...command.options.map((option) => `  ${option}`),
+      "",
+      "See bench/README.md for details.",
+    ].join("\n");
+  }
+  const width = Math.max(...COMMANDS.map(({ name }) => name.length));
+  return [
+    "Usage: npm run bench -- [COMMAND] [options]",
+    "",
+    "Commands:",
+    ...COMMANDS.map(({ name, summary }) => `  ${name.padEnd(width)}  ${summary}`),
+    "",
+    "Run `npm run bench -- COMMAND --help` for the options of a command.",
+  ].join("\n");
+}

@@ -1,0 +1,43 @@
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect, test } from "vitest";
+import { commandLine, COMMANDS, helpFor, parseCommand } from "../../../bench/commands.ts";
+
+test("options without a command go to the default command", () => {
+  expect(parseCommand([])).toMatchObject({ kind: "run", command: { name: "cost" }, args: [] });
+  expect(parseCommand(["--rounds", "1"])).toMatchObject({
+    command: { name: "cost" },
+    args: ["--rounds", "1"],
+  });
+});
+
+test("a command gets the arguments after its name", () => {
+  expect(parseCommand(["k6", "smoke", "--shim"])).toMatchObject({
+    kind: "run",
+    command: { name: "k6" },
+    args: ["smoke", "--shim"],
+  });
+});
+
+test("--help and an unknown command run nothing", () => {
+  expect(parseCommand(["--help"])).toEqual({ kind: "help", command: undefined });
+  expect(parseCommand(["soak", "-h"])).toMatchObject({ kind: "help", command: { name: "soak" } });
+  expect(parseCommand(["sock"])).toEqual({ kind: "unknown", name: "sock" });
+});
+
+test.each(COMMANDS)(
+  "$name has a program, and its help lists the options that it parses",
+  (command) => {
+    const program = commandLine(command, ".").find((it) => !it.startsWith("-")) ?? "";
+    const source = program.replace(/^dist\/(.*)\.js$/, "$1.ts");
+    const parsers = [source, join(dirname(source), "options.ts")].filter((it) => existsSync(it));
+    expect(parsers).toContain(source);
+    const parsed = parsers.flatMap((file) => [
+      ...readFileSync(file, "utf8").matchAll(/([\w-]+)"?: \{ type: "(?:string|boolean)"/g),
+    ]);
+    const listed = [...helpFor(command).matchAll(/^ {2}--([\w-]+)/gm)];
+    expect(new Set(listed.map(([, name]) => name))).toEqual(
+      new Set(parsed.map(([, name]) => name)),
+    );
+  },
+);
