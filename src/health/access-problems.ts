@@ -3,7 +3,7 @@ import type { Problem } from "./report.ts";
 
 type Access = NonNullable<ClusterStatus["access"]>;
 
-/** A way in which a node may ask its clients who they are. */
+/** One way in which a node can authenticate its clients. */
 interface Guard {
   readonly isUp: (access: Access) => boolean;
   readonly lacking: string;
@@ -13,19 +13,19 @@ interface Guard {
 const GUARDS: readonly Guard[] = [
   {
     isUp: ({ users }) => users !== null,
-    lacking: "asks nobody for a name, and lets everybody do anything",
+    lacking: "does not authenticate users and allows every operation",
     option: "the same --users file",
   },
   {
     isUp: ({ clients }) => clients === "verified",
-    lacking: "lets in clients without a certificate",
+    lacking: "accepts clients without a certificate",
     option: "--tls-clients verified",
   },
 ];
 
-/** Nodes that are open where others are guarded: through one of them, anybody gets at all keys. */
+/** Finds nodes that skip an authentication that others require: any one of them exposes all keys. */
 export function accessProblems(statuses: readonly ClusterStatus[]): Problem[] {
-  // Older nodes do not say whom they let in.
+  // Older releases do not report their access settings.
   const told = statuses.flatMap(({ access, node }) =>
     access === undefined ? [] : { node, access },
   );

@@ -13,10 +13,10 @@ import { newestOf, progressText } from "./progress.ts";
 import { isUnrecognised, unrecognisedNodeProblem } from "./unrecognised-nodes.ts";
 import { isShutOut, upgradeNotes } from "./upgrade.ts";
 
-/** What the reports of all endpoints together say about the cluster. Pure. */
+/** Assesses the health of the cluster from the reports of all endpoints. Pure. */
 export function assessHealth(reports: readonly EndpointReport[]): Health {
   const answers = reports.flatMap(({ status }) => status ?? []);
-  // A node that has left the cluster hears of no changes any more.
+  // A node that has left, or whose release is too old, receives no configuration changes, so its view is stale.
   const shutOut = answers.filter((status) => isShutOut(status, answers));
   const told = answers.filter((status) => status.state !== "left" && !shutOut.includes(status));
   const strangers = told.filter((status) => isUnrecognised(status, told));
@@ -25,9 +25,9 @@ export function assessHealth(reports: readonly EndpointReport[]): Health {
   const absent = absentOf(statuses);
   const effects = newest === undefined ? [] : effectsOf(newest, absent);
   const suspected = suspectedPeerProblems(statuses);
-  // Clients do not miss a cluster that has yet to begin.
+  // A cluster that is still starting has no clients, so unavailable buckets are not reported.
   const isYoung = statuses.every(({ state }) => state === "starting");
-  // Of a node that others asked, members that do not reach it say more.
+  // For a node that was queried through another, the members' "cannot reach" finding is more precise.
   const unreached = new Set(sightsOf(statuses, "unreachable").map(([{ to }]) => to));
   const problems = [
     ...(isYoung ? [] : effectProblems(effects, absent)),
@@ -58,8 +58,8 @@ export function assessHealth(reports: readonly EndpointReport[]): Health {
   };
   if (newest === undefined) {
     return answers.length > 0
-      ? { verdict: "unhealthy", summary: "no member of the cluster answered", ...found }
-      : { verdict: "unreachable", summary: "no node answered", ...found };
+      ? { verdict: "unhealthy", summary: "no member of the cluster responded", ...found }
+      : { verdict: "unreachable", summary: "no node responded", ...found };
   }
   const ready = reports.filter(({ state }) => state === "ready").length;
   const asked = new Set(
@@ -69,15 +69,15 @@ export function assessHealth(reports: readonly EndpointReport[]): Health {
   const summary = [
     `cluster ${newest.clusterId}`,
     `${ready} of ${reports.length} endpoints ready`,
-    `${asked.size} of ${newest.members.length} members asked`,
+    `${asked.size} of ${newest.members.length} members queried`,
     ...(coordinators === 0
       ? []
-      : [`${coordinators} ${coordinators === 1 ? "node" : "nodes"} without data`]),
+      : [`${coordinators} coordinator-only ${coordinators === 1 ? "node" : "nodes"}`]),
   ].join(", ");
   return { verdict: problems.length === 0 ? "healthy" : "unhealthy", summary, ...found };
 }
 
-/** Clocks that differ. If a node knows that its own clock is wrong, its readiness says so already. */
+/** Reports clock skew. Skips nodes that know that their own clock is wrong: their readiness reports that. */
 function clockProblems(statuses: readonly ClusterStatus[]): Problem[] {
   const confessed = new Set(
     statuses.filter(({ clockProblem }) => typeof clockProblem === "string").map(({ node }) => node),
@@ -97,7 +97,7 @@ function differingClocks(
     const side = clockOffsetMs > 0 ? "ahead of" : "behind";
     return {
       what: `the clock of ${id} is ${Math.abs(clockOffsetMs)} ms ${side} that of ${node}`,
-      advice: `Find out which of the two is wrong and correct it: a node whose clock differs from those of most members by more than ${clockOffsetMaxMs} ms refuses requests.`,
+      advice: `Find out which clock is wrong and correct it: a node rejects requests while its clock differs from most members' clocks by more than ${clockOffsetMaxMs} ms.`,
     };
   });
 }
@@ -107,20 +107,20 @@ function spaceProblems({ node, state, diskLacks }: ClusterStatus): Problem[] {
   if (diskLacks === "files") {
     return [
       {
-        what: `the disk of ${node} can take no more files: the node refuses client writes`,
-        advice: `Its inodes are used up, whatever space is free (\`df -i\`). Remove small files from the disk that holds the data of ${node}, but none of its own; it then takes writes again by itself. Reads and repairs continue.`,
+        what: `the disk of ${node} is out of inodes: the node rejects client writes`,
+        advice: `Check the free inodes with \`df -i\`. Remove small files from the disk of ${node}, but none from its data directory; writes then resume automatically. Reads and repairs continue.`,
       },
     ];
   }
   return [
     {
-      what: `the disk of ${node} is nearly full: the node stores nothing for clients`,
-      advice: `Free some space on the disk that holds the data of ${node}; it then stores writes again by itself. Meanwhile it answers clients as before, and leaves their writes to the other replicas.`,
+      what: `the disk of ${node} is nearly full: the node stores no client writes`,
+      advice: `Free some space on the disk that holds the data of ${node}; writes then resume automatically. Meanwhile it still coordinates requests, and the other replicas store the writes.`,
     },
   ];
 }
 
-/** A fact that all members of one cluster share. */
+/** A value on which all members of a cluster must agree. */
 interface Shared {
   readonly name: string;
   readonly of: (status: ClusterStatus) => string;
@@ -135,24 +135,24 @@ const CLUSTER_IDS: Shared = {
 const EPOCHS: Shared = {
   name: "epochs",
   of: ({ epoch, epochHash }) => `${epoch}/${epochHash}`,
-  advice: "Members with different peer lists refuse each other: give all nodes the same --peers.",
+  advice: "Members with different peer lists reject each other: give all nodes the same --peers.",
 };
 const DOCUMENTS: Shared = {
-  name: "cluster documents",
+  name: "cluster configurations",
   of: ({ documentVersion }) => `version ${documentVersion}`,
   advice:
-    "A change of buckets or members is still spreading, or a member missed it. If this lasts, restart the member with the older version.",
+    "A change of buckets or members is still propagating, or a member missed it. If this persists, restart the member with the older version.",
 };
 
 const USERS: Shared = {
   name: "users",
   of: ({ access }) => access?.users ?? "",
   advice:
-    "Copy the file of --users to every node: it takes over a new one within seconds. If it does not, its log says why.",
+    "Copy the --users file to every node. A node reloads it within seconds, or logs why it cannot.",
 };
 
 function disagreements(statuses: readonly ClusterStatus[]): Problem[] {
-  // Epochs with different numbers are no conflict: they are from before and after a change, which the documents show.
+  // Different epoch numbers are not a conflict: they come from before and after a change, which the configuration versions show.
   const rivals = statuses.filter(({ epoch, epochHash }) =>
     statuses.some((other) => other.epoch === epoch && other.epochHash !== epochHash),
   );

@@ -2,7 +2,7 @@ import type { BucketEffect, Problem } from "./report.ts";
 import type { Absent } from "./effects.ts";
 import { namesText } from "./names.ts";
 
-/** What clients notice, as one problem for all buckets with the same trouble. The causes are problems of their own. */
+/** Reports unavailable buckets, one problem per group with the same symptoms. The causes are reported separately. */
 export function effectProblems(effects: readonly BucketEffect[], absent: Absent): Problem[] {
   const alike = new Map<string, readonly BucketEffect[]>();
   for (const effect of effects) {
@@ -41,10 +41,10 @@ function isReadByOne({ unreadable, lost }: BucketEffect): boolean {
 function adviceOn(effect: BucketEffect, { down, unread, full }: Absent): string {
   const causes = [
     ...(down.size > 0 ? [`${list(down)} cannot be reached`] : []),
-    ...(unread.size > 0 ? [`${list(unread)} cannot answer reads until resynchronised`] : []),
-    ...(full.size > 0 ? [`${list(full)} cannot take writes`] : []),
+    ...(unread.size > 0 ? [`${list(unread)} cannot serve reads until resynchronised`] : []),
+    ...(full.size > 0 ? [`${list(full)} cannot accept writes`] : []),
   ];
-  const why = `Too few replicas are available: ${causes.join("; ")}. Once that is fixed, reads and writes work again by themselves.`;
+  const why = `Too few replicas are available: ${causes.join("; ")}. Once that is fixed, reads and writes resume automatically.`;
   if (!isReadByOne(effect)) return why;
   return `${why} Until then, \`kv get KEY -b ${effect.bucket} -r one\` reads from a single replica, whose value may be outdated.`;
 }

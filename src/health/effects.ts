@@ -15,26 +15,26 @@ type BucketStatus = ClusterStatus["buckets"][number];
 
 type Counts = Pick<BucketEffect, "unreadable" | "unwritable" | "lost">;
 
-/** Members that do not do all of their work, grouped by what they do not do. */
+/** Members that are fully or partly unavailable, grouped by what they cannot do. */
 export interface Absent {
-  /** They are not reached by the node that, of those that were asked, reaches most members. */
+  /** Unreachable, as seen by the queried node that reaches the most members. */
   readonly down: ReadonlySet<string>;
-  /** They answer no reads, in some partitions at least. */
+  /** Resyncing: they serve no reads in at least some partitions. */
   readonly unread: ReadonlySet<string>;
-  /** They take no writes. */
+  /** Read-only: they accept no writes. */
   readonly full: ReadonlySet<string>;
 }
 
 type MemberStatus = ClusterStatus["members"][number];
 
 const isDown = ({ state }: MemberStatus): boolean => state === "unreachable";
-/** A member that answers late still serves. */
+/** A suspect member counts as down unless it is merely slow. */
 const mayBeDown = (member: MemberStatus): boolean =>
   isDown(member) || (member.state === "suspect" && member.reason !== LATE_PEER);
 
-/** Whether clients can read and write every bucket, even if the members that are silent now are down. */
+/** Whether every bucket stays readable and writable even if the unresponsive members turn out to be down. */
 export function servesAll(statuses: readonly ClusterStatus[]): boolean {
-  // A node that has left answers for nobody.
+  // A node that has left has a stale view.
   const members = statuses.filter(({ state }) => state !== "left");
   const newest = newestOf(members);
   const effects = newest === undefined ? [] : effectsOf(newest, absentOf(members, mayBeDown));
@@ -44,7 +44,7 @@ export function servesAll(statuses: readonly ClusterStatus[]): boolean {
   );
 }
 
-/** While a network is cut, members differ on who is down. Then the one that reaches most members counts. */
+/** In a network partition, members disagree on who is down. The view of the node that reaches the most members is used. */
 export function absentOf(statuses: readonly ClusterStatus[], isAbsent = isDown): Absent {
   const named = (holds: (status: ClusterStatus) => boolean) =>
     new Set(statuses.filter(holds).map(({ node }) => node));
@@ -60,9 +60,9 @@ export function absentOf(statuses: readonly ClusterStatus[], isAbsent = isDown):
 }
 
 /**
- * Counts for each bucket the partitions that are left with too few replicas. A write needs more than W
- * replicas that store it: before that, others have to tell what the key has seen (docs/ARCHITECTURE.md). Without a
- * majority of the members no quorum counts, because others might have replaced the cluster document.
+ * Counts, for each bucket, the partitions that have too few available replicas. A write needs W replicas that store
+ * it, and before that a query quorum that reports the key's state (docs/ARCHITECTURE.md). Without a majority of the
+ * members, quorums that depend on the cluster configuration fail, because the majority may have replaced it.
  *
  * @returns an empty list if this kv would place keys differently from the nodes.
  */
@@ -70,7 +70,7 @@ export function effectsOf(status: ClusterStatus, absent: Absent): readonly Bucke
   const layout = layoutOf(status);
   if (layout === undefined) return [];
   const situation = { status, layout, absent };
-  /** Thousands of buckets have a few sizes between them. */
+  /** Even thousands of buckets have only a few combinations of mode and quorum sizes. */
   const known = new Map<string, Counts>();
   return status.buckets.map(({ mode, n, name, next, r, w }) => {
     const alike = JSON.stringify([mode, n, r, w, next]);
@@ -84,7 +84,7 @@ type Sizes = Pick<BucketStatus, "mode" | "n" | "next" | "r" | "w">;
 
 interface Situation {
   readonly status: ClusterStatus;
-  /** Who holds what by the status. */
+  /** Partition ownership, derived from the status. */
   readonly layout: Layout;
   readonly absent: Absent;
 }
@@ -132,7 +132,7 @@ export function standingsOf(
   });
 }
 
-/** Whether too few members are left to tell which cluster document is the newest. Two members act without each other. */
+/** Whether too few members are up to confirm the newest cluster configuration. A cluster of two needs no confirmation. */
 function isOutvoted(status: ClusterStatus, { fullMembers }: Layout, { down }: Absent): boolean {
   const up = fullMembers.filter(({ id }) => !down.has(id));
   return (

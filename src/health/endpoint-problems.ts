@@ -18,15 +18,15 @@ function problemsOf({ endpoint, state, reason, status }: EndpointReport): readon
     case "refused":
       return [
         {
-          what: `kv and ${endpoint} do not accept each other${why}`,
+          what: `authentication between kv and ${endpoint} failed${why}`,
           advice:
-            "Pass the certificate of the authority that signs the nodes' certificates with --ca. If the nodes ask who you are, pass your certificate with --cert and --key, or your token with --token-file. If a proxy refuses, check its rules.",
+            "Pass the certificate of the nodes' CA with --ca. If the nodes authenticate clients, pass your certificate with --cert and --key, or your token with --token-file. If a proxy rejects the request, check its rules.",
         },
       ];
     case "no-node":
       return [
         {
-          what: `${endpoint} answers, but is not a node${why}`,
+          what: `${endpoint} responds, but is not a node${why}`,
           advice:
             "If it is a proxy, it may be working: proxies forward only requests for keys. Pass the client ports of the nodes behind it with -e. If it is not a proxy, correct -e.",
         },
@@ -42,8 +42,8 @@ function problemsOf({ endpoint, state, reason, status }: EndpointReport): readon
     case "silent":
       return [
         {
-          what: `${endpoint} does not answer the other nodes${why}`,
-          advice: "If this lasts, start it. If its process is running, read its log.",
+          what: `${endpoint} does not respond to the other nodes${why}`,
+          advice: "If this persists, start it. If its process is running, read its log.",
         },
       ];
   }
@@ -54,32 +54,32 @@ function notReady({
   status,
   why,
 }: Pick<EndpointReport, "endpoint" | "status"> & { readonly why: string }): Problem {
-  // Named twice in a sentence, one node reads like two.
+  // Naming the node twice in one sentence would read like two nodes.
   const node = status?.node === endpoint ? "it" : status?.node;
   if (typeof status?.clockProblem === "string") {
     return {
-      what: `${endpoint} refuses reads and writes because its clock is wrong${why}`,
-      advice: `Correct the clock of ${status.node} (check it with \`chronyc tracking\` or \`timedatectl\`) and keep it synchronised by NTP; the node then serves again by itself.`,
+      what: `${endpoint} rejects reads and writes because its clock is wrong${why}`,
+      advice: `Correct the clock of ${status.node} (check it with \`chronyc tracking\` or \`timedatectl\`) and keep it synchronised by NTP; the node then resumes automatically.`,
     };
   }
   if (typeof status?.cutOff === "string") {
     // No member dials a coordinator-only node.
     const addresses =
       status.role === "coordinator"
-        ? "its --peers has the members' present peer addresses"
-        : "the others' --peers have its present peer address";
+        ? "its --peers has the members' current peer addresses"
+        : "the others' --peers have its current peer address";
     const remedy =
       remedyForRefused(status) ??
-      `Check its network, and that ${addresses}. It serves again by itself once it reaches them.`;
+      `Check its network, and that ${addresses}. It resumes automatically once it reaches them.`;
     return {
-      what: `${endpoint} is cut off from the other members: ${status.cutOff}`,
-      advice: `Clients had better ask the other nodes: ${status.node} refuses most reads and writes. ${remedy}`,
+      what: `${endpoint} is isolated from the other members: ${status.cutOff}`,
+      advice: `Send clients to the other nodes: ${status.node} rejects most reads and writes. ${remedy}`,
     };
   }
   if (status?.state === "draining") {
     return {
-      what: `${endpoint} is draining: ${node} finishes the requests under way and takes no new ones`,
-      advice: `It was told to stop. Start it again after its maintenance; until then, clients use the other nodes.`,
+      what: `${endpoint} is draining: ${node} finishes the requests in flight and accepts no new ones`,
+      advice: `It is shutting down. Start it again after its maintenance; until then, clients use the other nodes.`,
     };
   }
   if (
@@ -88,26 +88,26 @@ function notReady({
     status.members.length === 1
   ) {
     return {
-      what: `${endpoint} takes no requests: its --peers names only itself, but a larger cluster counts ${status.node} as a member`,
+      what: `${endpoint} accepts no requests: its --peers names only itself, but a larger cluster counts ${status.node} as a member`,
       advice: `Run \`kv status\` with this node and a member of that cluster in -e: it prints the right --peers. Keep the data directory of ${status.node}.`,
     };
   }
   if (status?.state === "starting") {
     const awaited = (status.resync?.awaited ?? []).map(({ node }) => node).join(", ");
     return {
-      what: `${endpoint} takes no requests yet: ${node} is new and has not heard from its cluster`,
-      advice: `Start ${awaited === "" ? "the other members" : awaited}: each node of a new cluster waits until it has heard from all others.`,
+      what: `${endpoint} accepts no requests yet: ${node} is new and has had no contact with its cluster`,
+      advice: `Start ${awaited === "" ? "the other members" : awaited}: each node of a new cluster waits until it has reached all others.`,
     };
   }
   if (status?.state === "left") {
     return {
-      what: `${endpoint} takes no requests: ${node} has left the cluster`,
+      what: `${endpoint} accepts no requests: ${node} has left the cluster`,
       advice:
-        "Stop its process, and give its address to no client any more. A node cannot be started from its directory again.",
+        "Stop its process, and remove its address from all clients. Its data directory cannot be used to start a node again.",
     };
   }
   return {
-    what: `${endpoint} is not taking requests${why}`,
-    advice: "If this lasts, read its log.",
+    what: `${endpoint} is not accepting requests${why}`,
+    advice: "If this persists, read its log.",
   };
 }

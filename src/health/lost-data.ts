@@ -6,27 +6,27 @@ type Resync = NonNullable<ClusterStatus["resync"]>;
 const CAUSES: ReadonlyMap<string, string> = new Map([
   [
     "new",
-    "its directory is new, and not all other members have confirmed yet that it is the node's first",
+    "its data directory is new, and not all other members have confirmed yet that the node had no earlier one",
   ],
-  ["lost", "its directory was wiped, replaced, restored, rolled back or salvaged"],
+  ["lost", "its data directory was wiped, replaced, restored, rolled back or salvaged"],
 ]);
 
-/** Why a copy waits for a node that may have lost its data. Whatever else stands in the way passes by itself. */
+/** Reasons for waiting which mean that the source node may have lost its data. All other reasons are transient. */
 const MAY_BE_GONE = /: (unreachable|not-sent|resynchronising|damaged-record)$/;
 
-/** Older nodes do not say whether they resynchronise. */
+/** Reports a resync in progress. Older releases do not report their resync state. */
 export function resyncProblems(
   { node, resync, state }: ClusterStatus,
   statuses: readonly ClusterStatus[],
 ): Problem[] {
   if (typeof resync !== "object" || resync === null) return [];
-  // That a node waits for the others of a new cluster is told by its readiness.
+  // The readiness finding already covers a node that waits for the rest of a new cluster.
   if (resync.cause === "new" && state === "starting") return [];
   const awaits = resync.awaited.map((one) => `${one.node} (${one.what})`).join(", ");
   const why = CAUSES.get(resync.cause) ?? resync.cause;
   return [
     {
-      what: `${node} answers no reads in ${resync.partitions} partitions: ${why}${awaits === "" ? "" : `; it is waiting for ${awaits}`}`,
+      what: `${node} serves no reads in ${resync.partitions} partitions: ${why}${awaits === "" ? "" : `; it is waiting for ${awaits}`}`,
       advice: adviceFor(node, resync, statuses),
     },
   ];
@@ -38,18 +38,18 @@ function adviceFor(
   statuses: readonly ClusterStatus[],
 ): string {
   if (awaited.length === 0) {
-    // What it awaits is known only once the copy has begun.
+    // The node knows which sources it waits for only once the resync has begun.
     const other = statuses.find((one) => one.node !== node && one.resync?.cause === "lost");
     return other === undefined
-      ? "It recovers by itself."
-      : `It may need a copy from ${other.node}, which has lost data too: look again in half a minute.`;
+      ? "It recovers automatically."
+      : `It may need a copy from ${other.node}, which has lost data too: check again in 30 s.`;
   }
   if (cause === "new") {
     const names = awaited.map((one) => one.node).join(", ");
-    return `Start ${names}, and it recovers by itself. In place of a node that is gone for good, start another one under its id, with an empty directory.`;
+    return `Start ${names}, and it recovers automatically. To replace a node that is permanently lost, start another one under its id, with an empty data directory.`;
   }
   const gone = awaited.filter((one) => mayBeGone(one, statuses)).map((one) => one.node);
-  if (gone.length === 0) return "It recovers by itself once they let it copy.";
+  if (gone.length === 0) return "It recovers automatically once it can copy from them.";
   // Two nodes that wait for each other: only the first is to accept the loss of its data. If both did, reads would
   // miss what the other one still has.
   const first = statuses.find(
@@ -59,13 +59,13 @@ function adviceFor(
       gone.includes(one.node),
   );
   if (first !== undefined) {
-    return `${node} and ${first.node} wait for each other: follow the advice for ${first.node}, on that node alone, and ${node} recovers by itself.`;
+    return `${node} and ${first.node} wait for each other: follow the advice for ${first.node}, on that node alone, and ${node} recovers automatically.`;
   }
   const names = gone.join(", ");
-  return `Start or repair ${names}, and ${node} recovers by itself. Only if the data of ${names} are gone for good, stop ${node}, then start it once with --accept-data-loss true: this gives up acknowledged writes that only they and its lost directory held.`;
+  return `Start or repair ${names}, and ${node} recovers automatically. Only if the data of ${names} is permanently lost, stop ${node}, then start it once with --accept-data-loss true: this gives up acknowledged writes that only they and its lost data directory held.`;
 }
 
-/** A node that runs and has lost nothing will let others copy from it. */
+/** A node that is running and has lost no data will eventually serve as a resync source. */
 function mayBeGone(
   { node, what }: Resync["awaited"][number],
   statuses: readonly ClusterStatus[],
@@ -86,7 +86,7 @@ export function damageProblems({
   const lost =
     single.length === 0
       ? ""
-      : ` Of ${single.map(({ name }) => `'${name}'`).join(", ")} no other node has a copy: what cannot be read there comes back only from a backup.`;
+      : ` No other node has a copy of ${single.map(({ name }) => `'${name}'`).join(", ")}: unreadable keys there can be restored only from a backup.`;
   const others =
     members.length === 1 ? "R" : "Act before another node is lost: once all others are healthy, r";
   return [

@@ -6,8 +6,8 @@ import { namesText } from "./names.ts";
 import { canChange } from "./removal-advice.ts";
 
 /**
- * Tells where one disk is all that keeps keys, and where the first bucket still has the copies of a smaller cluster. Both
- * may be wanted, so they are notes.
+ * Reports keys that exist on only one disk, and a default bucket that still has the N of a smaller cluster. Both may be
+ * intended, so they are notes rather than problems.
  */
 export function lowReplicationNotes(status: ClusterStatus): readonly string[] {
   const { buckets, members, transfer } = status;
@@ -15,7 +15,7 @@ export function lowReplicationNotes(status: ClusterStatus): readonly string[] {
   if (isChanging || buckets.length === 0) return [];
   if (members.length === 1) {
     return [
-      "the cluster has one node, which keeps the only copy of each key: if its disk is lost, the keys are lost. More nodes keep more copies: `kv member add` adds them.",
+      "the cluster has one node, which keeps the only copy of each key: if its disk is lost, the keys are lost. To replicate them, add nodes with `kv member add`.",
     ];
   }
   const single = buckets.filter(({ n }) => n === 1).map(({ name }) => name);
@@ -32,13 +32,13 @@ function singleCopies(names: readonly string[], status: ClusterStatus): string {
   return `${which} one copy of each key (N=1): while a node is down, its keys cannot be read or written, and if its disk is lost, they are lost. ${wayOut(first, status)}`;
 }
 
-/** Nobody chose how many copies the first bucket keeps, unless it is one: that is told already. */
+/** Checks only the default bucket, whose N no operator chose. N=1 is reported by `singleCopies`. */
 function fewerThanUsual(status: ClusterStatus): readonly string[] {
   const n = status.buckets.find(({ name }) => name === DEFAULT_BUCKET)?.n;
   const usual = defaultBucketProperties(status.members.length).n;
   if (n === undefined || n === 1 || n >= usual) return [];
   return [
-    `bucket '${DEFAULT_BUCKET}' keeps ${n} copies of each key, where ${usual} are usual. ${wayOut(DEFAULT_BUCKET, status)}`,
+    `bucket '${DEFAULT_BUCKET}' keeps ${n} copies of each key; the default for this cluster size is ${usual}. ${wayOut(DEFAULT_BUCKET, status)}`,
   ];
 }
 

@@ -6,7 +6,7 @@ import { newestOf } from "./progress.ts";
 import { refusalOf } from "./refusals.ts";
 import { cancelJoinAdvice, canChange, goneAdvice } from "./removal-advice.ts";
 
-/** How one member looks from another. */
+/** One member's view of another. */
 interface Sight {
   readonly from: string;
   readonly to: string;
@@ -22,7 +22,7 @@ export function memberProblems(statuses: readonly ClusterStatus[]): Problem[] {
   const problems = new Map<string, Problem>();
   for (const sights of sightsOf(statuses, "unreachable")) {
     const [refusal] = sights.flatMap(({ reason }) => partsOfRefusal(reason ?? "") ?? []);
-    // Of a refusal both sides say the same.
+    // Both sides of a rejected connection report the same text.
     const subject = refusal?.what ?? sights[0].to;
     if (problems.has(subject)) continue;
     problems.set(
@@ -37,15 +37,15 @@ export function memberProblems(statuses: readonly ClusterStatus[]): Problem[] {
 
 export type Sights = readonly [Sight, ...Sight[]];
 
-/** Who sees which member in this state, by member. */
+/** The views in which a member has this state, grouped by that member. */
 export function sightsOf(statuses: readonly ClusterStatus[], state: string): readonly Sights[] {
   const sights = new Map<string, Sights>();
   for (const { cutOff, node, members, transfer } of statuses) {
-    // What a node that is cut off says of the others is part of that problem.
+    // An isolated node cannot reach the others; its own finding covers that.
     if (typeof cutOff === "string") continue;
     for (const member of members) {
       const { id, peerAddress, reason, suspectMs } = member;
-      // Nobody waits for a member that is taken for dead.
+      // A member that is being removed as dead is expected to be down.
       if (member.state !== state || transfer?.dead?.includes(id) === true) continue;
       const isJoining = transfer?.from.includes(id) === false;
       const refusal = refusalOf(member);
@@ -57,7 +57,7 @@ export function sightsOf(statuses: readonly ClusterStatus[], state: string): rea
   return [...sights.values()];
 }
 
-/** The two could reach each other, and one refuses the other for what it is. */
+/** The network works, but one node rejects the other's handshake. */
 function refused(sights: Sights, { what, advice }: Problem): Problem {
   return {
     what: `${cannotReach(sights)}: ${what}`,
@@ -65,7 +65,7 @@ function refused(sights: Sights, { what, advice }: Problem): Problem {
   };
 }
 
-/** @returns undefined unless the member runs at another address than the one at which the others look for it. */
+/** @returns undefined unless the member runs at a different address from the one that the others dial. */
 function moved(sights: Sights, statuses: readonly ClusterStatus[]): Problem | undefined {
   const [{ to, peerAddress }] = sights;
   const own = statuses

@@ -7,11 +7,11 @@ import { parseKept } from "../core/layout/config-json.ts";
 import { epochHashText, Layout } from "../core/layout/layout.ts";
 import type { Member, Transfer } from "../core/layout/layout.ts";
 
-/** The last one. Whoever follows a cluster asks again and again, and the placement takes a while to work out. */
+/** Caches the last layout: callers poll the cluster, and computing the placement is expensive. */
 let worked: { readonly from: string; readonly layout: Layout | undefined } | undefined;
 
 /**
- * Placement is a function of the members. Its hash tells whether the nodes compute the same one.
+ * Computes the layout from the members. The epoch hash shows whether the nodes compute the same one.
  *
  * @returns undefined if this kv would place keys differently from the nodes; the same object while nothing has moved.
  */
@@ -63,7 +63,7 @@ function workedOut(status: ClusterStatus): Layout | undefined {
   }
 }
 
-/** Who would hold what if this plan were made. */
+/** The layout that would result from applying this plan. */
 export function plannedLayout(
   { epoch, fullMembers: members, kept }: Layout,
   { dead, stage, to }: Pick<Plan, "dead" | "stage" | "to">,

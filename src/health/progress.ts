@@ -2,20 +2,20 @@ import type { ClusterStatus, TransferStatus } from "../client/calls/cluster-stat
 import { isUnrecognised } from "./unrecognised-nodes.ts";
 import { adjustedOf, requestedText } from "./requested-changes.ts";
 
-/** The status with the newest cluster document: members may hear of a change at different times. */
+/** The status with the newest cluster configuration. Members receive a change at different times. */
 export function newestOf(statuses: readonly ClusterStatus[]): ClusterStatus | undefined {
   return statuses
     .filter((status) => !isUnrecognised(status, statuses))
     .toSorted((a, b) => b.documentVersion - a.documentVersion)[0];
 }
 
-/** What a change of the cluster is to achieve, and how far it has come. */
+/** The goal of a rebalance and its progress. */
 interface Progress {
   readonly wanted: string;
   readonly standing: string;
 }
 
-/** For people. @returns undefined when no change is under way */
+/** Describes the rebalance in words. @returns undefined if none is in progress */
 export function progressOf(statuses: readonly ClusterStatus[]): Progress | undefined {
   const newest = newestOf(statuses);
   const transfer = newest?.transfer ?? undefined;
@@ -23,7 +23,7 @@ export function progressOf(statuses: readonly ClusterStatus[]): Progress | undef
   return { wanted: wantedOf(newest, transfer), standing: standingOf(statuses, newest, transfer) };
 }
 
-/** The same on one line. */
+/** `progressOf` on one line. */
 export function progressText(statuses: readonly ClusterStatus[]): string | undefined {
   const progress = progressOf(statuses);
   return progress && `${progress.wanted}: ${progress.standing}`;
@@ -56,7 +56,7 @@ function wantedOf({ buckets, members }: ClusterStatus, transfer: TransferStatus)
 
 type Awaited = NonNullable<TransferStatus["awaited"]>;
 
-/** As the node sees it that sees the fewest: it can go on first. @returns undefined if no node says whom it awaits */
+/** The shortest list of awaited members: the node that reports it can proceed first. @returns undefined if no node reports one */
 function awaitedOf(
   statuses: readonly ClusterStatus[],
   { documentVersion }: ClusterStatus,
@@ -69,9 +69,9 @@ function awaitedOf(
 
 const WHY: ReadonlyMap<string, string> = new Map([
   ["unreachable", "not reachable"],
-  ["outdated", "yet to hear of it"],
+  ["outdated", "has not received the change"],
   ["resynchronising", "resynchronising"],
-  ["dropping", "dropping what moved away before"],
+  ["dropping", "cleaning up after the previous rebalance"],
   ["copying", "copying"],
 ]);
 
@@ -99,7 +99,7 @@ function leftOf(statuses: readonly ClusterStatus[], { members, transfer }: Clust
   const left = statuses.reduce((sum, { arriving = 0 }) => sum + arriving, 0);
   const asked = new Set(statuses.map(({ node }) => node));
   const areAllQueried = members.every(({ id }) => asked.has(id) || transfer?.dead?.includes(id));
-  // At the beginning and at the end some member has yet to hear or to tell of it.
+  // At the start and at the end the count is 0, while some member has yet to receive the change or to report completion.
   if (left === 0) return "partitions are being copied";
   const copies = left === 1 ? "1 partition is" : `${left} partitions are`;
   if (areAllQueried) return `${copies} still to be copied${timeLeft(statuses)}`;
@@ -107,7 +107,7 @@ function leftOf(statuses: readonly ClusterStatus[], { members, transfer }: Clust
   return `at least ${copies} still to be copied`;
 }
 
-/** The members copy at the same time, so the slowest one tells. */
+/** The members copy concurrently, so the slowest one determines the time left. */
 function timeLeft(statuses: readonly ClusterStatus[]): string {
   const times = statuses.flatMap(({ arriving = 0, arrivingMs }) =>
     arriving === 0 || arrivingMs === undefined ? [] : [arrivingMs],
@@ -120,7 +120,7 @@ function timeLeft(statuses: readonly ClusterStatus[]): string {
 
 const MINUTE_MS = 60_000;
 
-/** In one unit: it is an estimate. */
+/** Rounds up to a single unit, because the duration is an estimate. */
 export function durationText(ms: number): string {
   if (ms < MINUTE_MS) return `${Math.max(1, Math.ceil(ms / 1_000))} s`;
   return ms < 120 * MINUTE_MS

@@ -4,7 +4,7 @@ import type { RefusalKind } from "../core/membership/refusal-kind.ts";
 
 type MemberStatus = ClusterStatus["members"][number];
 
-/** Why the process at the member's address refuses the connection; undefined: it does not, as far as is known. */
+/** Why the process at the member's address rejects the connection; undefined if no rejection is known. */
 export function refusalOf({ reason, refusal }: MemberStatus): string | undefined {
   if (refusal !== undefined) return refusal ?? undefined;
   // Releases up to 0.5.0 report only the sentence.
@@ -22,7 +22,7 @@ const REMEDIES: Readonly<Record<RefusalKind, (node: string) => string>> = {
     `The --peers list of ${node} differs from the members' list: restart it with the members that \`kv member ls\` shows.`,
 };
 
-/** What to correct on a node that the members refuse. @returns undefined if none refuses it */
+/** What to correct on a node that the members reject. @returns undefined if no member rejects it */
 export function remedyForRefused({ members, node }: ClusterStatus): string | undefined {
   const kinds = new Set(members.map(refusalOf));
   const remedies = Object.entries(REMEDIES).filter(([kind]) => kinds.has(kind));

@@ -12,7 +12,7 @@ import { supportsPlans } from "./plan-support.ts";
 import { namesText } from "./names.ts";
 import { layoutOf } from "./placement.ts";
 
-/** The most buckets that an advised command names. */
+/** The maximum number of buckets in a suggested command. */
 const BUCKETS_NAMED_MAX = 8;
 
 /** Whether enough members are up to change the cluster configuration, as this node sees them. */
@@ -25,9 +25,10 @@ export function canChange(status: ClusterStatus): boolean {
   return up >= (supportsPlans(status) ? majority(voters.length) : voters.length);
 }
 
-/** What to do if a member is gone for good. It names only a command that the cluster accepts in this state. */
+/** Advice for a permanently lost member. It suggests only a command that the cluster accepts in its current state. */
 export function goneAdvice(id: string, status: ClusterStatus): string {
-  const replace = "If it is gone for good, start another node under its id with an empty directory";
+  const replace =
+    "If it is permanently lost, start another node under its id with an empty data directory";
   if (!supportsPlans(status)) return `${replace}.`;
   if (!canChange(status)) return `${replace}; no member can be removed while a majority is down.`;
   const document = clusterConfigOf(status);
@@ -56,7 +57,7 @@ export function cancelJoinAdvice(id: string, status: ClusterStatus): string {
     return `${unwanted} \`kv member rm ${id} --yes\` cancels its join.`;
   }
   return isLocked(goesOnWithoutQuorum)
-    ? "The plan cannot be cancelled any more: if the node is gone, start another one under its id with an empty directory."
+    ? "The plan cannot be cancelled any more: if the node is lost, start another one under its id with an empty data directory."
     : `${unwanted} \`kv plan cancel\` cancels the whole plan.`;
 }
 

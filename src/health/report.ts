@@ -1,21 +1,21 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
 
-/** What one endpoint told about itself. Its JSON form is stable. */
+/** What one endpoint reported about itself. Its JSON form is stable. */
 export interface EndpointReport {
-  /** Its address, or the name of the node if another node asked it. */
+  /** Its address, or the node's id if it was queried through another node. */
   readonly endpoint: string;
   /**
-   * `refused`: one side does not accept how the other authenticates itself; `no-node`: something answered that
-   * is no node, such as a proxy; `unreachable`: nothing answered; `silent`: another node asked it, and got no answer.
+   * `refused`: authentication failed on either side; `no-node`: something other than a node responded, such as a
+   * proxy; `unreachable`: nothing responded; `silent`: it was queried through another node and did not respond.
    */
   readonly state: "ready" | "not-ready" | "refused" | "no-node" | "unreachable" | "silent";
-  /** null: it did not say. */
+  /** null if the endpoint returned no status. */
   readonly status: ClusterStatus | null;
-  /** Why it is not ready, or what it answered instead. */
+  /** Why it is not ready, or what it returned instead of a status. */
   readonly reason: string | null;
 }
 
-/** Something that is wrong, described for people. */
+/** A finding, in human-readable form. */
 export interface Problem {
   /** The node that it is about; absent: several, or the cluster. */
   readonly node?: string;
@@ -24,7 +24,7 @@ export interface Problem {
   readonly advice: string;
 }
 
-/** Says of problems which node they are about. */
+/** Attributes problems to a node. */
 export function about(node: string, problems: readonly Problem[]): readonly Problem[] {
   return problems.map((problem) => ({ node, ...problem }));
 }
@@ -33,22 +33,22 @@ export interface Health {
   readonly verdict: "healthy" | "unhealthy" | "unreachable";
   readonly summary: string;
   readonly problems: readonly Problem[];
-  /** What clients do not notice, so that nobody has to be woken for it. */
+  /** Findings that do not affect clients and do not fail the check. */
   readonly notes: readonly string[];
-  /** How far members have joined or left, which is no problem; null: none is joining or leaving. */
+  /** The progress of a rebalance, which is not a problem; null if none is in progress. */
   readonly transfer: string | null;
-  /** What clients notice, by bucket. Empty if that is not known. */
+  /** The availability of each bucket. Empty if unknown. */
   readonly effects: readonly BucketEffect[];
 }
 
-/** What clients of one bucket notice of the members that do not serve, at the bucket's own R and W. */
+/** How unavailable members affect one bucket, at the bucket's own R and W. */
 export interface BucketEffect {
   readonly bucket: string;
   readonly n: number;
   readonly r: number;
   readonly w: number;
   readonly partitions: number;
-  /** Partitions whose keys cannot be read. It may be fewer when a member answers no reads in only some of its own. */
+  /** Partitions whose keys cannot be read. An upper limit: a resyncing member may still serve some of its partitions. */
   readonly unreadable: number;
   readonly unwritable: number;
   /** Partitions that cannot be read with a smaller r either. */

@@ -2,13 +2,13 @@ import type { ClusterStatus } from "../client/calls/cluster-status.ts";
 
 type Place = Pick<ClusterStatus["members"][number], "id" | "weight" | "zone">;
 
-/** A member that stays and gets another place. */
+/** A member that stays, with a new zone or weight. */
 export interface Adjusted extends Place {
-  /** undefined: the answer does not tell. */
+  /** undefined if the response does not include it. */
   readonly before: Place | undefined;
 }
 
-/** What a change of the cluster is to achieve, as answers tell it. */
+/** The changes of a rebalance, as the nodes report them. */
 interface WantedWords {
   readonly join: readonly string[];
   readonly leave: readonly string[];
@@ -18,10 +18,10 @@ interface WantedWords {
   readonly sizes: readonly (readonly [name: string, n: number])[];
 }
 
-/** The most changes of one kind that a sentence names. */
+/** The maximum number of changes of one kind in a sentence. */
 const NAMED_MAX = 8;
 
-/** For people, without a full stop. */
+/** Describes the changes in one sentence, without a full stop. */
 export function requestedText({ adjust, dead, join, leave, sizes }: WantedWords): string {
   return [
     ...named(join, (id) => `${id} joins`),
@@ -40,7 +40,7 @@ function placeText({ before, id, weight = 1, zone }: Adjusted): string {
   return `${id} gets ${news.join(" and ")}`;
 }
 
-/** Each member with what is said of its place before. */
+/** Pairs each member with its previous zone and weight. */
 export function adjustedOf(after: readonly Place[], before: readonly Place[]): readonly Adjusted[] {
   return after.map(({ id, weight, zone }) => {
     const known = before.find((member) => member.id === id);

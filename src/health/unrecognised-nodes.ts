@@ -5,12 +5,12 @@ import { canChange } from "./removal-advice.ts";
 import type { Problem } from "./report.ts";
 
 /**
- * Whether no member talks to the node. Either it is outdated or of another cluster, or none of the other nodes that were
- * asked counts it among the members, while it knows one of them, or is refused by those that it knows.
+ * Whether the members do not recognise the node. Either its peer list is outdated, or it belongs to another cluster, or
+ * no other queried node lists it as a member although it lists one of them or is rejected by those that it lists.
  */
 export function isUnrecognised(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
   if (isForeign(status, statuses)) return true;
-  // No member knows a node without data by its list.
+  // A coordinator-only node is never in a member list.
   if (status.role === "coordinator") return isLockedOut(status);
   if (isOutdated(status, statuses)) return true;
   const others = othersThan(status, statuses).filter((other) => !isOutdated(other, statuses));
@@ -18,7 +18,7 @@ export function isUnrecognised(status: ClusterStatus, statuses: readonly Cluster
   return !isKnown && (others.some((other) => names(status, other)) || isRefused(status));
 }
 
-/** Whether it serves another cluster of the same name. The cluster with the most endpoints counts, or else the first. */
+/** Whether it serves another cluster of the same name. The cluster with the most endpoints is the reference; on a tie, the first. */
 function isForeign(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
   const own = servedIdentity(status);
   if (own === undefined) return false;
@@ -34,7 +34,7 @@ function servedIdentity({ state, upgrade }: ClusterStatus): string | undefined {
   return state === "starting" ? undefined : (upgrade?.identity ?? undefined);
 }
 
-/** Whether a coordinator-only node reaches no member, and never has or is refused. */
+/** Whether a coordinator-only node reaches no member, and either has never reached one or is rejected. */
 function isLockedOut(status: ClusterStatus): boolean {
   return (
     status.members.every(({ state }) => state === "unreachable") &&
@@ -42,7 +42,7 @@ function isLockedOut(status: ClusterStatus): boolean {
   );
 }
 
-/** Whether it is new, and every member that it finds has another list of members. */
+/** Whether the node is starting, reaches no member, and is rejected because its peer list differs. */
 function isRefused(status: ClusterStatus): boolean {
   return (
     status.state === "starting" &&
@@ -55,7 +55,7 @@ function refusing({ members }: ClusterStatus): readonly string[] {
   return members.filter((member) => refusalOf(member) === "peer-list").map(({ id }) => id);
 }
 
-/** Whether it is a member with a new directory that knows none of the nodes which know how the members have changed. */
+/** Whether a starting member's peer list names none of the nodes that have a newer layout. */
 function isOutdated(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
   if (status.state !== "starting") return false;
   const later = othersThan(status, statuses).filter(({ epoch }) => epoch > status.epoch);
@@ -78,7 +78,7 @@ function names({ members }: ClusterStatus, { node }: ClusterStatus): boolean {
   return members.some(({ id }) => id === node);
 }
 
-/** The one problem of such a node. Whatever else it says about the cluster is of no use. */
+/** The only problem reported for an unrecognised node. Its view of the cluster is ignored. */
 export function unrecognisedNodeProblem(
   status: ClusterStatus,
   newest: ClusterStatus | undefined,
@@ -94,7 +94,7 @@ export function unrecognisedNodeProblem(
   if (status.role === "coordinator") return lockedOutProblem(status, newest);
   if (newest !== undefined && names(newest, status)) {
     return {
-      what: `${node} takes no requests: its --peers list is older than the last change of the members`,
+      what: `${node} accepts no requests: its --peers list is older than the last membership change`,
       advice: `Keep its data directory, in case it holds keys of another cluster. Stop it, then start it with a new --data directory and --peers ${newest.members.map(peerOf).join(",")}`,
     };
   }
@@ -102,8 +102,8 @@ export function unrecognisedNodeProblem(
   const peer = own === undefined ? `${node}=HOST:PORT` : peerOf(own);
   if (newest === undefined) {
     return {
-      what: `${node} is running, but is not a member of the cluster that it finds: the member list of ${refusing(status).join(", ")} is another`,
-      advice: `\`kv member add ${peer} -e URL\` adds it, with the URL of a member. If it was a member before, \`kv status\` with both URLs tells how to start it. If the whole cluster is new, give all its nodes the same --peers.`,
+      what: `${node} is running, but is not a member of the cluster that it finds: the member list of ${refusing(status).join(", ")} is different`,
+      advice: `\`kv member add ${peer} -e URL\` adds it, with the URL of a member. If it was a member before, \`kv status\` with both URLs shows how to start it. If the whole cluster is new, give all its nodes the same --peers.`,
     };
   }
   const add = canChange(newest)
@@ -125,7 +125,7 @@ function lockedOutProblem(status: ClusterStatus, newest: ClusterStatus | undefin
   const isStale = peers !== undefined && peers !== members.map(peerOf).join(",");
   const remedy =
     remedyForRefused(status) ??
-    "Check that the members are running, that its --peers has their present peer addresses, and the network between them.";
+    "Check that the members are running, that its --peers has their current peer addresses, and the network between them.";
   return {
     what: `the coordinator-only node ${node} reaches no member: ${namesText(reasons)}`,
     advice: isStale ? `${remedy} The members are now: --peers ${peers}` : remedy,

@@ -3,20 +3,20 @@ import { isEarlier, isRelease, withoutPatch } from "../core/releases/release.ts"
 import { newestOf } from "./progress.ts";
 import { listed } from "./names.ts";
 
-/** The program of a member, as far as the nodes that answered know it. */
+/** The release that a member runs, according to the nodes that responded. */
 export interface MemberRelease {
   readonly id: string;
   /** null: unknown. Nodes of release 0.1.0 know only their own. */
   readonly release: string | null;
-  /** Whether it has answered, or a node that has is connected to it. */
+  /** Whether it responded, or a node that responded is connected to it. */
   readonly reached: boolean;
-  /** Since when no earlier release has run there. */
+  /** The time since which the member has run no earlier release. */
   readonly since: string | null;
 }
 
 export interface Upgrade {
   readonly members: readonly MemberRelease[];
-  /** As a node with the newest release tells it; undefined: none that answered knows of upgrades. */
+  /** As reported by a node with the newest release; undefined if no responding node supports upgrade status. */
   readonly status: UpgradeStatus | undefined;
 }
 
@@ -30,7 +30,7 @@ export function upgradeOf(statuses: readonly ClusterStatus[]): Upgrade {
     const reached = release !== null || told.some(({ state }) => state !== "unreachable");
     return { id, release, reached, since: since ?? null };
   });
-  // The first member makes the upgrade final, at the time that its own options tell.
+  // The first member finalises the upgrade, at the time that its own options set.
   const isFirst = ({ node }: ClusterStatus): number => Number(node === listed[0]?.id);
   const latest = statuses
     .toSorted((a, b) => b.documentVersion - a.documentVersion || isFirst(b) - isFirst(a))
@@ -43,7 +43,7 @@ export function upgradeOf(statuses: readonly ClusterStatus[]): Upgrade {
 }
 
 /**
- * Whether the cluster no longer runs with the node's release. The members say so, and what it says of them is of no use.
+ * Whether the cluster is finalised at a newer release than the node runs. The members report that; the node's own view is ignored.
  */
 export function isShutOut(
   { clusterId, version }: ClusterStatus,
@@ -55,7 +55,7 @@ export function isShutOut(
   });
 }
 
-/** Where an upgrade stands that is under way, and what to do next. An upgrade is nothing wrong. */
+/** The state of an upgrade in progress, and the next step. These are notes, because an upgrade is not a problem. */
 export function upgradeNotes(statuses: readonly ClusterStatus[]): readonly string[] {
   const { members, status } = upgradeOf(statuses);
   const releases = [...new Set(members.flatMap(({ release }) => release ?? []))];
@@ -71,15 +71,15 @@ export function upgradeNotes(statuses: readonly ClusterStatus[]): readonly strin
     ({ release }) => release !== null && isEarlier(release, withoutPatch(newest)),
   );
   return next === undefined
-    ? [`${sides.join(", ")}: versions of one release may stay side by side.`, ...standing]
-    : [`An upgrade is under way. ${sides.join(", ")}: ${advice(members, next)}.`];
+    ? [`${sides.join(", ")}: patch versions of one release can run side by side.`, ...standing]
+    : [`An upgrade is in progress. ${sides.join(", ")}: ${advice(members, next)}.`];
 }
 
 function advice(members: readonly MemberRelease[], next: MemberRelease): string {
   const away = members.filter(({ reached }) => !reached).map(({ id }) => id);
   return away.length === 0
-    ? `go on with ${next.id}`
-    : `start ${listed(away)} before you go on with ${next.id}`;
+    ? `upgrade ${next.id} next`
+    : `start ${listed(away)} before you upgrade ${next.id}`;
 }
 
 function waiting(status: UpgradeStatus): readonly string[] {
@@ -89,28 +89,28 @@ function waiting(status: UpgradeStatus): readonly string[] {
   return [`All members run ${release}. ${rollbackAdvice(status)}`];
 }
 
-/** Whether nobody has to do or know anything. */
+/** Whether there is nothing left to do or report. */
 function isOver({ release, final, finalAt }: UpgradeStatus): boolean {
   if (final !== null && !isEarlier(final, release)) return true;
-  // It is about to become final, as a new cluster is at once.
+  // Finalisation is imminent, as it is in a new cluster.
   return finalAt !== null && Date.parse(finalAt) <= Date.now();
 }
 
-/** The release to which members can go back. In a cluster that was never final, nobody knows which one ran there. */
+/** The release to which members can roll back. It is unknown in a cluster that was never finalised. */
 export function formerOf({ final }: UpgradeStatus): string {
-  return final ?? "the release before";
+  return final ?? "the previous release";
 }
 
-/** Until when members can go back, and to what. */
+/** Until when members can roll back, and to which release. */
 export function rollbackAdvice(status: UpgradeStatus): string {
   const { finalAt } = status;
   const former = formerOf(status);
   return finalAt === null
-    ? `Any of them can go back to ${former} until \`kv upgrade finalise --yes\` makes the upgrade final.`
-    : `Any of them can go back to ${former} until ${timeText(finalAt)}, when the upgrade becomes final by itself; \`kv upgrade finalise --yes\` makes it final now.`;
+    ? `Any of them can roll back to ${former} until \`kv upgrade finalise --yes\` makes the upgrade final.`
+    : `Any of them can roll back to ${former} until ${timeText(finalAt)}, when the upgrade becomes final automatically; \`kv upgrade finalise --yes\` makes it final now.`;
 }
 
-/** To the minute. */
+/** Formats an ISO time to the minute. */
 export function timeText(time: string): string {
   return `${time.slice(0, 16).replace("T", " ")} UTC`;
 }

@@ -60,7 +60,7 @@ describe.skipIf(!needs("openssl"))("three members with TLS, and a node without d
     const { exitCode, stdout } = await kv(["status", "-e", endpoints], { env });
     expect(String(stdout)).toMatch(/c1-[0-9a-f]{6} +ready .* 3 of 3/);
     expect(String(stdout)).toContain(
-      "4 of 4 endpoints ready, 3 of 3 members asked, 1 node without data",
+      "4 of 4 endpoints ready, 3 of 3 members queried, 1 coordinator-only node",
     );
     expect(exitCode, String(stdout)).toBe(0);
   });

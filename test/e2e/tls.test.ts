@@ -141,7 +141,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     expect(await asked(["put", "k", "x"], trusted, "n3")).toMatchObject({ exitCode: 0 });
     const { stdout: status } = await asked(["status", "-e", cluster.urls.join()], own);
     expect(status.toString()).toContain(
-      "n1 asks nobody for a name, and lets everybody do anything",
+      "n1 does not authenticate users and allows every operation",
     );
     await cluster.node("n3").restart();
     await waitConnected(cluster.node("n3"));

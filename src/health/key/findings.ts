@@ -3,9 +3,9 @@ import { reasonText } from "../../core/response.ts";
 import type { Problem } from "../report.ts";
 
 /**
- * What keeps the replicas of a key from being alike, and what to do about it.
+ * Lists why the replicas of a key differ or do not respond, each with advice.
  *
- * @param repair how to repair the key at once, as the end of a sentence
+ * @param repair how to repair the key immediately, as the end of a sentence
  */
 export function findings(
   { mode, preferenceList, replicas }: KeyExplanation,
@@ -14,7 +14,7 @@ export function findings(
   const silent = replicas.flatMap(({ node, answer, reason }) => {
     if (answer === "ok") return [];
     const detail = preferenceList.find((placed) => placed.node === node)?.reason ?? null;
-    return [failureOf(node, { reason: reason ?? "gave no answer", detail })];
+    return [failureOf(node, { reason: reason ?? "did not respond", detail })];
   });
   const behind = replicas.filter(({ answer, inSync }) => answer === "ok" && !inSync);
   if (behind.length === 0) return silent;
@@ -41,19 +41,19 @@ function differenceOf({ node, relation }: ExplainedReplica, mode: string): strin
   return `${node} ${DIFFERENCES.get(relation ?? "") ?? "differs"}`;
 }
 
-/** The problems, by reason, that operators can do something about. */
+/** The failures that an operator can act on, by reason. */
 const FAILURES: ReadonlyMap<string, (node: string) => Problem> = new Map([
   [
     "not-sent",
     (node) => ({
-      what: `${node} was not asked: there is no connection to it`,
+      what: `${node} was not queried: there is no connection to it`,
       advice: `Start ${node}, or check the network; \`kv status\` shows which nodes cannot reach each other.`,
     }),
   ],
   [
     "deadline",
     (node) => ({
-      what: `${node} did not answer in time`,
+      what: `${node} did not respond in time`,
       advice: `Check the load and the disk of ${node}, or allow more time with --timeout.`,
     }),
   ],
@@ -61,28 +61,28 @@ const FAILURES: ReadonlyMap<string, (node: string) => Problem> = new Map([
     "damaged-record",
     (node) => ({
       what: `the record that ${node} had stored for this key is damaged`,
-      advice: `${node} repairs it by itself from the other replicas, once enough of them answer.`,
+      advice: `${node} repairs it automatically from the other replicas, once enough of them respond.`,
     }),
   ],
   [
     "newer-record",
     (node) => ({
-      what: `${node} has a record of this key that a newer version wrote, and keeps it unread`,
-      advice: `Start ${node} with the release that it ran before: it then answers for the key again.`,
+      what: `${node} cannot read its record of this key, because a newer release wrote it`,
+      advice: `Start ${node} with the release that it ran before: it then serves the key again.`,
     }),
   ],
   [
     "resynchronising",
     (node) => ({
-      what: `${node} may lack writes that it acknowledged, so it answers no reads`,
-      advice: `It answers again once it has copied its partitions; \`kv status\` shows what it is waiting for.`,
+      what: `${node} may be missing writes that it acknowledged, so it serves no reads`,
+      advice: `It serves reads again once it has resynced its partitions; \`kv status\` shows what it is waiting for.`,
     }),
   ],
   [
     "epoch-mismatch",
     (node) => ({
-      what: `${node} has another layout`,
-      advice: "Members with different peer lists refuse each other: give all the same --peers.",
+      what: `${node} has a different layout`,
+      advice: "Members with different peer lists reject each other: give all the same --peers.",
     }),
   ],
 ]);
@@ -93,7 +93,7 @@ function failureOf(
 ): Problem {
   const known = FAILURES.get(reason)?.(node) ?? {
     what: `${node} ${reasonText(reason)}`,
-    advice: "If this lasts, check `kv status` and the log of that node.",
+    advice: "If this persists, check `kv status` and the log of that node.",
   };
   return detail === null ? known : { ...known, what: `${known.what} (${detail})` };
 }

@@ -1,14 +1,14 @@
 import type { ExplainedReplica, KeyExplanation } from "../../client/responses/key-explanation.ts";
 
 /**
- * What makes the replicas of a key hold the same.
+ * The operation that brings the replicas of a key in sync.
  *
- * - `read`: a read of so many replicas, which writes the newest to those that lack it. One that is down must not keep the
- *   others from being repaired.
- * - `propose`: a write of a strong key whose condition never holds. It changes nothing, but it tells every replica what the
- *   key holds; a read would be content with a majority that agrees.
- * - `nothing`: they hold the same already.
- * - `impossible`: none of them answers.
+ * - `read`: a read from `r` replicas, whose read repair updates the stale ones. `r` counts only the replicas that
+ *   respond, so one that is down does not block the repair of the others.
+ * - `propose`: a write to a strong key with a condition that never holds. It changes nothing, but sends the current
+ *   value to every replica; a read would return as soon as a majority agrees.
+ * - `nothing`: the replicas are already in sync.
+ * - `impossible`: no replica responds.
  */
 export type Repair =
   | { readonly kind: "read"; readonly r: number }
@@ -22,8 +22,8 @@ export function repairOf({ mode, replicas }: KeyExplanation): Repair {
 }
 
 /**
- * Whether a repair that was begun may still go on. The answer to the read or write comes earlier where the bucket repairs
- * in the background, or where a majority decides.
+ * Whether a repair may still be in progress. The read or write returns before all replicas are repaired if the bucket
+ * uses background read repair, or is strong and so needs only a majority.
  */
 export function isRepairing({ mode, readRepair, replicas }: KeyExplanation): boolean {
   return (

@@ -1,8 +1,8 @@
 import type { ExplainedVersion, KeyExplanation } from "../../client/responses/key-explanation.ts";
 
-/** Letters for the versions of a key, so that tables can speak of them: A is the newest. */
+/** Labels the versions of a key with letters for use in tables. A is the newest. */
 export class VersionLabels {
-  /** Newest first, each once, whoever holds it. */
+  /** The distinct versions on all replicas, newest first. */
   readonly versions: readonly ExplainedVersion[];
   readonly #labels: ReadonlyMap<string, string>;
 

@@ -2,10 +2,10 @@ import type { PlanGiven } from "../../client/calls/plan-calls.ts";
 import type { Problem } from "../report.ts";
 
 /**
- * What somebody has to confirm before a plan is made: a removal cannot simply be undone, and who is taken for dead can never
- * come back.
+ * What the operator must confirm before a plan is applied: a removal is hard to undo, and a member that is removed as
+ * dead can never rejoin.
  *
- * @returns undefined: nothing
+ * @returns undefined if no confirmation is needed
  */
 export function toConfirm({
   dead = [],
@@ -16,7 +16,7 @@ export function toConfirm({
     ...(leave.length > 0 ? [`removes ${leave.join(", ")} from the cluster`] : []),
     ...(dead.length > 0
       ? [
-          `takes ${dead.join(", ")} for dead, never to come back with ${dead.length === 1 ? "its" : "their"} data`,
+          `removes ${dead.join(", ")} as dead, never to rejoin with ${dead.length === 1 ? "its" : "their"} data`,
         ]
       : []),
   ];
@@ -24,7 +24,7 @@ export function toConfirm({
     what: `this ${what.join(", and ")}`,
     advice:
       dead.length > 0
-        ? `Make sure that ${dead.length === 1 ? "this node is" : "these nodes are"} stopped for good.`
+        ? `Make sure that ${dead.length === 1 ? "this node is" : "these nodes are"} permanently stopped.`
         : "",
   };
 }

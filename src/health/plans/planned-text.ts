@@ -1,7 +1,7 @@
 import type { Plan } from "../../client/calls/plan-calls.ts";
 import { adjustedOf, requestedText } from "../requested-changes.ts";
 
-/** What a plan is to achieve, for people. */
+/** Describes the changes of a plan in one line. */
 export function plannedText({ sizes, ...plan }: Plan): string {
   return requestedText({
     ...plan,

@@ -1,7 +1,7 @@
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import type { Plan } from "../../client/calls/plan-calls.ts";
 
-/** Whether the cluster is as the plan wanted it. If it is not when the plan has ended, somebody has taken it back. */
+/** Whether the cluster matches the plan's target. If it does not once the plan has ended, the plan was cancelled. */
 export function isReached(
   { buckets, members }: Pick<ClusterStatus, "buckets" | "members">,
   { sizes, to }: Pick<Plan, "sizes" | "to">,

@@ -1,12 +1,12 @@
 import type { Plan } from "../../client/calls/plan-calls.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 
-/** So much more than its share a member holds before anybody is told of it. */
+/** A member is reported once it owns more than this multiple of its fair share. */
 const NOTED_FACTOR = 1.25;
 
 /**
- * Tells who will hold more keys than its weight asks for. The replicas of a key lie in as many zones as possible, and that
- * counts more than weights: a member that is alone in its zone may have to hold everything.
+ * Reports members that will own more keys than their weight implies. Spreading replicas across zones takes priority over
+ * weights, so a member that is alone in its zone may have to store every key.
  */
 export function unevenNotes({ holdings, to }: Plan): readonly string[] {
   const weights = to.reduce((sum, { weight }) => sum + weight, 0);
@@ -23,7 +23,7 @@ export function unevenNotes({ holdings, to }: Plan): readonly string[] {
     });
     if (heavy.length === 0) return [];
     return [
-      `The zones are uneven, so that with N=${nextN} some members hold more keys than their weights ask for: ${heavy.join(", ")}. More members in their zones would change that.`,
+      `The zones are uneven, so with N=${nextN} some members store more keys than their weights imply: ${heavy.join(", ")}. Add members to their zones to even this out.`,
     ];
   });
 }

@@ -192,7 +192,7 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
     await open("default/seen?pane=replicas");
     await expectText("All 3 replicas hold the same.");
     await cluster.node("n3").kill();
-    await expectText("n3 was not asked");
+    await expectText("n3 was not queried");
     await cluster.node("n3").restart();
     await expectText("All 3 replicas hold the same.");
   });

@@ -147,7 +147,7 @@ describe("kv key inspect", () => {
       "R=2   A                       n1+n2              writes back",
       "R=3   error read-unavailable  too few answer",
       "",
-      "! n3 was not asked: there is no connection to it (connect ECONNREFUSED)",
+      "! n3 was not queried: there is no connection to it (connect ECONNREFUSED)",
       "  Start n3, or check the network; `kv status` shows which nodes cannot reach each other.",
       "",
       "! n2 is behind",
@@ -367,7 +367,7 @@ describe("kv key repair", () => {
     expect(ran.exitCode).toBe(9);
     expect(rOf(node)).toEqual(["2"]);
     expect(ran.stdout.toString()).toContain("equal, repaired");
-    expect(ran.stdout.toString()).toContain("! n3 was not asked");
+    expect(ran.stdout.toString()).toContain("! n3 was not queried");
   });
 
   test("alike already: nothing is read, and it says so", async () => {

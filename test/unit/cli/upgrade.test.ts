@@ -46,7 +46,7 @@ describe("kv status notes of an upgrade", () => {
   const begun = { n1: "0.2.0", n2: "0.1.0", n3: "0.1.0" };
 
   test("which node is next, whichever nodes were asked", () => {
-    const note = "An upgrade is under way. n1 runs 0.2.0, n2 and n3 run 0.1.0: go on with n2.";
+    const note = "An upgrade is in progress. n1 runs 0.2.0, n2 and n3 run 0.1.0: upgrade n2 next.";
     const [n1, n2, n3] = ["n1", "n2", "n3"].map((id) => told(id, begun));
     if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("three");
     expect(notesOf(n1, n2, n3)).toEqual([note]);
@@ -61,14 +61,14 @@ describe("kv status notes of an upgrade", () => {
 
   test("to start a node that is down before the next one stops", () => {
     expect(notesOf(told("n1", { n1: "0.2.0", n2: null, n3: "0.1.0" }))).toEqual([
-      "An upgrade is under way. n1 runs 0.2.0, n3 runs 0.1.0: start n2 before you go on with n3.",
+      "An upgrade is in progress. n1 runs 0.2.0, n3 runs 0.1.0: start n2 before you upgrade n3.",
     ]);
   });
 
   test("to start no node that another one reaches", () => {
     const n1 = told("n1", { n1: "0.2.0", n2: "0.1.0", n3: null });
     expect(notesOf(n1, told("n2", { n2: "0.1.0" }))).toEqual([
-      "An upgrade is under way. n1 runs 0.2.0, n2 runs 0.1.0: go on with n2.",
+      "An upgrade is in progress. n1 runs 0.2.0, n2 runs 0.1.0: upgrade n2 next.",
     ]);
   });
 
@@ -76,21 +76,21 @@ describe("kv status notes of an upgrade", () => {
     const rest = { n1: "0.2.0", n2: "0.2.0", n3: "0.2.0" };
     const due = { ...OPEN, finalAt: "2999-01-02T03:04:05.678Z" };
     expect(notesOf(told("n1", rest, due))).toEqual([
-      "All members run 0.2.0. Any of them can go back to the release before until 2999-01-02 03:04 UTC, when the upgrade becomes final by itself; `kv upgrade finalise --yes` makes it final now.",
+      "All members run 0.2.0. Any of them can roll back to the previous release until 2999-01-02 03:04 UTC, when the upgrade becomes final automatically; `kv upgrade finalise --yes` makes it final now.",
     ]);
     expect(notesOf(told("n2", rest))).toEqual([
-      "All members run 0.2.0. Any of them can go back to the release before until `kv upgrade finalise --yes` makes the upgrade final.",
+      "All members run 0.2.0. Any of them can roll back to the previous release until `kv upgrade finalise --yes` makes the upgrade final.",
     ]);
     const next = { ...OPEN, release: "0.3.0", final: "0.2.0" };
-    expect(notesOf(told("n2", rest, next))[0]).toContain("can go back to 0.2.0 until");
+    expect(notesOf(told("n2", rest, next))[0]).toContain("can roll back to 0.2.0 until");
   });
 
   test("that versions of one release may stay side by side, and how far its upgrade is", () => {
     const mixed = { n1: "0.2.0", n2: "0.2.0", n3: "0.2.1" };
     const note =
-      "n3 runs 0.2.1, n1 and n2 run 0.2.0: versions of one release may stay side by side.";
+      "n3 runs 0.2.1, n1 and n2 run 0.2.0: patch versions of one release can run side by side.";
     expect(notesOf(told("n1", mixed, FINAL))).toEqual([note]);
-    expect(notesOf(told("n1", mixed))).toEqual([note, expect.stringContaining("can go back")]);
+    expect(notesOf(told("n1", mixed))).toEqual([note, expect.stringContaining("can roll back")]);
   });
 
   test("the time of the first member, which makes it final, whatever the options of others", () => {
@@ -159,7 +159,7 @@ describe("kv upgrade", () => {
     const endpoints = `${former.url},${node.url}`;
     const asked = await kv(["upgrade", "finalise", "-e", endpoints]);
     expect(asked.exitCode).toBe(2);
-    expect(asked.stderr).toContain("no node can go back to the release before");
+    expect(asked.stderr).toContain("no node can go back to the previous release");
     expect(asked.stderr).toContain("--yes");
     const done = await kv(["upgrade", "finalise", "--yes", "-e", endpoints]);
     expect([done.exitCode, done.stderr]).toEqual([0, "kv: the upgrade to 0.2.0 is final\n"]);

@@ -72,7 +72,10 @@ describe("kv plan make", () => {
       "kv: this removes n1 from the cluster\n  To confirm, add --yes.\n",
     ]);
     const dead = await kv([...make, "--dead", "n5"]);
-    expect([dead.exitCode, dead.stderr]).toEqual([2, expect.stringContaining("stopped for good")]);
+    expect([dead.exitCode, dead.stderr]).toEqual([
+      2,
+      expect.stringContaining("permanently stopped"),
+    ]);
     expect(cluster.asked).toEqual([]);
   });
 

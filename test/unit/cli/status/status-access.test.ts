@@ -30,7 +30,7 @@ test("one node without users opens the cluster, and is named", () => {
   expect(problemsOf(GUARDED, GUARDED, OPEN)).toEqual([
     {
       node: "n3",
-      what: "n3 asks nobody for a name, and lets everybody do anything, unlike n1, n2",
+      what: "n3 does not authenticate users and allows every operation, unlike n1, n2",
       advice: "Restart n3 with the same --users file.",
     },
   ]);
@@ -41,7 +41,7 @@ test("one node that takes clients without a certificate is named", () => {
   expect(problemsOf(verified, GUARDED, verified)).toEqual([
     {
       node: "n2",
-      what: "n2 lets in clients without a certificate, unlike n1, n3",
+      what: "n2 accepts clients without a certificate, unlike n1, n3",
       advice: "Restart n2 with --tls-clients verified.",
     },
   ]);
@@ -51,5 +51,5 @@ test("a node with other users is named", () => {
   const [problem, ...others] = problemsOf(GUARDED, { ...GUARDED, users: "ffff" }, GUARDED);
   expect(others).toEqual([]);
   expect(problem?.what).toBe("the nodes have different users: 0a1b on n1, n3; ffff on n2");
-  expect(problem?.advice).toContain("Copy the file of --users to every node");
+  expect(problem?.advice).toContain("Copy the --users file to every node");
 });

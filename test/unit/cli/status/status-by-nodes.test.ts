@@ -19,7 +19,9 @@ const SILENT: EndpointReport = {
 test("a node that does not answer another one is a problem before its peers miss it", () => {
   const { verdict, problems } = assessHealth([heard("n1"), heard("n2"), SILENT]);
   expect(verdict).toBe("unhealthy");
-  expect(problems.map(({ what }) => what)).toEqual(["n3 does not answer the other nodes: timeout"]);
+  expect(problems.map(({ what }) => what)).toEqual([
+    "n3 does not respond to the other nodes: timeout",
+  ]);
   expect(problems[0]?.advice).not.toContain("-e");
 });
 
@@ -36,7 +38,7 @@ test("a node that neither answers nor is reached by its peers is one problem", (
 test("a node that tells of itself under its own name is named once", () => {
   const draining = { ...heard("n2", { state: "draining" }), state: "not-ready" } as const;
   expect(assessHealth([heard("n1"), draining]).problems[0]?.what).toBe(
-    "n2 is draining: it finishes the requests under way and takes no new ones",
+    "n2 is draining: it finishes the requests in flight and accepts no new ones",
   );
 });
 

@@ -119,7 +119,7 @@ describe("what clients notice", () => {
       `bucket 'default' (N=3 R=2 W=2): not readable in ${both.length} of 256 partitions, not writable in ${both.length} of 256 partitions`,
     );
     expect(problems[0]?.advice).toBe(
-      "Too few replicas are available: n4, n5 cannot be reached. Once that is fixed, reads and writes work again by themselves. Until then, `kv get KEY -b default -r one` reads from a single replica, whose value may be outdated.",
+      "Too few replicas are available: n4, n5 cannot be reached. Once that is fixed, reads and writes resume automatically. Until then, `kv get KEY -b default -r one` reads from a single replica, whose value may be outdated.",
     );
   });
 
@@ -200,7 +200,7 @@ describe("what clients notice", () => {
     const kept = { buckets: [bucket("kept", { r: 1, w: 3 })] };
     const full = assessHealth([report(clusterOf(3, { ...kept, state: "read-only" }))]).problems;
     expect(full[0]?.what).toBe("bucket 'kept' (N=3 R=1 W=3): not writable in any partition");
-    expect(full[0]?.advice).toContain("n1 cannot take writes");
+    expect(full[0]?.advice).toContain("n1 cannot accept writes");
     const careful = { buckets: [bucket("careful", { r: 3, w: 3 })] };
     const resync = { cause: "lost", partitions: 256, awaited: [] };
     const healing = assessHealth([report(clusterOf(3, { ...careful, resync }))]).problems;
@@ -243,8 +243,8 @@ describe("what clients notice", () => {
     const { verdict, problems, notes } = assessHealth([
       report(suspecting(["n3"], { reason, suspectMs })),
     ]);
-    const what = `n1 suspects n3 and asks it last: ${reason}`;
-    const note = `${what}. It has been so for less than a minute.`;
+    const what = `n1 suspects n3 and queries it last: ${reason}`;
+    const note = `${what}. This began less than a minute ago.`;
     expect([verdict, notes, problems.map((problem) => problem.what)]).toEqual(
       isNote ? ["healthy", [note], []] : ["unhealthy", [], [what]],
     );

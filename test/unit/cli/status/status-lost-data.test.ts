@@ -37,7 +37,9 @@ describe("who is told to give up data", () => {
 
   test("nobody whose directory may be the first: a member that is gone can be replaced", () => {
     const advice = adviceOn(report("n1", awaiting("new", "n3", WORD)));
-    expect(advice).toMatch(/^Start n3, and it recovers by itself. In place of a node that is gone/);
+    expect(advice).toMatch(
+      /^Start n3, and it recovers automatically. To replace a node that is permanently lost/,
+    );
     expect(advice).not.toContain("--accept-data-loss");
   });
 
@@ -46,7 +48,7 @@ describe("who is told to give up data", () => {
     (reason) => {
       const restoring = awaiting("lost", "n3", `a copy of its partitions: ${reason}`);
       expect(adviceOn(report("n1", restoring))).toBe(
-        "It recovers by itself once they let it copy.",
+        "It recovers automatically once it can copy from them.",
       );
     },
   );
@@ -76,11 +78,11 @@ describe("a node that is to join and is not added yet", () => {
     expect(problems).toEqual([
       {
         node: "n4",
-        what: "n4 is running, but is not a member of the cluster that it finds: the member list of n1, n2, n3 is another",
+        what: "n4 is running, but is not a member of the cluster that it finds: the member list of n1, n2, n3 is different",
         advice: expect.stringContaining("`kv member add n4@b=h4:1 -e URL` adds it") as unknown,
       },
     ]);
-    expect([verdict, summary]).toEqual(["unhealthy", "no member of the cluster answered"]);
+    expect([verdict, summary]).toEqual(["unhealthy", "no member of the cluster responded"]);
   });
 
   test("is told apart from one that reaches nobody", () => {
@@ -94,5 +96,7 @@ test("in a cluster of one, a salvage waits for nobody, and what is lost is said"
   const buckets = [{ name: "default", n: 1 }] as never;
   const { problems } = assessHealth([report("n1", { damaged: true, members: alone, buckets })]);
   const advice = problems.at(-1)?.advice;
-  expect(advice).toMatch(/^Restart n1 with --salvage true, this once. Of 'default' no other node/);
+  expect(advice).toMatch(
+    /^Restart n1 with --salvage true, this once. No other node has a copy of 'default'/,
+  );
 });

@@ -74,7 +74,7 @@ test("a member with the old secret is told so, and nobody is told to replace it"
     (problem) => problem.advice,
   );
   expect(advice.join()).toContain("restart n3 with the cluster's current secret");
-  expect(advice.join()).not.toMatch(/network|empty directory/);
+  expect(advice.join()).not.toMatch(/network|empty data directory/);
 });
 
 test("the refusal field decides whether a new node is refused, whatever the reason says", () => {

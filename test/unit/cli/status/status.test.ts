@@ -19,7 +19,7 @@ describe("the verdict", () => {
   test("all ready, all connected, all of one mind: healthy", () => {
     expect(assessHealth([report("n1"), report("n2"), report("n3")])).toEqual({
       verdict: "healthy",
-      summary: "cluster c1, 3 of 3 endpoints ready, 3 of 3 members asked",
+      summary: "cluster c1, 3 of 3 endpoints ready, 3 of 3 members queried",
       problems: [],
       notes: [],
       transfer: null,
@@ -34,7 +34,9 @@ describe("the verdict", () => {
       assessHealth([report("n1", { coordinators }), report("n2", { coordinators }), c1]),
     ).toMatchObject({
       verdict: "healthy",
-      summary: expect.stringContaining("2 of 3 members asked, 1 node without data") as unknown,
+      summary: expect.stringContaining(
+        "2 of 3 members queried, 1 coordinator-only node",
+      ) as unknown,
     });
   });
 
@@ -72,9 +74,9 @@ describe("the verdict", () => {
     const left = { ...report("n3", { state: "left", documentVersion: 3, epoch: 3 }) };
     const { problems, summary } = assessHealth([report("n1"), { ...left, state: "not-ready" }]);
     expect(problems).toHaveLength(1);
-    expect(problems[0]?.what).toBe("http://n3 takes no requests: n3 has left the cluster");
+    expect(problems[0]?.what).toBe("http://n3 accepts no requests: n3 has left the cluster");
     expect(problems[0]?.advice).toContain("Stop its process");
-    expect(summary).toContain("1 of 3 members asked");
+    expect(summary).toContain("1 of 3 members queried");
   });
 
   test("a node that nobody knows yet is to be added, and what it misses is no problem of others", () => {
@@ -94,7 +96,7 @@ describe("the verdict", () => {
           advice: expect.stringContaining("`kv member add n4@b=h4:1` adds it") as unknown,
         },
       ]);
-      expect(summary).toContain("of 3 members asked");
+      expect(summary).toContain("of 3 members queried");
     }
   });
 
@@ -111,7 +113,7 @@ describe("the verdict", () => {
     if (n2 === undefined || n3 === undefined) throw new Error("there are two");
     const advice = (id: string) => ({
       node: id,
-      what: `${id} takes no requests: its --peers list is older than the last change of the members`,
+      what: `${id} accepts no requests: its --peers list is older than the last membership change`,
       advice:
         "Keep its data directory, in case it holds keys of another cluster. Stop it, then start it with a new --data directory and --peers n2=n2:1,n3=n3:1,n4=n4:1",
     });
@@ -125,9 +127,9 @@ describe("the verdict", () => {
     const changed = { epoch: 2, epochHash: "00000000", documentVersion: 2 };
     const { problems } = assessHealth([report("n1"), report("n2", changed)]);
     expect(problems.map(({ what }) => what)).toEqual([
-      "the nodes have different cluster documents: version 1 on n1; version 2 on n2",
+      "the nodes have different cluster configurations: version 1 on n1; version 2 on n2",
     ]);
-    expect(problems[0]?.advice).toContain("is still spreading");
+    expect(problems[0]?.advice).toContain("is still propagating");
   });
 
   test("an unreachable member is a problem, also when every asked endpoint is ready", () => {
@@ -142,7 +144,7 @@ describe("the verdict", () => {
     // n2 reaches it, so it is not to be replaced.
     expect(problems[0]?.advice).toMatch(/^n3 is running: check .* peer list\.$/);
     expect(assessHealth([report("n1", { members })]).problems[0]?.advice).toContain(
-      "start another node under its id with an empty directory.",
+      "start another node under its id with an empty data directory.",
     );
   });
 
@@ -232,7 +234,7 @@ describe("the verdict", () => {
       "is draining: n1 finishes the requests",
       "Start it again after its maintenance",
     ],
-    [{}, "is not taking requests: why", "read its log"],
+    [{}, "is not accepting requests: why", "read its log"],
   ] as const)("a node with %j that is not ready: what it does and what to do", (one) => {
     const [fields, what, advice] = one;
     const { problems } = assessHealth([
@@ -247,7 +249,7 @@ describe("the verdict", () => {
     const proxy = { endpoint: "http://lb", state: "no-node", status: null, reason: "404" } as const;
     const { verdict, problems } = assessHealth([report("n1"), proxy]);
     expect(verdict).toBe("unhealthy");
-    expect(problems[0]?.what).toBe("http://lb answers, but is not a node: 404");
+    expect(problems[0]?.what).toBe("http://lb responds, but is not a node: 404");
     expect(problems[0]?.advice).toContain("Pass the client ports of the nodes behind it");
     expect(assessHealth([proxy]).verdict).toBe("unreachable");
   });
@@ -259,7 +261,7 @@ describe("the verdict", () => {
     ]);
     expect(verdict).toBe("unhealthy");
     expect(problems.map(({ what }) => what)).toEqual([
-      "the disk of n1 is nearly full: the node stores nothing for clients",
+      "the disk of n1 is nearly full: the node stores no client writes",
     ]);
   });
 
@@ -276,7 +278,7 @@ describe("the verdict", () => {
       { ...report("n3", { members: blind, cutOff }), state: "not-ready", reason: cutOff },
     ]);
     expect(problems.map(({ what }) => what)).toEqual([
-      "http://n3 is cut off from the other members: it reaches 1 of 3 members",
+      "http://n3 is isolated from the other members: it reaches 1 of 3 members",
       "n1, n2 cannot reach n3 at 10.0.0.3:7180: timeout",
     ]);
   });
@@ -300,7 +302,7 @@ describe("the verdict", () => {
   test("a disk without inodes is not said to lack space", () => {
     const full = report("n1", { state: "read-only", diskLacks: "files" });
     const { problems } = assessHealth([full, report("n2")]);
-    expect(problems[0]?.what).toContain("the disk of n1 can take no more files");
+    expect(problems[0]?.what).toContain("the disk of n1 is out of inodes");
     expect(problems[0]?.advice).toContain("inodes");
   });
 
@@ -320,7 +322,7 @@ describe("the verdict", () => {
     const { verdict, problems } = assessHealth([report("n1", { members }), report("n2")]);
     expect(verdict).toBe("unhealthy");
     expect(problems.map(({ what }) => what)).toEqual([
-      "n1 suspects n3 and asks it last: it is silent",
+      "n1 suspects n3 and queries it last: it is silent",
     ]);
     expect(problems[0]?.advice).toContain("Meanwhile, requests go to other replicas");
   });
@@ -328,8 +330,8 @@ describe("the verdict", () => {
   test("a node that resynchronises says why, what it waits for and how to go on without", () => {
     const resync = { cause: "lost", partitions: 256, awaited: [] };
     const [healing] = assessHealth([report("n1", { resync })]).problems;
-    expect(healing?.what).toMatch(/^n1 answers no reads in 256 partitions: .* or salvaged$/);
-    expect(healing?.advice).toBe("It recovers by itself.");
+    expect(healing?.what).toMatch(/^n1 serves no reads in 256 partitions: .* or salvaged$/);
+    expect(healing?.advice).toBe("It recovers automatically.");
     const awaited = [{ node: "n3", what: "a copy of its partitions: unreachable" }];
     const [stuck] = assessHealth([report("n1", { resync: { ...resync, awaited } })]).problems;
     expect(stuck?.what).toMatch(/is waiting for n3 \(a copy of its partitions: unreachable\)$/);
@@ -345,7 +347,7 @@ describe("the verdict", () => {
       expect.stringContaining("may need a copy from n2, which has lost data too"),
     ]);
     const young = { ...resync, cause: "new" };
-    const comesBack = "It recovers by itself.";
+    const comesBack = "It recovers automatically.";
     expect(advices(report("n2", { resync: young }), report("n3", { resync: young }))).toEqual([
       comesBack,
       comesBack,
@@ -359,7 +361,7 @@ describe("the verdict", () => {
     const reports = [report("n1"), report("n2", awaiting("n3")), report("n3", awaiting("n2"))];
     expect(assessHealth(reports).problems.map(({ advice }) => advice)).toEqual([
       expect.stringContaining("stop n2, then start it once with --accept-data-loss true"),
-      "n3 and n2 wait for each other: follow the advice for n2, on that node alone, and n3 recovers by itself.",
+      "n3 and n2 wait for each other: follow the advice for n2, on that node alone, and n3 recovers automatically.",
     ]);
   });
 
@@ -393,7 +395,7 @@ describe("the verdict", () => {
     ]);
     expect(problems).toHaveLength(1);
     expect(problems[0]?.what).toBe(
-      "http://n1 refuses reads and writes because its clock is wrong: n2 is 60000 ms ahead",
+      "http://n1 rejects reads and writes because its clock is wrong: n2 is 60000 ms ahead",
     );
     expect(problems[0]?.advice).toContain("Correct the clock of n1");
   });
@@ -401,7 +403,10 @@ describe("the verdict", () => {
   test.for([
     [{ clusterId: "c2" }, "different cluster ids: c1 on n1, n3; c2 on n2"],
     [{ epochHash: "00000000" }, "different epochs: 1/89abcdef on n1, n3; 1/00000000 on n2"],
-    [{ documentVersion: 2 }, "different cluster documents: version 1 on n1, n3; version 2 on n2"],
+    [
+      { documentVersion: 2 },
+      "different cluster configurations: version 1 on n1, n3; version 2 on n2",
+    ],
   ] as const)("a disagreement about %j is a problem", ([fields, what]) => {
     const { verdict, problems } = assessHealth([report("n1"), report("n2", fields), report("n3")]);
     expect(verdict).toBe("unhealthy");
@@ -425,7 +430,9 @@ describe("kv status", () => {
     expect(lines[1]).toMatch(
       /^http:\/\/127\.0\.0\.1:\d+ +n1 +ready +0\.1\.0 +1\/89abcdef +3 of 3$/,
     );
-    expect(lines.at(-2)).toBe("healthy: cluster c1, 2 of 2 endpoints ready, 2 of 3 members asked");
+    expect(lines.at(-2)).toBe(
+      "healthy: cluster c1, 2 of 2 endpoints ready, 2 of 3 members queried",
+    );
   });
 
   test("a transfer is a line before the verdict: exit code 0", async () => {
@@ -465,14 +472,14 @@ describe("kv status", () => {
     const ran = await kv(["status", "-e", draining.url]);
     expect(ran.exitCode).toBe(9);
     expect(ran.stdout.toString()).toContain(
-      "is draining: n1 finishes the requests under way and takes no new ones",
+      "is draining: n1 finishes the requests in flight and accepts no new ones",
     );
   });
 
   test("nobody answers: exit code 8; a stranger is no node either", async () => {
     const ran = await kv(["status", "-e", await FakeNode.closedUrl()]);
     expect(ran.exitCode).toBe(8);
-    expect(ran.stdout.toString()).toContain("unreachable: no node answered");
+    expect(ran.stdout.toString()).toContain("unreachable: no node responded");
     await using gone = await FakeNode.open(() => "reset");
     const reset = await kv(["status", "-e", gone.url, "-o", "jsonl"]);
     expect(reset.stdout.toString()).toContain('"state":"unreachable"');
@@ -481,7 +488,7 @@ describe("kv status", () => {
     await using proxy = await FakeNode.open(() => problem("route-not-found"));
     const asked = await kv(["status", "-e", proxy.url]);
     expect(asked.exitCode).toBe(8);
-    expect(asked.stdout.toString()).toContain("answers, but is not a node");
+    expect(asked.stdout.toString()).toContain("responds, but is not a node");
   });
 
   test("a hung node costs --timeout, not the default of a request", async () => {
@@ -511,7 +518,7 @@ describe("kv status", () => {
     const json = await kv(["status", "-e", n1.url, "-o", "json"]);
     expect(JSON.parse(json.stdout.toString())).toEqual({
       verdict: "healthy",
-      summary: "cluster c1, 1 of 1 endpoints ready, 1 of 3 members asked",
+      summary: "cluster c1, 1 of 1 endpoints ready, 1 of 3 members queried",
       problems: [],
       notes: [],
       transfer: null,
