@@ -1594,7 +1594,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem410" }
     Problem412:
-      description: "The condition of the write does not hold; the present ETag, if the key has a value"
+      description: "The write's precondition failed; the present ETag, if the key has a value"
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1606,7 +1606,7 @@ components:
           schema: { $ref: "#/components/schemas/Problem412" }
           example:
             type: /v1/errors/condition-unmet
-            title: The condition of the write does not hold
+            title: The write's precondition failed
             status: 412
             detail: the key holds "107tdfeu0hs-170rg8p"
             instance: n1-1f
@@ -2545,6 +2545,12 @@ components:
         detail: { type: string }
         instance: { description: The request id., type: string }
         code: { description: "One of `x-error-codes`; its `type` explains it.", type: string }
+        reason:
+          description: >-
+            The precise cause of `starting-or-draining`: `starting`, `draining`, `left-cluster`, `no-majority`,
+            `config-stale`, `peers-outdated` or `paused`. Absent if the node relays the error of another node.
+            Later releases may add values.
+          type: string
         outcome: { enum: [not-applied, unknown] }
         retry: { enum: ["no", same-write-id, after] }
         writeId: { $ref: "#/components/schemas/WriteId" }

@@ -82,8 +82,23 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS;
 
-/** Facts that travel with an error into the problem document. */
+/** The precise causes of `starting-or-draining`, a code that covers more than its name says. ERROR_DOCS explains them. */
+export const ERROR_REASONS = [
+  "starting",
+  "draining",
+  "left-cluster",
+  "no-majority",
+  "config-stale",
+  "peers-outdated",
+  "paused",
+] as const;
+
+export type ErrorReason = (typeof ERROR_REASONS)[number];
+
+/** Details of an error, most of which appear in the problem document. */
 export interface ErrorData {
+  /** The precise cause of `starting-or-draining`. Absent if the node relays the error of another node. */
+  readonly reason?: ErrorReason;
   readonly outcome?: Outcome;
   readonly writeId?: string;
   readonly needed?: number;

@@ -1,5 +1,5 @@
 import { utf8Text } from "../../core/encoding/bytes.ts";
-import { ERRORS, KvError, isErrorCode } from "../../core/errors.ts";
+import { ERROR_REASONS, ERRORS, KvError, isErrorCode } from "../../core/errors.ts";
 import type { ErrorData, Outcome, Retry } from "../../core/errors.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 
@@ -91,6 +91,7 @@ function foreignResponse({ status, headers, body }: HttpResponse): Refusal {
 }
 
 function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
+  const reason = ERROR_REASONS.find((known) => known === problem.get("reason"));
   const outcome = outcomeOf(problem.get("outcome"));
   const writeId = textOf(problem.get("writeId"));
   const needed = numberOf(problem.get("needed"));
@@ -99,6 +100,7 @@ function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
   const siblings = textsOf(problem.get("siblings"));
   const etag = textOf(problem.get("etag"));
   return {
+    ...(reason !== undefined && { reason }),
     ...(outcome !== undefined && { outcome }),
     ...(writeId !== undefined && { writeId }),
     ...(needed !== undefined && { needed }),

@@ -28,6 +28,6 @@ export function checkLease(
   return rightToAct(outcome, until)?.then(() => {
     if (document().version <= version + 1) return;
     const detail = "this node stood still while the cluster was changed";
-    throw new KvError("starting-or-draining", detail, { outcome });
+    throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
   });
 }

@@ -4,9 +4,9 @@ import { fieldsOf } from "../encoding/json-fields.ts";
 import { isErrorCode, KvError } from "../errors.ts";
 import type { ErrorData } from "../errors.ts";
 
-/** An error that one node passes on for another. */
+/** Encodes an error for the peer that relays it to a client. `reason` is not part of the peer wire format. */
 export function errorBytes({ code, message, data }: KvError): Uint8Array {
-  return utf8(JSON.stringify({ code, detail: message, data }));
+  return utf8(JSON.stringify({ code, detail: message, data: { ...data, reason: undefined } }));
 }
 
 /** @throws DecodeError */

@@ -111,7 +111,9 @@ export class ConfigManager {
 
   /** @throws KvError `starting-or-draining`: this node knows none of the present members, and must not go on alone. */
   checkMembers(): void {
-    if (this.#isOutdated) throw new KvError("starting-or-draining", OUTDATED);
+    if (this.#isOutdated) {
+      throw new KvError("starting-or-draining", OUTDATED, { reason: "peers-outdated" });
+    }
   }
 
   /** A peer has said which version it has. */
@@ -153,7 +155,9 @@ export class ConfigManager {
     if (!this.isBehind) return undefined;
     if (!this.isMember) {
       const detail = "this node has left the cluster; try another node";
-      return Promise.reject(new KvError("starting-or-draining", detail, { outcome }));
+      return Promise.reject(
+        new KvError("starting-or-draining", detail, { reason: "left-cluster", outcome }),
+      );
     }
     const { clock } = this.#modules;
     return new Promise((resolve, reject) => {
@@ -168,7 +172,8 @@ export class ConfigManager {
         const detail = this.#isOutdated
           ? OUTDATED
           : `this node has not received the current cluster configuration from ${from} yet; retry, or try another node`;
-        const data = { outcome, retryAfterMs: RETRY_AFTER_MS };
+        const reason = this.#isOutdated ? "peers-outdated" : "config-stale";
+        const data = { reason, outcome, retryAfterMs: RETRY_AFTER_MS } as const;
         reject(new KvError("starting-or-draining", detail, data));
       });
     });

@@ -170,7 +170,11 @@ export class ConfigLease {
 
 function refusal(outcome: Outcome): KvError {
   const detail = `no contact with a majority of members in the last ${RIGHT_MS / 1_000} s; try another node`;
-  return new KvError("starting-or-draining", detail, { outcome, retryAfterMs: RETRY_AFTER_MS });
+  return new KvError("starting-or-draining", detail, {
+    reason: "no-majority",
+    outcome,
+    retryAfterMs: RETRY_AFTER_MS,
+  });
 }
 
 /** @returns undefined before the member has said anything */

@@ -269,9 +269,7 @@ describe("kv put and kv del", () => {
     ]) {
       const ran = await kv([...argv, "-e", node.url]);
       expect([ran.exitCode, ran.stdout.toString()]).toEqual([4, ""]);
-      expect(ran.stderr).toBe(
-        `kv: The condition of the write does not hold: ${detail} [condition-unmet]\n`,
-      );
+      expect(ran.stderr).toBe(`kv: The write's precondition failed: ${detail} [condition-unmet]\n`);
     }
   });
 

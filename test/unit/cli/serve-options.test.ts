@@ -61,7 +61,7 @@ test("the help shows defaults as they would be typed", async () => {
   const help = stdout.toString().replace(/\s+/g, " ");
   expect(help).toContain("(default 127.0.0.1:7080; KV_LISTEN)");
   expect(help).toContain("(default 2000; KV_REQUEST_TIMEOUT_MS)");
-  expect(help).toContain("only says where each can be reached (KV_PEERS)");
+  expect(help).toContain("only supplies their addresses (KV_PEERS)");
 });
 
 test("every flag takes a value, whatever its placeholder looks like", () => {

@@ -25,6 +25,18 @@ function attemptsOf(node: FakeNode): unknown[] {
 const unavailable: Behaviour = () => problem("write-unavailable");
 
 describe("what the problem asks for", () => {
+  test.each([
+    ["no-majority", "no-majority"],
+    ["from-a-later-release", undefined],
+  ])("the reason %s reaches the error's data as %s", async (reason, expected) => {
+    await using node = await FakeNode.open(() =>
+      problem("starting-or-draining", { reason, retry: "no" }),
+    );
+    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    expect((await errorOf(client.get("k"))).data.reason).toBe(expected);
+    await client.close();
+  });
+
   test("retry 'no' is thrown after one attempt", async () => {
     await using node = await FakeNode.open(() => problem("value-too-large"));
     const client = new KvClient({ endpoints: [node.url] }, instant().modules);

@@ -7,7 +7,7 @@ const HOUR_MS = 3_600_000;
 
 test.each([
   ["put", true, "ok"],
-  ["put", false, { code: "starting-or-draining", outcome: "unknown" }],
+  ["put", false, { code: "starting-or-draining", outcome: "unknown", data: { reason: "paused" } }],
   ["get", true, "ok"],
   ["get", false, { code: "starting-or-draining", outcome: "not-applied" }],
 ] as const)(

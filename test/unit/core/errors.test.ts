@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { ERROR_DOCS } from "../../../src/core/error-docs.ts";
 import { ERRORS, isErrorCode, KvError } from "../../../src/core/errors.ts";
 import type { ErrorCode } from "../../../src/core/errors.ts";
+import { errorBytes } from "../../../src/core/messages/error.ts";
 
 const CODES = Object.keys(ERRORS).filter(isErrorCode);
 
@@ -68,6 +69,16 @@ describe("KvError", () => {
   test("is a 504 when the deadline ended the operation, else the table's 503", () => {
     expect(new KvError("read-unconfirmed", "d", { atDeadline: true }).status).toBe(504);
     expect(new KvError("read-unconfirmed", "d", { atDeadline: false }).status).toBe(503);
+  });
+
+  test("does not send its reason to peers", () => {
+    const error = new KvError("starting-or-draining", "d", {
+      reason: "paused",
+      outcome: "unknown",
+    });
+    expect(new TextDecoder().decode(errorBytes(error))).toBe(
+      '{"code":"starting-or-draining","detail":"d","data":{"outcome":"unknown"}}',
+    );
   });
 
   test("keeps its cause", () => {

@@ -170,7 +170,7 @@ describe("kv export", () => {
     const stdin = '{"key":"a"}\n{"key":"bad"}';
     const ran = await kv(["export", "-", "--keys", "-", "-e", node.url], { stdin });
     expect(ran.exitCode).toBe(5);
-    expect(ran.stderr).toContain("kv: line 2: Too few replicas answered this read");
+    expect(ran.stderr).toContain("kv: line 2: Too few replicas for this read");
     expect(ran.stderr).toContain("exported 0, missing 1, failed 1,");
   });
 

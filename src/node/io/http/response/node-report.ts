@@ -20,7 +20,9 @@ export function notReadyReason(view: NodeView): KvError | undefined {
   if (why !== undefined) {
     // A wrong secret or peer list keeps a node in `starting` for ever, and only this detail names the cause.
     const cause = view.state === "starting" && view.cutOff !== undefined ? `: ${view.cutOff}` : "";
-    return new KvError("starting-or-draining", `${why}${cause}`);
+    const reason =
+      view.state === "starting" || view.state === "draining" ? view.state : "left-cluster";
+    return new KvError("starting-or-draining", `${why}${cause}`, { reason });
   }
   if (view.clockProblem !== undefined) return new KvError("clock-unsafe", view.clockProblem);
   if (view.cutOff !== undefined) return new KvError("cut-off", view.cutOff);

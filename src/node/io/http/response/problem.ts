@@ -9,7 +9,7 @@ export function problemBody(error: KvError, requestId: string): string {
 }
 
 export function problemJson(error: KvError, requestId: string): object {
-  const { retryAfterMs, writeId, needed, acked, deleted, siblings, etag } = error.data;
+  const { reason, retryAfterMs, writeId, needed, acked, deleted, siblings, etag } = error.data;
   return {
     type: `/v1/errors/${error.code}`,
     title: ERROR_DOCS[error.code].title,
@@ -17,6 +17,7 @@ export function problemJson(error: KvError, requestId: string): object {
     detail: error.message,
     instance: requestId,
     code: error.code,
+    reason,
     outcome: error.outcome,
     retry: error.retry,
     writeId,

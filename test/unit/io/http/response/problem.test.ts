@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { ERROR_DOCS } from "../../../../../src/core/error-docs.ts";
-import { ERRORS, isErrorCode, KvError } from "../../../../../src/core/errors.ts";
+import { ERROR_REASONS, ERRORS, isErrorCode, KvError } from "../../../../../src/core/errors.ts";
 import { problemBody, problemHeaders } from "../../../../../src/node/io/http/response/problem.ts";
 
 const CODES = Object.keys(ERRORS).filter(isErrorCode);
@@ -18,6 +18,12 @@ describe("a problem document", () => {
       outcome,
       retry,
     });
+  });
+
+  test.each(ERROR_REASONS)("has the reason %s, which the docs explain", (reason) => {
+    const error = new KvError("starting-or-draining", "d", { reason });
+    expect(JSON.parse(problemBody(error, "r"))).toMatchObject({ code: error.code, reason });
+    expect(ERROR_DOCS[error.code].doc).toContain(`\`${reason}\`:`);
   });
 
   test("carries the facts of the operation, and its outcome instead of the table's", () => {

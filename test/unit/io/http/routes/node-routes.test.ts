@@ -57,7 +57,8 @@ test.for([
 ] as const)("/readyz of a node that is %s: 503, %s", async ([state, detail]) => {
   const answer = await ask("/readyz", { state });
   expect(answer.status).toBe(503);
-  expect(await answer.json()).toMatchObject({ code: "starting-or-draining", detail });
+  const reason = state === "left" ? "left-cluster" : state;
+  expect(await answer.json()).toMatchObject({ code: "starting-or-draining", reason, detail });
 });
 
 describe("/v1/cluster", () => {
