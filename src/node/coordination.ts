@@ -21,11 +21,11 @@ interface CoordinationModules extends Omit<
   "cursors" | "highestWatermark" | "clusterWatermark" | "news" | "sessions" | "tokens" | "watches"
 > {
   readonly tombstoneGc: Pick<TombstoneGc, "highestWatermark" | "clusterWatermark">;
-  /** Signs causal contexts and other tokens. If the cluster has none, they are safe from mistakes only. */
+  /** Signs causal contexts and other tokens. Without a cluster secret, signatures detect mistakes but not forgery. */
   readonly secret: ClusterSecret;
 }
 
-/** This node as a coordinator of what its clients ask for. It may be a replica, but needs no data of its own. */
+/** Builds the coordinator for client requests, with its tokens and watches. It needs no local data. */
 export class Coordination {
   readonly coordinator: Coordinator;
   readonly watches = new Watches();
@@ -52,13 +52,13 @@ export class Coordination {
     this.coordinator.start();
   }
 
-  /** Called when this node's record of the key has changed. */
+  /** Called when this node's record for the key has changed. */
   changed(key: RecordKey): void {
     this.watches.changed(key);
     this.#news.changed(key);
   }
 
-  /** Ends every wait for a change: each client is told at once what is there now. */
+  /** Ends all watches and change feed waits. Each waiting client immediately gets the current state. */
   endWaits(): void {
     this.watches.end();
     this.#news.end();

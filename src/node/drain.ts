@@ -2,30 +2,30 @@ import { sleep } from "../ports/clock.ts";
 import type { Clock } from "../ports/clock.ts";
 
 export interface DrainOptions {
-  /** How long the node still serves after it has said that it stops. */
+  /** How long the node keeps serving after it has announced its shutdown. */
   readonly noticeMs: number;
-  /** Bound on everything after that. */
+  /** The time limit for the rest of the drain. */
   readonly timeoutMs: number;
 }
 
 export interface DrainModules {
   readonly clock: Clock;
   readonly edge: {
-    /** Takes no more connections; resolves when every answer under way has been sent. */
+    /** Stops accepting connections, and resolves when all responses in flight have been sent. */
     drain(): Promise<void>;
-    /** Ends whatever is left. */
+    /** Closes the remaining connections. */
     abort(): void;
   };
   readonly operations: {
-    /** Resolves when none is in flight. */
+    /** Resolves when no operation is in flight. */
     idle(): Promise<void>;
   };
 }
 
 /**
- * Brings a node that already calls itself draining to rest. It ends within noticeMs + timeoutMs,
- * whatever clients and peers do.
- * @returns whether everything has ended by itself.
+ * Drains a node that already reports the state `draining`. Finishes within noticeMs + timeoutMs, regardless of what
+ * clients and peers do.
+ * @returns whether all requests finished before the timeout.
  */
 export async function drain(options: DrainOptions, modules: DrainModules): Promise<boolean> {
   const { clock, edge, operations } = modules;

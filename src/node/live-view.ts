@@ -10,7 +10,7 @@ interface LiveViewModules {
   readonly isDamaged: () => boolean;
 }
 
-/** Each property shows the node as it is when the property is read. */
+/** A view of the node whose properties always return current values. */
 export function liveView(config: Config, modules: LiveViewModules): NodeView {
   const { access, isDamaged, isDraining, node } = modules;
   const status = node.memberStatus;

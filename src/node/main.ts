@@ -41,34 +41,34 @@ import { FIRST_WORDS_MS } from "./resync/resync.ts";
 
 export interface RunningNode {
   readonly clientAddress: Address;
-  /** Resolves after `stop`. Rejects when the node had to end itself: its process must then exit. */
+  /** Resolves after `stop`. Rejects after a fatal error, and the process must then exit. */
   readonly stopped: Promise<void>;
-  /** Drains, then closes everything in reverse order of opening and proves a clean stop. */
+  /** Drains, closes everything in reverse order of opening, and records a clean shutdown. */
   stop(): Promise<void>;
 }
 
-/** What this machine and its files give a node. */
+/** The process-level resources that a node uses. */
 interface Outside {
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry;
   readonly traffic: TrafficLog;
-  /** undefined: the node does without TLS. */
+  /** undefined if the node does not use TLS. */
   readonly certificates: Certificates | undefined;
   readonly users: KnownUsers | undefined;
   readonly dev: DevNodes;
 }
 
-/** A node, and what it has of its disk. */
+/** A node and its storage. */
 interface OpenedNode {
   readonly node: ServedNode;
-  /** undefined: it needs none. */
+  /** undefined for a coordinator-only node. */
   readonly storage: LevelStorage | undefined;
 }
 
 /**
- * Opens a node on this machine's disk, clock and network.
- * @param dev what started its process, if that was `kv dev`
- * @throws KvError when it must not start
+ * Starts a node with the real disk, clock and network.
+ * @param dev the controls of `kv dev`, if that started this process
+ * @throws KvError when the node must not start
  */
 export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<RunningNode> {
   const isCoordinator = given.role === "coordinator";
@@ -78,7 +78,7 @@ export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<
   const ended = deferred();
   const open = isCoordinator ? openCoordinator : openMember;
   const { storage, node } = await open(config, outside, (error) => {
-    // What was being written is in doubt, and only opening the directory anew ends that.
+    // The outcome of the failed write is unknown until the data directory is reopened.
     telemetry.log.error({ err: error }, "the storage failed; the node is stopping");
     mark(config, error)
       .catch((reason: unknown) =>
@@ -100,7 +100,7 @@ export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<
   // The storage may fail while the node waits.
   await Promise.race([judged(node), ended.promise]);
   const api = await openApi(config, { node, view }, outside).catch(async (error: unknown) => {
-    // Without a clean close the next start would take this one for a crash.
+    // Without a clean close, the next start would treat this run as a crash.
     await node.close();
     await storage?.close();
     throw error;
@@ -146,7 +146,7 @@ async function outsideOf(config: Config): Promise<Omit<Outside, "dev">> {
   return { secret, telemetry, traffic, certificates, users };
 }
 
-/** What is meant for the time of a change opens the node to more than it should be open to later. */
+/** Warns about settings that are meant only for a transition, because they weaken security if left on. */
 function warnOfTransition(
   { tlsOptional }: Config,
   { secret, telemetry }: Pick<Outside, "secret" | "telemetry">,
@@ -185,7 +185,7 @@ async function openApi(
   );
 }
 
-/** Resolves when no request is in flight any more, or the node has waited long enough. */
+/** Resolves when no request is in flight, or the drain has timed out. */
 async function drained(
   { drainNoticeMs: noticeMs, drainTimeoutMs: timeoutMs }: Config,
   { api, node }: { readonly api: HttpApi; readonly node: ServedNode },
@@ -204,7 +204,7 @@ async function drained(
   telemetry.log.info({ timeoutMs }, message);
 }
 
-/** Marks a damaged database to be salvaged at the next start, because it would refuse writes again. */
+/** Marks a corrupt database for salvage at the next start, because it would otherwise reject writes again. */
 async function mark({ data }: Config, error: unknown): Promise<void> {
   if (storageErrorKind(error) === "corruption") await markForSalvage(data);
 }
@@ -224,7 +224,7 @@ async function openCoordinator(config: Config, outside: Outside): Promise<Opened
   return { node, storage: undefined };
 }
 
-/** A database whose own entries turn out to be damaged is salvaged like one that does not open. */
+/** Opens a member. A database with corrupt metadata is salvaged, like one that fails to open. */
 async function openMember(
   config: Config,
   outside: Outside,
@@ -268,8 +268,9 @@ function isDamage(error: unknown): boolean {
 }
 
 /**
- * Waits until every peer has said what it remembers of this node, or has had its time to. Clients are served only
- * then: before that, this node's replica might answer from a directory that lacks what the node once acknowledged.
+ * Waits until every peer has reported what it remembers of this node, or the timeout has passed. Clients are served
+ * only after that, because the local replica might otherwise respond from a data directory that is missing acknowledged
+ * writes.
  */
 async function judged(node: ServedNode): Promise<void> {
   await new Promise<void>((resolve) => {
@@ -299,7 +300,7 @@ function transportOf(
   return transport;
 }
 
-/** @returns undefined when the node does without TLS. */
+/** @returns undefined if the node does not use TLS. */
 async function certificatesOf(
   { tlsCert, tlsKey, tlsCa }: Config,
   telemetry: SystemTelemetry,

@@ -48,7 +48,7 @@ interface MaintenanceModules {
   readonly telemetry: Telemetry;
 }
 
-/** What a node does by itself, without anybody's asking, so that the cluster stays whole and tidy. */
+/** A member's background tasks: repair, tombstone GC, rebalancing and automatic configuration changes. */
 export class Maintenance {
   readonly antiEntropy: AntiEntropy;
   readonly completion: ChangeRecovery;
@@ -106,7 +106,7 @@ export class Maintenance {
     });
   }
 
-  /** The peer has missed a write of this key. */
+  /** Records a hint: the peer has missed a write of this key. */
   missed(peer: NodeId, key: RecordKey): void {
     this.#hints.add(peer, key);
   }
@@ -121,7 +121,7 @@ export class Maintenance {
     this.transfers.start();
   }
 
-  /** Requests under way end when they are answered. */
+  /** Stops all tasks. Requests in flight are not cancelled. */
   async close(): Promise<void> {
     this.#damageRepair.stop();
     this.antiEntropy.stop();

@@ -224,7 +224,7 @@ function createRequestParts(
   });
   const isInbound = (): boolean => !arrivals.isFullyInSync;
   const replicas = new MemberReplicas(self, { clock, document, isInbound, membership, replica });
-  // The minter and the coordinator share one budget of hedged requests.
+  // The sequencer and the coordinator share one budget of hedged requests.
   const hedging = new Hedging(options);
   const sequencer = new LocalSequencer(options, {
     buggify,

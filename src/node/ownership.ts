@@ -37,8 +37,8 @@ interface HoldingsParts {
 }
 
 /**
- * What this node has to hold, and whether it does: partitions that its directory has lost, that move to it or away from
- * it, and deletes that may be forgotten.
+ * Keeps this node's data in line with the partitions that it owns: resync after data loss, inbound transfers, handoff
+ * cleanup, tombstone GC and the change log.
  */
 export class Ownership {
   readonly changes: LogKeeper;
@@ -98,7 +98,7 @@ export class Ownership {
     return new Ownership({ changes, resync, arrivals, leftovers, tombstoneGc, copying });
   }
 
-  /** Begins to copy what this node lacks, once others answer. */
+  /** Starts the change log maintenance, and the copying of missing partitions once peers respond. */
   start(): void {
     this.changes.start();
     this.copying.wake();
@@ -110,27 +110,27 @@ export class Ownership {
     await this.copying.close();
   }
 
-  /** Because members joined or left, this node still has partitions to copy or to drop. */
+  /** A rebalance has left this node with partitions to copy or to delete. */
   get isTransferring(): boolean {
     return !this.arrivals.isFullyInSync || !this.leftovers.areGone;
   }
 
-  /** A peer has answered a heartbeat, and does not count as heard yet. */
+  /** Called with a peer's heartbeat response, before `Membership` records it. */
   onHeard(peer: NodeId, answer: HeartbeatResponse): void {
     this.resync.onHeard(peer, answer);
     this.tombstoneGc.onHeard(peer, answer);
   }
 
-  /** The cluster document has changed. */
+  /** Called when the cluster configuration has changed. */
   onConfig(): void {
     this.changes.onConfig();
     this.arrivals.onConfig();
     this.resync.onConfig();
-    // Heartbeats wake it otherwise, but a node that is alone from now on hears none.
+    // Heartbeats normally trigger the cleanup, but a node that is now the only member receives none.
     this.leftovers.wake();
   }
 
-  /** Members have told how they are: there may be more to copy or to drop. */
+  /** Called after heartbeat responses, because there may be more to copy or to delete. */
   wake(): void {
     this.copying.wake();
     this.leftovers.wake();

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../ports/clock.ts";
 
-/** Pauses of one background loop, which all end when its owner stops it. */
+/** Cancellable sleeps for a background loop. `end` wakes all of them, and makes later ones return immediately. */
 export class Pauses {
   readonly #clock: Clock;
   readonly #waiting = new Map<Timer, () => void>();

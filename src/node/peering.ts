@@ -45,7 +45,7 @@ interface PeeringModules {
   readonly upkeep: Maintenance;
 }
 
-/** What the other members have of this node: its answers, and its heartbeats. */
+/** Connects this member to its peers: serves their requests and exchanges heartbeats with them. */
 export class Peering {
   readonly #modules: PeeringModules;
   readonly #heartbeats: Heartbeats;
@@ -106,14 +106,14 @@ export class Peering {
     documents.watch(() => {
       for (const peer of modules.membership.follow()) this.#heartbeats.beat(peer);
       holdings.onConfig();
-      // Who is alone hears no heartbeat that would wake it.
+      // The only member of a cluster receives no heartbeats that would trigger this.
       upkeep.enrolment.wake();
     });
   }
 
   /**
-   * A majority decides, and others rely on what this node says of its document. So it says nothing before the others had
-   * the time to tell it that it lacks something.
+   * Whether this node may report its configuration version. With majority voting, peers' leases depend on that report,
+   * so it is withheld until peers have had time to detect that this node has lost data.
    */
   get #isHeeded(): boolean {
     const { document, holdings, store } = this.#modules;
@@ -121,7 +121,7 @@ export class Peering {
     return holdings.resync.hasListened && !store.directory.isForsaken;
   }
 
-  /** Lets peers in. From here on they ask, so every other part has to be there. */
+  /** Starts accepting peer connections. Requests arrive from then on, so all other parts must already exist. */
   open(): Promise<void> {
     const { document, documents, introductions, membership, transport, upkeep } = this.#modules;
     return transport.open({
@@ -143,12 +143,12 @@ export class Peering {
     this.#modules.membership.start();
   }
 
-  /** Has peers leave this node's part to others. Resolves when they know, or soon. */
+  /** Asks peers to stop forwarding writes to this node. Resolves when they know, or on timeout. */
   announceStop(): Promise<void> {
     return this.#heartbeats.announceStop();
   }
 
-  /** Requests that are answered by now are sent. */
+  /** Responses that are already complete are still sent. */
   async close(): Promise<void> {
     this.#heartbeats.close();
     this.#modules.coordinators.close();

@@ -13,7 +13,7 @@ export interface PeerRequestModules {
   readonly document: () => ClusterConfig;
 }
 
-/** Sends one request to a peer and resolves with the answer. */
+/** Sends one request to a peer and resolves with the response. */
 export function requestPeer<T>(
   { peer, request, deadline }: { peer: NodeId; request: PeerRequest; deadline: Instant },
   decode: (payload: Uint8Array) => ReplicaResponse<T>,
@@ -29,7 +29,7 @@ export function requestPeer<T>(
   });
 }
 
-/** What the reply to a request says. */
+/** Converts a transport reply into a replica response. */
 export function responseOf<T>(
   reply: Reply,
   decode: (payload: Uint8Array) => ReplicaResponse<T>,

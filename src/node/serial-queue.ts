@@ -1,4 +1,4 @@
-/** Runs pieces of work one after the other, in the order in which they came. One that fails holds up no other. */
+/** Runs tasks serially, in order of submission. A task that fails does not block later ones. */
 export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
 

@@ -17,7 +17,7 @@ interface StateGaugesModules {
   readonly telemetry: Telemetry;
 }
 
-/** The gauges that are not updated as things happen, but set when somebody reads the metrics. */
+/** Sets the gauges that are computed at scrape time instead of being updated on every change. */
 export class StateGauges {
   readonly #id: NodeId;
   readonly #modules: StateGaugesModules;
@@ -41,7 +41,7 @@ export class StateGauges {
     metrics.cacheBytes.with().set(store.cache.bytes);
   }
 
-  /** A peer does not say which partitions it lacks, so while it lacks any it counts for none. */
+  /** A peer does not report which partitions it is missing, so while it is missing any, it counts for none. */
   #isThere(node: NodeId, partition: number): boolean {
     const { holdings, membership } = this.#modules;
     return node === this.#id ? holdings.resync.isInSync(partition) : membership.isInSync(node);

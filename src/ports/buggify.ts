@@ -1,20 +1,20 @@
 /**
- * Places where production code can be made to take a rare but legal path, so that a simulation
- * reaches states that chance alone rarely brings about (after FoundationDB's BUGGIFY).
+ * Points at which a simulation can force production code down a rare but legal path, to reach states that chance alone
+ * rarely produces (after FoundationDB's BUGGIFY).
  */
 export type BuggifyPoint =
-  /** A write round sends to one replica only, as if the coordinator were cut off just then. */
+  /** A write is sent to only one replica, as if the coordinator were partitioned at that moment. */
   | "write-reaches-one-replica"
-  /** The coordinator is slow between its learn round and its write round. */
+  /** The coordinator pauses between the timestamp query phase and the write phase. */
   | "pause-before-write"
-  /** A read's write-back is slow to begin. */
+  /** A read pauses before its read repair. */
   | "pause-before-write-back";
 
 /** Whether the rare path is taken this time. */
 export type Buggify = (point: BuggifyPoint) => boolean;
 
-/** How long a rare pause lasts: longer than most rounds, shorter than most deadlines. */
+/** The length of an injected pause: longer than most rounds, shorter than most deadlines. */
 export const BUGGIFY_PAUSE_MS = 300;
 
-/** Production: never. */
+/** The production setting: no rare path is forced. */
 export const NEVER: Buggify = () => false;

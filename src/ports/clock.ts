@@ -1,4 +1,4 @@
-/** A moment on the monotonic clock of one process, in milliseconds; meaningless elsewhere. */
+/** A time on the monotonic clock of one process, in milliseconds. It is meaningless in any other process. */
 export type Instant = number;
 
 export interface Timer {
@@ -7,8 +7,8 @@ export interface Timer {
 }
 
 /**
- * All that production code knows of time. `now` never goes back and never jumps. `wallMs` may do both, so it
- * serves for stamps and for comparing clocks, never for measuring how long something takes.
+ * The only source of time for production code. `now` never goes back or jumps. `wallMs` may do both, so use it for
+ * timestamps and for comparing clocks, never for measuring durations.
  */
 export interface Clock {
   now(): Instant;
@@ -17,8 +17,8 @@ export interface Clock {
   /** Calls `action` once, after at least `delayMs`. The caller cancels the timer when it closes. */
   after(delayMs: number, action: () => void): Timer;
   /**
-   * Calls `action` once, after the events that have already arrived are processed. Work that arrives together
-   * is thus done together, while a lone request waits for nobody.
+   * Calls `action` once, after the events that have already arrived are processed. This batches work that arrives
+   * together, without delaying a single request.
    */
   soon(action: () => void): void;
 }

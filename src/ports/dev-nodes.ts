@@ -3,27 +3,27 @@ export type DevAction = (typeof DEV_ACTIONS)[number];
 
 /** A node that `kv dev` runs on this machine. */
 export interface DevNodeView {
-  /** Its name in the cluster; that of a node without data goes on there with "-" and the name of its present run. */
+  /** Its node id. In the cluster, a coordinator-only node appends "-" and a suffix for its current run. */
   readonly node: string;
   readonly url: string;
-  /** Of the process that `kv dev` started. One that somebody started by hand does not count. */
+  /** The state of the process that `kv dev` started. A process started by hand is not tracked. */
   readonly state: "running" | "paused" | "ended";
 }
 
-/** What `kv dev` can do with its nodes: their processes are its own. */
+/** Controls the node processes that `kv dev` has started. */
 export interface DevNodes {
-  /** undefined: no `kv dev` runs this node, or it does not let go of its nodes now. */
+  /** undefined if `kv dev` does not run this node, or does not currently allow its nodes to be controlled. */
   readonly all: readonly DevNodeView[] | undefined;
   /**
-   * Resolves when it is done, or was so before. A node that asks for its own end or pause has to answer its client
-   * first: then it is only agreed, and done as soon as the function in the result is called, or a second later.
+   * Resolves when the action is done, or was not needed. A node that requests its own kill or pause must respond to its
+   * client first, so that action is deferred until the returned function is called, or for at most a second.
    *
    * @throws KvError `dev-failed`
    */
   act(node: string, action: DevAction): Promise<() => void>;
 }
 
-/** Of a node that stands for itself. */
+/** For a node that was not started by `kv dev`. */
 export const NO_DEV: DevNodes = {
   all: undefined,
   act: () => Promise.reject(new Error("kv dev does not run this node")),

@@ -11,86 +11,82 @@ import type { PeerState } from "./transport.ts";
 export type MemberState =
   | PeerState
   | { readonly kind: "self" }
-  /** Connected, but for so long it has left requests unanswered or answered late, so it is asked last. */
+  /** Connected, but unresponsive or slow for `forMs`, and therefore queried last. */
   | { readonly kind: "suspect"; readonly reason: string; readonly forMs: number };
 
 /** What a node knows of one member. */
 export interface MemberView {
   readonly state: MemberState;
-  /** The release that its process says it runs; undefined: this node is not connected to it. */
+  /** The release that it reports; undefined if this node is not connected to it. */
   readonly release: string | undefined;
-  /** How far its wall clock is ahead of this node's; undefined: not measured. */
+  /** How far its wall clock is ahead of this node's; undefined if not measured. */
   readonly clockOffset: ClockOffset | undefined;
 }
 
-/** Why the node's own replica does not answer for some partitions, and what it waits for. */
+/** Why the local replica does not serve some partitions, and what its resync is waiting for. */
 export interface ResyncView {
   readonly cause: "new" | "lost";
-  /** Partitions that may lack writes which the node once acknowledged. */
+  /** The number of partitions that may be missing acknowledged writes. */
   readonly partitions: number;
   readonly awaited: readonly { readonly node: NodeId; readonly what: string }[];
 }
 
-/** Whom a node lets in. The nodes of a cluster had better agree: whoever gets into one of them gets at all keys. */
+/** A node's access control. All nodes should agree, because access to one node gives access to all keys. */
 export interface AccessView {
-  /** `any`, or `verified`: clients need a certificate of the cluster's authority. */
+  /** `any`, or `verified` if clients need a certificate from the cluster's CA. */
   readonly clients: string;
-  /** The same on nodes with the same users; undefined: whoever asks may do anything. */
+  /** A fingerprint that is equal on nodes with the same users; undefined if every client has full access. */
   readonly users: string | undefined;
 }
 
-/** How far the cluster's upgrade to the release of this node's program is. */
+/** The progress of the cluster's upgrade to this node's release. */
 export interface UpgradeView {
   readonly programs: readonly MemberReleaseInfo[];
-  /** When it becomes final by itself, in milliseconds since 1970; undefined: not before something else happens. */
+  /** When it will be finalised automatically, in milliseconds since 1970; undefined if that is not scheduled. */
   readonly finalAtMs: number | undefined;
 }
 
-/** What another node says of itself, or why it says nothing. */
+/** Another node's status report, or the reason why there is none. */
 export type PeerReport = { readonly node: NodeId } & (
   | { readonly report: Report }
   | { readonly state: "ready" | "not-ready" | "unreachable"; readonly reason: string }
 );
 
-/** What a node tells operators about itself and the cluster as it sees it. */
+/** What a node reports to operators about itself and its view of the cluster. */
 export interface NodeView {
   readonly id: string;
   readonly role: "coordinator" | "member";
   readonly clusterId: string;
   readonly version: string;
   /**
-   * `read-only`: the disk is too full for client writes; everything else goes on. `starting`: the node is new
-   * and has not yet heard from anybody who knows the cluster. `left`: the node is no longer a member and serves
-   * nobody.
+   * `read-only`: the disk is too full for client writes; everything else continues. `starting`: the node is new and has
+   * not yet heard from a member that knows the cluster. `left`: the node is no longer a member and serves no requests.
    */
   readonly state: "ready" | "read-only" | "starting" | "draining" | "left";
   readonly access: AccessView;
   readonly document: ClusterConfig;
   readonly clockOffsetMaxMs: number;
-  /**
-   * Set while this node coordinates nothing because of its clock, and says why; undefined: the clock is right,
-   * as far as the node knows.
-   */
+  /** Describes the clock skew that keeps this node from coordinating; undefined if none is known. */
   readonly clockProblem: string | undefined;
-  /** Set while this node is cut off from others that may serve without it, and says what it hears of them. */
+  /** Describes the unreachable members while this node is partitioned from others that may still be serving. */
   readonly cutOff: string | undefined;
   /** Why the state is `read-only`. */
   readonly diskLacks: DiskLack | undefined;
-  /** How long the copies of the partitions in `arriving` will take; undefined: that is not known. */
+  /** The estimated time to copy the partitions in `arriving`; undefined if unknown. */
   readonly arrivingMs: number | undefined;
-  /** undefined: the node's data directory lacks nothing, as far as the node knows. */
+  /** undefined if the data directory is in sync, as far as the node knows. */
   readonly resync: ResyncView | undefined;
   /** Part of the node's database cannot be read, so other replicas cannot copy those partitions from it. */
   readonly isDamaged: boolean;
-  /** Partitions that are moving to this node, because members join or leave, and that it has not copied yet. */
+  /** The number of partitions that a rebalance is moving to this node and that are not copied yet. */
   readonly arriving: number;
-  /** Whom the transfer that is under way waits for in its present stage, and why. */
+  /** The members that the current stage of the rebalance is waiting for, and why. */
   readonly awaited: readonly AwaitedMember[];
   readonly upgrade: UpgradeView;
-  /** Nodes that coordinate only, and are connected to this one. */
+  /** The coordinator-only nodes that are connected to this node. */
   readonly coordinators: readonly NodeId[];
   member(node: NodeId): MemberView;
-  /** Asks the others how they are. It takes a second at most. */
+  /** Requests the status reports of the other nodes. Takes at most a second. */
   reports(): Promise<readonly PeerReport[]>;
   bucket(name: BucketName): BucketProperties | undefined;
 }

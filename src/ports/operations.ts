@@ -7,10 +7,10 @@ import type { Epoch, Member } from "../core/layout/layout.ts";
 import type { Condition } from "../core/version/strong/condition.ts";
 import type { Content, Version, VersionIdentity } from "../core/version/version.ts";
 
-/** A quorum as a request asks for it. */
+/** A quorum size as a request specifies it. */
 export type QuorumChoice = number | "one" | "quorum" | "all";
 
-/** What the log says of the request that asked for an operation. */
+/** The request identifiers that are logged with an operation. */
 export interface Traced {
   readonly requestId?: string | undefined;
   /** W3C trace context of the request. */
@@ -20,10 +20,12 @@ export interface Traced {
 export interface ReadRequest extends Traced {
   readonly bucket: BucketName;
   readonly key: Key;
-  /** R; the bucket's unless given. */
+  /** R. Defaults to the bucket's. */
   readonly r: QuorumChoice | undefined;
   readonly timeoutMs: number | undefined;
-  /** The session token from the client's last answer, or `new`. The answer shows no less than the session has seen. */
+  /**
+   * The session token from the client's last response, or `new`. The result is no older than what the session has seen.
+   */
   readonly session?: string | undefined;
 }
 
@@ -32,15 +34,15 @@ export interface WriteRequest extends Traced {
   readonly key: Key;
   /** undefined deletes: a tombstone is written. */
   readonly content: Content | undefined;
-  /** W; the bucket's unless given. */
+  /** W. Defaults to the bucket's. */
   readonly w: QuorumChoice | undefined;
   readonly timeoutMs: number | undefined;
   readonly durability: Durability | undefined;
-  /** Seconds until the version counts as absent; the bucket's unless given. Not for deletes. */
+  /** Seconds until the version expires. Defaults to the bucket's. Not for deletes. */
   readonly ttlSeconds: number | undefined;
-  /** Minted unless the client named one. */
+  /** The idempotency key. Generated unless the client supplies one. */
   readonly writeId: WriteId | undefined;
-  /** Siblings buckets only: the causal context token, which tells what the client has seen of the key. */
+  /** Siblings buckets only: the causal context token, which lists the versions that the client has read. */
   readonly context?: string | undefined;
   /** Strong buckets only. */
   readonly condition?: Condition | undefined;
@@ -50,23 +52,23 @@ export interface WriteRequest extends Traced {
   readonly session?: string | undefined;
 }
 
-/** What bounds a value that its client has yet to send. */
+/** The limits on a value that the client has yet to send. */
 export interface ValueLimits {
   readonly bytesMax: number;
-  /** As the client asked for it; a large value may have to wait before it is read. */
+  /** The client's timeout. A large value may have to wait before it is read. */
   readonly timeoutMs: number | undefined;
-  /** The outcome that is reported when the value is refused. */
+  /** The outcome to report if the value is rejected. */
   readonly refused: Outcome;
 }
 
-/** A value that has arrived, and what the wait for it has left of the client's timeout. */
+/** A received value, and the remainder of the client's timeout. */
 export type Received = Pick<WriteRequest, "content" | "timeoutMs">;
 
-/** How an operation came to its answer. */
+/** The quorum that an operation reached. */
 export interface QuorumFacts {
   readonly needed: number;
   readonly acked: number;
-  /** Number of the epoch under which the answers count. */
+  /** The layout epoch in which the responses were counted. */
   readonly epoch: number;
 }
 
@@ -80,7 +82,7 @@ export interface ReadResult {
   readonly expired: boolean;
   /** Siblings buckets only: all concurrent values, newest first. Several attempts of one write are shown as one. */
   readonly siblings: readonly Version[];
-  /** Siblings buckets only: the causal context token that covers everything in this answer. */
+  /** Siblings buckets only: the causal context token that covers everything in this result. */
   readonly context: string | undefined;
   /** The session's new token, if the request belongs to a session. */
   readonly session?: string | undefined;
@@ -91,7 +93,7 @@ export interface WriteResult {
   /** Identifies the version that was written, by this attempt or by an earlier one that is already known. */
   readonly version: VersionIdentity;
   /**
-   * Siblings buckets only: the token of what the client has seen by now. It includes this write if a causal
+   * Siblings buckets only: the causal context of what the client has now seen. It includes this write if a causal
    * context can express that.
    */
   readonly context: string | undefined;
@@ -101,15 +103,15 @@ export interface WriteResult {
 
 export interface ListRequest extends Traced {
   readonly bucket: BucketName;
-  /** What the keys begin with; empty: all keys of the bucket. */
+  /** The key prefix; empty for all keys of the bucket. */
   readonly prefix: Uint8Array;
-  /** The first page begins with this key, or the next one after it. It begins with the prefix itself. */
+  /** The first page starts at this key, or the next one after it. The key includes the prefix. */
   readonly from?: Key | undefined;
   /** From an earlier page of the same bucket and prefix; undefined: the first page. */
   readonly cursor: string | undefined;
-  /** The most keys in one page, up to {@link LIST_LIMIT_MAX}. */
+  /** The maximum number of keys in one page, up to {@link LIST_LIMIT_MAX}. */
   readonly limit: number;
-  /** R; the bucket's unless given. */
+  /** R. Defaults to the bucket's. */
   readonly r: QuorumChoice | undefined;
   readonly timeoutMs: number | undefined;
   /**
@@ -117,7 +119,7 @@ export interface ListRequest extends Traced {
    * what a list shows.
    */
   readonly session?: string | undefined;
-  /** Whether each key comes with what it holds, read as {@link Operations.read} would. */
+  /** Whether to return each key's value, read as {@link Operations.read} would. */
   readonly withValues?: boolean | undefined;
 }
 
@@ -126,9 +128,9 @@ export const LIST_LIMIT_MAX = 1_000;
 export interface ListResult {
   /** In byte order. Fewer keys than `limit` do not mean that the listing has ended: only a missing cursor does. */
   readonly keys: readonly Key[];
-  /** What each key holds, in the order of the keys, if that was asked for. Keys without a value are left out. */
+  /** The values in key order, if requested. Keys without a value are omitted. */
   readonly values?: readonly ReadResult[] | undefined;
-  /** Asks for the next page; undefined: this was the last one. */
+  /** The cursor for the next page; undefined if this is the last one. */
   readonly cursor: string | undefined;
   readonly session?: string | undefined;
   readonly quorum: QuorumFacts;
@@ -136,34 +138,34 @@ export interface ListResult {
 
 export interface ChangesRequest extends Traced {
   readonly bucket: BucketName;
-  /** What the keys begin with; empty: all keys of the bucket. */
+  /** The key prefix; empty for all keys of the bucket. */
   readonly prefix: Uint8Array;
   /**
-   * The cursor of an earlier answer for the same bucket and prefix, from any node. `now`: begins with what changes from now
-   * on. undefined: begins with all that is there.
+   * The cursor of an earlier response for the same bucket and prefix, from any node. `now` starts with the next change.
+   * undefined starts with an initial snapshot of all keys.
    */
   readonly since: string | undefined;
-  /** The most changes in one answer, up to {@link LIST_LIMIT_MAX}. */
+  /** The maximum number of changes in one response, up to {@link LIST_LIMIT_MAX}. */
   readonly limit: number;
-  /** How long to wait for a change while there is none; 0: not at all. */
+  /** How long to wait if there is no change yet; 0 returns immediately. */
   readonly waitMs: number;
   readonly timeoutMs: number | undefined;
-  /** Whether the changes bring their values along. */
+  /** Whether to include the values. */
   readonly withValues: boolean;
 }
 
 /**
- * What a key holds after a change. `version` and `siblings` are as in {@link ReadResult}, but for the values, which are
- * empty unless they were asked for.
+ * The state of a key after a change. `version` and `siblings` are as in {@link ReadResult}, except that the values are
+ * empty unless they were requested.
  */
 export interface Change extends Pick<ReadResult, "version" | "expired" | "siblings"> {
   readonly key: Key;
 }
 
 export interface ChangesResult {
-  /** Each key once. There may be fewer than `limit`, or none, and more behind them. */
+  /** Each key appears once. More changes may follow even if there are fewer than `limit`, or none. */
   readonly changes: readonly Change[];
-  /** Asks for what has changed since. */
+  /** The cursor from which to resume. */
   readonly cursor: string;
   /**
    * Only for a request without `since`: the cursor before these changes. A subscriber that has applied some of them
@@ -190,7 +192,7 @@ export type BatchResult =
   | { readonly kind: "write"; readonly result: WriteResult }
   | { readonly kind: "failed"; readonly error: KvError };
 
-/** Where a key lives, which a node knows without asking any other. */
+/** Where a key is stored. A node computes this without contacting any other. */
 export interface Placement {
   readonly partition: number;
   readonly epoch: Epoch;
@@ -206,33 +208,33 @@ export interface ExplainRequest extends Traced {
 }
 
 export interface ExplainResult extends Explanation {
-  /** The coordinator's clock when all replicas had answered. */
+  /** The coordinator's clock when all replicas had responded. */
   readonly clock: HlcTimestamp;
 }
 
 /**
- * What the edges, such as the HTTP API, ask of a node. Absence is a value; every refusal is a KvError whose
- * outcome is true. A node at its limit rejects an operation before any work begins (`overloaded`).
+ * The operations that front ends such as the HTTP API call on a node. An absent key is a result, not an error. Every
+ * failure is a KvError with an accurate outcome. A node at its limit rejects an operation before any work begins
+ * (`overloaded`).
  */
 export interface Operations {
   read(request: ReadRequest): Promise<ReadResult>;
   /**
-   * Reads until `isNews` accepts what was found, or until the request's time is up. @returns the last result,
-   * news or not.
+   * Reads until `isNews` accepts the result, or the request times out.
+   * @returns the last result, accepted or not.
    */
   watch(request: ReadRequest, isNews: (found: ReadResult) => boolean): Promise<ReadResult>;
   write(request: WriteRequest): Promise<WriteResult>;
   /**
-   * Writes a value that is still with its client. `receive` is called when nothing is left to refuse but the value, so
-   * that none is sent in vain.
+   * Writes a value that the client has not sent yet. `receive` is called only after all other checks have passed, so
+   * that the client does not upload a value for a request that is rejected anyway.
    */
   put(
     request: Omit<WriteRequest, "content">,
     receive: (bounds: ValueLimits) => Promise<Received>,
   ): Promise<WriteResult>;
   /**
-   * One page of a bucket's live keys. R replicas vouch for it, and for there being no key between it and the
-   * next page.
+   * One page of a bucket's live keys. R replicas confirm the page, and that no key lies between it and the next page.
    */
   list(request: ListRequest): Promise<ListResult>;
   /**
@@ -248,12 +250,13 @@ export interface Operations {
    */
   batch(request: BatchRequest): Promise<readonly BatchResult[]>;
   /**
-   * Waits until this node has the newest buckets that it has heard of. Reads and writes do so by themselves.
+   * Waits until this node has the newest cluster configuration that it knows of. Reads and writes do this
+   * automatically.
    * @returns undefined when there is nothing to wait for.
-   * @throws KvError `starting-or-draining` with this outcome if they do not arrive within the time of a request
+   * @throws KvError `starting-or-draining` with this outcome if it does not arrive within the request's timeout
    */
   caughtUp(outcome: Outcome, timeoutMs?: number): Promise<void> | undefined;
   locate(bucket: BucketName, key: Key): Placement;
-  /** What each replica holds at the moment. This needs no quorum and therefore promises nothing. */
+  /** What each replica currently stores. This uses no quorum, and therefore gives no consistency guarantee. */
   explain(request: ExplainRequest): Promise<ExplainResult>;
 }

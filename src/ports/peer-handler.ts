@@ -19,43 +19,41 @@ export interface ReplicaWrite {
   readonly key: RecordKey;
   readonly record: KvRecord;
   readonly durability: Durability;
-  /** A repair carries what other replicas already hold, so a replica takes it even while it refuses client writes. */
+  /**
+   * A repair carries data that other replicas already have, so it is accepted even while client writes are rejected.
+   */
   readonly purpose: "client" | "repair";
-  /** A value that is not stamped above this may have been deleted, and the delete forgotten: it is refused. */
+  /** A value at or below this timestamp is rejected, because it may have been deleted and its tombstone collected. */
   readonly above?: HlcTimestamp | undefined;
-  /** It comes with the whole partition, most of which others have told of long ago. */
+  /** Part of the copy of a whole partition, most of which other replicas logged as changes long ago. */
   readonly isCopy?: true;
 }
 
 /**
- * What one replica does for a coordinator. The local replica and every remote one are this same
- * interface. Each call answers exactly once, perhaps before it returns; a request whose deadline
- * has passed is refused, not done late.
+ * The requests that a coordinator can send to a replica, local or remote. Each call responds exactly once, possibly
+ * before it returns. A request whose deadline has passed is rejected, not executed late.
  */
 export interface PeerHandler {
   read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>): void;
-  /** As `read`, but answers only with a digest, which shows whether two records differ. */
+  /** Like `read`, but returns only a digest, which shows whether two records differ. */
   digest(key: RecordKey, deadline: Instant, onResponse: OnResponse<DigestResponse>): void;
-  /** The newest stamp that the replica stores for the key, and what it knows of this write. */
+  /** The timestamp query phase: returns the key's newest timestamp, and whether the replica knows this write id. */
   learn(
     question: { readonly key: RecordKey; readonly idHash: WriteIdHash },
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
   ): void;
   /**
-   * Merges the record into what is stored. `ok` means that the result, this record or one that
-   * supersedes it, has the durability asked for.
+   * Merges the record into the stored one. `ok` means that the result, either this record or one that supersedes it, is
+   * stored with the requested durability.
    */
   write(write: ReplicaWrite, deadline: Instant, onResponse: OnResponse<"applied">): void;
-  /**
-   * First phase of a proposal: the replica promises to accept nothing below this ballot, and tells what it has
-   * accepted.
-   */
+  /** Paxos phase 1: the replica promises to accept nothing below this ballot, and returns what it has accepted. */
   promise(request: PromiseRequest, deadline: Instant, onResponse: OnResponse<Vote>): void;
-  /** Second phase: the replica stores the proposal as it is, unless it has promised a higher ballot. */
+  /** Paxos phase 2: the replica stores the proposal unchanged, unless it has promised a higher ballot. */
   accept(proposal: AcceptRequest, deadline: Instant, onResponse: OnResponse<Vote>): void;
-  /** One page of the keys in some of the replica's partitions; refused if any record in it is in doubt. */
+  /** One page of the keys in some of the replica's partitions. Rejected if any record in it cannot be trusted. */
   list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void;
-  /** What the replica remembers of the changes in a bucket. */
+  /** One page of the replica's change log for a bucket. */
   log(request: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void;
 }

@@ -1,4 +1,4 @@
-/** All randomness of a node. Seeded in simulation, the operating system's in production. */
+/** A node's only source of randomness: seeded in simulations, from the operating system in production. */
 export interface Rng {
   /** `count` random bytes, owned by the caller. */
   bytes(count: number): Uint8Array;

@@ -4,8 +4,8 @@ import type { SequencerResponse, SequencerRequest } from "../core/messages/seque
 import type { Instant } from "./clock.ts";
 
 /**
- * Coordinates a write to a siblings or strong bucket, which only a replica of the key can do. Answers exactly once,
- * perhaps before it returns.
+ * Runs a write to a `siblings` or `strong` bucket, which only a replica of the key can do. Responds exactly once,
+ * possibly before it returns.
  */
 export interface Sequencer {
   mint(
@@ -15,7 +15,7 @@ export interface Sequencer {
   ): void;
 }
 
-/** The minter of each member, this node among them. */
+/** The sequencer of each member, including this node. */
 export interface Sequencers {
   of(node: NodeId): Sequencer;
 }

@@ -2,7 +2,7 @@ export interface StorageWrite {
   readonly key: Uint8Array;
   /** undefined removes the key. */
   readonly value: Uint8Array | undefined;
-  /** Size of the record that was there before, 0 if there was none; undefined: not known, which may cost a little. */
+  /** The size of the record being replaced, or 0 if there is none. If undefined, the write may cost slightly more. */
   readonly replacedBytes?: number | undefined;
 }
 
@@ -12,14 +12,14 @@ export function sizeOfBatch(writes: readonly StorageWrite[]): number {
 }
 
 export interface BatchOptions {
-  /** True: the call resolves only when the batch, and all batches before it in the same log, are on the disk. */
+  /** If true, the call resolves only when this batch, and all earlier ones in the same log file, are on disk. */
   readonly sync: boolean;
 }
 
-/** Space on the disk that holds the storage, whatever else uses that disk. */
+/** The space on the disk that holds the storage, including what other programs use. */
 export interface StorageSpace {
   readonly freeBytes: number;
-  /** How many files and folders (inodes) it can have, and still take; both Infinity where it counts none. */
+  /** The total and free numbers of inodes; both Infinity if the file system does not count them. */
   readonly totalFiles: number;
   readonly freeFiles: number;
   readonly totalBytes: number;
@@ -42,7 +42,7 @@ export class StorageError extends Error {
   }
 }
 
-/** Any error that is not known to be of a milder kind counts as a broken disk. */
+/** An error of unknown kind is treated as a broken disk. */
 export function storageErrorKind(error: unknown): StorageErrorKind {
   return error instanceof StorageError ? error.kind : "io";
 }
@@ -55,7 +55,7 @@ export interface ScanRange {
 
 export interface ScanBounds {
   readonly entriesMax: number;
-  /** Size of keys and values together. The last entry of a page may exceed it, so every page has room for one. */
+  /** The total size of keys and values. The last entry of a page may exceed it, so a page can always hold one entry. */
   readonly bytesMax: number;
 }
 
@@ -64,7 +64,7 @@ export interface StoragePage {
   readonly entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
   /** True: nothing in the range follows the last entry. False: something may. */
   readonly ended: boolean;
-  /** Something within the page could not be read and was skipped: a key that is missing here may exist. */
+  /** Part of the page was unreadable and was skipped, so a key that is missing from it may exist. */
   readonly damaged: boolean;
 }
 
@@ -73,59 +73,58 @@ export interface KeyPage {
   readonly keys: readonly Uint8Array[];
   /** True: nothing in the range follows the last key. False: something may. */
   readonly ended: boolean;
-  /** Something within the page could not be read and was skipped: the page proves nothing. */
+  /** Part of the page was unreadable and was skipped, so the page cannot be trusted. */
   readonly damaged: boolean;
 }
 
 /**
- * One ordered map of bytes to bytes. Keys and values handed in must not change afterwards; what is handed out
- * belongs to the caller. Every rejection is a {@link StorageError}.
+ * An ordered map of bytes to bytes. The caller must not modify keys and values after passing them in, and owns those
+ * that are returned. Every rejection is a {@link StorageError}.
  *
- * A batch whose promise is rejected is in doubt: it may be there after the next opening, so its owner must
- * answer "unknown", never "not applied". **No later write counts** until the map has been reopened: LevelDB
- * goes on writing to a log whose end is torn, acknowledges synced batches there, and does not find them when it
- * reads the log again.
+ * The outcome of a rejected batch is unknown: it may be present after the next open, so the caller must report
+ * "unknown", never "not applied". **No later write is durable** until the storage has been reopened. LevelDB keeps
+ * appending to a log with a torn end and acknowledges synced batches there, but does not find them when it replays the
+ * log.
  */
 export interface Storage {
   /**
-   * One value per key, in the order of `keys`; undefined for a key that is not there. Damage to what is stored
-   * for one key rejects the whole call, and so may damage to its neighbours.
+   * One value per key, in the order of `keys`; undefined for an absent key. Corruption of one key's entry rejects the
+   * whole call, and corruption of its neighbours may too.
    */
   getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]>;
   /** The first entries of a range. Only a page is held in memory, however large the range. */
   scan(range: ScanRange, bounds: ScanBounds): Promise<StoragePage>;
   /**
-   * The first keys of a range, at least one and at most `keysMax` unless it is empty. What they cost does not depend
+   * The first keys of a range: at most `keysMax`, and at least one unless the range is empty. The cost does not depend
    * on the size of their values.
    */
   scanKeys(range: ScanRange, keysMax: number): Promise<KeyPage>;
-  /**
-   * True once a scan had to skip something unreadable. Writing the keys again does not mend that: only a new
-   * map does.
-   */
+  /** True once a scan has skipped unreadable data. Rewriting the keys does not fix that; only a new database does. */
   readonly isDamaged: boolean;
-  /** All or nothing, also across a crash. Of two writes of one key the later wins. */
+  /** Atomic, even across a crash. If a key is written twice, the later write wins. */
   batch(writes: readonly StorageWrite[], options: BatchOptions): Promise<void>;
-  /** Puts everything written before on the disk, including batches that were not synced. */
+  /** Makes all earlier writes durable, including batches without fsync. */
   flush(): Promise<void>;
   space(): Promise<StorageSpace>;
   /**
-   * Closes and reopens the map, which ends the doubt that a failed batch left. Calls made meanwhile wait. If
-   * `reopen` is rejected for lack of space, the map stays open as it was; after any other rejection, every call
-   * is rejected until a later `reopen` succeeds.
+   * Closes and reopens the storage, which settles the outcome of a failed batch. Calls made meanwhile wait. If `reopen`
+   * fails for lack of space, the storage stays open as it was. After any other failure, every call is rejected until a
+   * later `reopen` succeeds.
    */
   reopen(): Promise<void>;
-  /** Waits for calls under way. Every later call is rejected. */
+  /** Waits for calls in progress. Every later call is rejected. */
   close(): Promise<void>;
 }
 
-/** Large records are stored apart from their outlines, which can be read without them: `core/version/metadata-record.ts`. */
+/**
+ * Storage with key-value separation: large records' metadata can be read alone. See `core/version/metadata-record.ts`.
+ */
 export interface MetadataStorage extends Storage {
-  /** As `getMany`, but what is large comes as its outline. Those of `keys` that are in `whole` come whole. */
+  /** Like `getMany`, but large records are returned as metadata only, unless their keys are in `whole`. */
   getMetadata(
     keys: readonly Uint8Array[],
     whole?: ReadonlySet<Uint8Array>,
   ): Promise<readonly (Uint8Array | undefined)[]>;
-  /** As `scan`, but what is large comes as its outline, and counts as large as that is. */
+  /** Like `scan`, but large records are returned as metadata only, and only that counts towards `bytesMax`. */
   scanMetadata(range: ScanRange, bounds: ScanBounds): Promise<StoragePage>;
 }

@@ -1,6 +1,6 @@
 import type { METRICS, MetricName } from "./metrics.ts";
 
-/** Severity: error = someone should look; info = a state change worth a line; debug = the rest. */
+/** Levels: error = needs an operator's attention; info = a notable state change; debug = everything else. */
 export interface Logger {
   error(fields: LogFields, message: string): void;
   warn(fields: LogFields, message: string): void;
@@ -8,7 +8,7 @@ export interface Logger {
   debug(fields: LogFields, message: string): void;
 }
 
-/** Names of fields that are never logged. If one is passed all the same, the sink censors it at any depth. */
+/** Fields that are never logged. If one is passed anyway, the sink redacts it at any depth. */
 export const UNLOGGED = ["key", "value", "body", "secret", "authorization", "proof"] as const;
 
 /** Never keys, values or secrets. `err` is printed with its stack and causes. */
@@ -34,7 +34,7 @@ interface Instruments {
   readonly histogram: Histogram;
 }
 
-/** Instruments by metric; `with` takes the label values in the table's order and may be kept. */
+/** The instruments by metric. `with` takes the label values in the order of `METRICS`, and its result may be cached. */
 export type Metrics = {
   readonly [K in MetricName]: {
     with(

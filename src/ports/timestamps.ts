@@ -2,27 +2,30 @@ import type { HlcTimestamp } from "../core/hlc.ts";
 import type { ActorId } from "../core/ids.ts";
 import type { Dot } from "../core/version/dot.ts";
 
-/** Mints stamps that this node never mints again, not even after a crash. */
+/** Assigns HLC timestamps that this node never assigns again, even after a crash. */
 export interface Timestamps {
   readonly actor: ActorId;
   /**
-   * The present reading of the wall clock; nothing is minted. Expiry is judged by this reading, not by minted
-   * stamps. A single write under a clock that ran ahead leaves minted stamps ahead, and fresh values would then
-   * count as expired until the clock has caught up.
+   * The current wall clock reading; no timestamp is assigned. Expiry uses this reading instead of the HLC. A single
+   * write while the clock was ahead leaves the HLC ahead, and new values would then count as expired until the clock
+   * caught up.
    */
   reading(): HlcTimestamp;
   /**
-   * The later of that and a reading that others have told. A clock that is too far ahead is wrong, and counts only as
-   * far as a right one can be ahead.
+   * The later of `reading()` and a reading reported by another node. The other reading is capped at the maximum allowed
+   * clock skew.
    */
   latest(told: HlcTimestamp): HlcTimestamp;
-  /** Called when a write begins, so that whatever minting may have to wait for is already under way. */
+  /** Called when a write begins, to start early any lease renewal that the assignment might have to wait for. */
   prepare(): void;
-  /** Above everything this node minted before. @throws KvError `clock-unsafe`, and whatever storage throws. */
+  /**
+   * A timestamp above all that this node has assigned.
+   * @throws KvError `clock-unsafe`, and any storage error.
+   */
   mint(): HlcTimestamp | Promise<HlcTimestamp>;
   /**
-   * As `mint`, for a version that need not follow others of its actor. So no disk that is full, slow or hanging keeps it
-   * waiting for long: it then gets an actor that no other run of any node has.
+   * Like `mint`, for a version that need not be ordered after the other versions of its actor. It does not wait long
+   * for a full, slow or hanging disk, but falls back to a temporary actor that is unique to this run.
    *
    * @throws KvError `clock-unsafe`
    */

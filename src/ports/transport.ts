@@ -10,14 +10,14 @@ import type { Instant } from "./clock.ts";
 /** How a request to a peer ended. Only `not-sent` proves that the peer never saw it. */
 export type Reply =
   | { readonly kind: "payload"; readonly payload: Uint8Array }
-  /** `isBusy`: there is a connection, but its queue is full, or the turn of this request did not come in time. */
+  /** `isBusy`: the peer is connected, but the send queue is full, or the request timed out in that queue. */
   | { readonly kind: "not-sent"; readonly isBusy?: true }
   | { readonly kind: "unknown"; readonly reason: Doubt };
 
 export interface OutgoingRequest {
-  /** Nobody waits for the answer after this. */
+  /** The caller does not wait for the response after this time. */
   readonly deadline: Instant;
-  /** For what it may wait at a peer that is well. */
+  /** What the request may have to wait for on a healthy peer. Selects the failure detector's thresholds. */
   readonly waitsFor?: DetectorThresholds | undefined;
   /** Appends the payload to the bytes that are sent next; called within `send`, at most once. */
   readonly encode: (writer: ByteWriter) => void;
@@ -28,39 +28,39 @@ export interface OutgoingRequest {
 export type PeerState =
   | {
       readonly kind: "connected";
-      /** Where the peer was reached, if that is where it says that it is. */
+      /** The address at which the peer was reached, if it matches the address that the peer announces. */
       readonly address?: Address | undefined;
     }
   | {
       readonly kind: "unreachable";
       readonly reason: string;
-      /** Nobody is at the peer's address, so its process has ended. */
+      /** Nothing is listening at the peer's address, so its process has exited. */
       readonly hasEnded?: boolean;
     };
 
 /**
- * Requests to peers and their answers, as opaque payloads. A request arrives at most once: one that was refused
- * is not done later. Small messages that are sent to one peer within one tick leave in one write, and pass large
- * ones. Queues are bounded; if the queue is full, or the peer has no connection, the request fails at once with
- * `not-sent`. A peer that leaves requests unanswered and is silent loses its connection. It is never assumed to have
- * recovered: only a new connection shows that.
+ * Carries requests to peers and their responses, as opaque payloads. A request is delivered at most once, and a
+ * rejected one is never executed later. Small messages sent to one peer in one tick are batched into one write, and
+ * overtake large ones. Queues are limited: if the queue is full or the peer is not connected, the request fails
+ * immediately with `not-sent`. A peer that stays silent with requests outstanding is disconnected, and counts as
+ * recovered only after a new connection succeeds.
  */
 export interface Transport {
-  /** Begins to connect to peers and to listen for them. Until then, nothing can be sent. */
+  /** Starts connecting to peers and listening for them. Nothing can be sent before this. */
   open(events: TransportEvents): Promise<void>;
   send(to: NodeId, request: OutgoingRequest): void;
   peerState(peer: NodeId): PeerState;
-  /** What the peer said of itself when this node connected to it; undefined: no connection, or release 0.1.0. */
+  /** The peer's handshake introduction; undefined if it is not connected or runs release 0.1.0. */
   introductionOf(peer: NodeId): Introduction | undefined;
-  /** Opens connections to new members, and closes those to nodes that are not among the members or refused by now. */
+  /** Connects to new members, and disconnects from nodes that are no longer members or are now rejected. */
   reach(members: readonly Member[]): void;
-  /** Requests without an answer end as unknown. */
+  /** Outstanding requests end with an unknown outcome. */
   close(): Promise<void>;
 }
 
 /**
- * Answers one request of a peer, within the call or later, exactly once. `asker` is what the peer said of itself when
- * it connected, by which the answer has to go; undefined: it runs release 0.1.0.
+ * Responds to one peer request exactly once, during the call or later. `asker` is the peer's handshake introduction,
+ * which determines the formats that the response may use; undefined if the peer runs release 0.1.0.
  */
 export type RequestHandler = (
   payload: Uint8Array,
@@ -68,20 +68,20 @@ export type RequestHandler = (
   asker?: Introduction,
 ) => void;
 
-/** What a transport tells the node that it belongs to. */
+/** The callbacks from a transport to its node. */
 export interface TransportEvents {
   readonly handler: RequestHandler;
   /** The transport first connects to this layout's members, and introduces itself with this layout's epoch. */
   readonly layout: () => Layout;
-  /** What this node says of itself whenever a connection to the peer is opened, by either side. */
+  /** The introduction that this node sends whenever either side opens a connection. */
   readonly introduction?: (to: NodeId) => Introduction;
   /**
-   * Why this node keeps no connection, in either direction, to a peer that says this of itself, as a sentence for both
-   * sides; undefined: it does.
+   * Why this node rejects connections, in both directions, with a peer that has this introduction. The reason is shown
+   * on both sides. undefined accepts the peer.
    */
   readonly refusalOfPeer?: (peer: NodeId, said: Introduction | undefined) => string | undefined;
-  /** A node that knows the secret, but is not a member that this node knows of, has a later epoch and `claimsAsMember`. */
+  /** Called when a node that knows the secret, but is not a known member, has a later epoch and `claimsAsMember`. */
   readonly onLaterEpoch?: () => void;
-  /** This node has a new connection to the peer, and has not sent anything on it yet. */
+  /** Called for each new connection to a peer, before this node has sent anything on it. */
   readonly onConnected?: (peer: NodeId) => void;
 }

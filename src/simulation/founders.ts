@@ -6,7 +6,7 @@ import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { Member } from "../core/layout/layout.ts";
 
-/** The document of a cluster that begins with these machines, with these properties of the bucket `default`. */
+/** The initial configuration of a cluster of these machines, with the given properties for the bucket `default`. */
 export function clusterConfigOf(
   ids: readonly NodeId[],
   properties: Partial<BucketProperties> = {},
@@ -18,7 +18,7 @@ export function clusterConfigOf(
   return { ...document, buckets };
 }
 
-/** The change that makes the machine's node join, or stay if it is leaving. */
+/** The change that adds the machine's node, or keeps it if it is leaving. */
 export function additionOf({ id }: { readonly id: NodeId }): ConfigChange {
   return { kind: "add-member", member: memberOf(id) };
 }

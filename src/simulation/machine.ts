@@ -13,7 +13,7 @@ import { RecordingTelemetry } from "../testing/recording-telemetry.ts";
 import type { SeededRng } from "../testing/seeded-rng.ts";
 import type { VirtualClock, VirtualTime } from "../testing/virtual-clock.ts";
 
-/** How long a process that is asked to stop may go on with its requests, and then with closing its directory. */
+/** The time limits of a graceful stop: for draining requests, and then for closing the data directory. */
 const DRAIN_MS_MAX = 2_000;
 const CLOSE_MS_MAX = 5_000;
 
@@ -21,38 +21,37 @@ const DEFAULTS = Object.fromEntries(
   OPTION_NAMES.map((name) => [name, OPTIONS[name].default]),
 ) as unknown as Config;
 
-/** The program of a node: the present one, or that of a former release. */
+/** A build of the node: the current one, or that of a previous release. */
 export interface Program {
   readonly open: (options: NodeOptions, modules: NodeModules) => Promise<ServedNode>;
 }
 
-/** Every option but the name has its default. */
+/** Every option except `id` has a default. */
 export type MachineOptions = Partial<Config> & Pick<Config, "id">;
 
 export interface MachineModules {
   readonly time: VirtualTime;
   readonly network: InProcessNetwork;
-  /** Each process gets a stream of its own. */
+  /** Each process gets its own random stream. */
   readonly rng: SeededRng;
-  /** How long a process takes before it opens its directory. */
+  /** The delay before a process opens its data directory. */
   readonly bootMs?: number;
 }
 
-/** What a machine has for the node that runs on it. */
+/** The ports that a machine provides to its node. */
 export type Equipment = Pick<NodeModules, "clock" | "rng" | "storage" | "telemetry" | "transport">;
 
 /**
- * One machine of a cluster on virtual time: a disk, a wall clock and, most of the time, a process that runs production
- * code. It is killed between two events, so the process dies between two of its own events, and nothing that it had
- * asked for ever settles.
+ * One simulated machine on virtual time: a disk, a wall clock and, most of the time, a process that runs production
+ * code. The process is always killed between two events, and none of its pending operations settles afterwards.
  */
 export class Machine {
   readonly id: NodeId;
   disk = new MemoryDisk();
-  /** Of the present process, or of the last one, like its telemetry. */
+  /** The clock of the current or last process, as is `telemetry`. */
   clock: VirtualClock;
   telemetry = new RecordingTelemetry();
-  /** How many processes have begun here. */
+  /** The number of processes started on this machine. */
   lives = 0;
   readonly #options: Config;
   readonly #modules: MachineModules;
@@ -69,27 +68,27 @@ export class Machine {
     this.clock = modules.time.clock();
   }
 
-  /** A process runs, or is starting. */
+  /** A process is running or starting. */
   get isUp(): boolean {
     return this.#isUp;
   }
 
-  /** undefined while no process takes requests. */
+  /** undefined while no process accepts requests. */
   get node(): ServedNode | undefined {
     return this.#node;
   }
 
-  /** How the present process, or the last one, speaks to its peers. */
+  /** The transport of the current or last process. */
   get transport(): InProcessTransport | undefined {
     return this.#transport;
   }
 
-  /** The node holds all that it acknowledged; also true while it does not run. */
+  /** The node has every write that it acknowledged. Also true while it is not running. */
   get isInSync(): boolean {
     return this.#node?.memberStatus?.resync === undefined;
   }
 
-  /** How far the wall clock is off. */
+  /** The skew of the wall clock. */
   get wallOffsetMs(): number {
     return this.#wallOffsetMs;
   }
@@ -100,8 +99,8 @@ export class Machine {
   }
 
   /**
-   * Starts a process. It takes requests once `open` has resolved, which opens the node of any release with what the
-   * machine has for it.
+   * Starts a process. It accepts requests once `open` has resolved. `open` creates a node of any release from the
+   * machine's ports.
    */
   async run(open: (options: Config, equipment: Equipment) => Promise<ServedNode>): Promise<void> {
     const { bootMs = 0, network, rng, time } = this.#modules;
@@ -121,8 +120,8 @@ export class Machine {
   }
 
   /**
-   * A database that lost power before its first fsync does not open, and does not say whose it is. An operator replaces
-   * it with a new one.
+   * A database that lost power before its first fsync fails to open, and has no identity. This replaces it with an
+   * empty one, as an operator would.
    */
   async #openDisk(): Promise<MemoryStorage> {
     try {
@@ -134,7 +133,7 @@ export class Machine {
     }
   }
 
-  /** The process ends because it is asked to, and closes its directory if it can. */
+  /** Stops the process gracefully, and closes its data directory if possible. */
   async stop(): Promise<void> {
     const life = this.lives;
     const node = this.#node;
@@ -160,7 +159,7 @@ export class Machine {
     await Promise.race([work, enough]);
   }
 
-  /** The process dies: its connections are reset, what it wrote stays. */
+  /** Kills the process. Its connections are reset, and its writes are kept. */
   kill(): void {
     this.#isUp = false;
     this.#node = undefined;
@@ -169,7 +168,7 @@ export class Machine {
     this.#modules.network.leave(this.id);
   }
 
-  /** The machine loses power: `keep(unsynced)` of the unsynced batches of each log survive, none unless told otherwise. */
+  /** Simulates a power loss. Of each log's unsynced batches, the first `keep(unsynced)` survive; by default none. */
   losePower(keep?: (unsynced: number) => number): void {
     this.kill();
     this.disk.losePower(keep);

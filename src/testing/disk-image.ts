@@ -8,7 +8,7 @@ export interface LogEntry {
 
 interface LogSegment {
   readonly entries: LogEntry[];
-  /** How many of the first entries are on the disk for certain. */
+  /** How many leading entries are known to be on disk. */
   synced: number;
 }
 
@@ -21,15 +21,15 @@ interface LogSegment {
 export class DiskImage {
   /** What readers see. An id has one character for each byte, so that sorted ids are in byte order. */
   #visible = new Map<string, Uint8Array>();
-  /** Those ids, sorted; undefined: not since a restart. */
+  /** The sorted ids; undefined if they have not been sorted since a restart. */
   #sorted: string[] | undefined;
-  /** What no loss of power can take away any more; the segments hold what is newer. */
+  /** The data that survives any power loss. The segments hold newer writes. */
   readonly #durable = new Map<string, Uint8Array>();
   #durableBytes = 0;
   #segments: LogSegment[] = [{ entries: [], synced: 0 }];
-  /** A batch was cut off in the middle of the log: what is written behind it is never found again. */
+  /** A partial batch is in the middle of the log, so later writes are lost on recovery. */
   #torn = false;
-  /** Keys whose block cannot be read until they are written anew. */
+  /** Keys whose block is unreadable until they are rewritten. */
   readonly #unreadable = new Set<string>();
   #everSynced = false;
 
@@ -85,7 +85,7 @@ export class DiskImage {
     return entry;
   }
 
-  /** Shows the entry to readers. */
+  /** Makes the entry visible to readers. */
   reveal({ writes }: LogEntry): void {
     for (const { id, value } of writes) {
       const wasThere = this.#visible.has(id);
@@ -101,8 +101,8 @@ export class DiskImage {
   }
 
   /**
-   * Does what a full disk does: the log ends in half a batch, and LevelDB goes on behind it. Readers
-   * see what is written from now on, fsyncs succeed, and the next opening finds none of it.
+   * Simulates a full disk: the log ends in a partial batch, and LevelDB keeps appending after it. Later writes are
+   * visible to readers and their fsyncs succeed, but the next open finds none of them.
    */
   tear(): void {
     this.#torn = true;
@@ -114,8 +114,8 @@ export class DiskImage {
   }
 
   /**
-   * Puts the log file that holds the entry on the disk: the one that was current when the entry was
-   * appended, because LevelDB goes on in a new file only between two writes.
+   * Syncs the log file that holds the entry. That is the file that was current when the entry was appended, because
+   * LevelDB switches files only between writes.
    */
   sync(entry: LogEntry): void {
     this.#everSynced = true;
@@ -124,7 +124,7 @@ export class DiskImage {
     this.#fold();
   }
 
-  /** Changes the key's current value in place, wherever logs and tables hold it. Nothing is written anew. */
+  /** Corrupts the key's current value in place, in all logs and tables, without a new write. */
   rot(key: Uint8Array, rotten: Uint8Array): void {
     const id = latin1Text(key);
     const sound = this.#visible.get(id);
@@ -154,7 +154,7 @@ export class DiskImage {
     this.#fold();
   }
 
-  /** Of the entries behind the last fsync of each log file, only the first `keep(unsynced)` remain. */
+  /** Of the entries after the last fsync of each log file, keeps only the first `keep(unsynced)`. */
   losePower(keep: (unsynced: number) => number): void {
     for (const { entries, synced } of this.#segments) {
       entries.length = synced + keep(entries.length - synced);
@@ -162,7 +162,7 @@ export class DiskImage {
     this.recover();
   }
 
-  /** Does what LevelDB does when it opens: what the logs hold goes into tables, synced. */
+  /** Simulates LevelDB's recovery on open: the content of the logs is written to tables and synced. */
   recover(): void {
     this.#torn = false;
     for (const segment of this.#segments) segment.synced = segment.entries.length;
@@ -173,7 +173,7 @@ export class DiskImage {
     this.#sorted = undefined;
   }
 
-  /** Moves entries out of the logs that are on the disk for certain and have no uncertain entry before them. */
+  /** Moves the synced entries out of the logs, up to the first entry that is not synced. */
   #fold(): void {
     for (;;) {
       const oldest = this.#segments[0];
@@ -198,7 +198,7 @@ export class DiskImage {
   }
 }
 
-/** How many of the sorted ids lie before this one. */
+/** How many of the sorted ids are less than this one. */
 function countBelow(ids: readonly string[], id: string): number {
   let [below, beyond] = [0, ids.length];
   while (below < beyond) {

@@ -1,9 +1,9 @@
 import type { Instant, Timer } from "../ports/clock.ts";
 
 class Event implements Timer {
-  /** Events of one instant run in the order in which they were asked for. */
+  /** Events at the same instant run in the order in which they were scheduled. */
   readonly sequence: number;
-  /** Undefined: it was cancelled. */
+  /** undefined once cancelled. */
   action: (() => void) | undefined;
 
   constructor(sequence: number, action: () => void) {
@@ -17,8 +17,8 @@ class Event implements Timer {
 }
 
 /**
- * What is yet to happen, the earliest first, in the binary heap of Williams (CACM 1964): the children of `i` are `2i + 1`
- * and `2i + 2`. The instants stand in an array of their own, where they are compared without following a pointer.
+ * The pending events, earliest first, in a binary heap (Williams, CACM 1964): the children of `i` are `2i + 1` and `2i
+ * + 2`. The instants are kept in a separate array, so that comparing them follows no pointer.
  */
 export class EventHeap {
   readonly #instants: Instant[] = [];
@@ -28,7 +28,7 @@ export class EventHeap {
   add(at: Instant, action: () => void): Timer {
     const event = new Event(this.#sequence++, action);
     let place = this.#events.length;
-    // It is the newest, and so goes behind all others of its instant.
+    // The new event goes after all others at the same instant.
     while (place > 0 && at < this.#at((place - 1) >> 1)) {
       this.#move((place - 1) >> 1, place);
       place = (place - 1) >> 1;
@@ -38,13 +38,16 @@ export class EventHeap {
     return event;
   }
 
-  /** Undefined: nothing is left. */
+  /** undefined if no event is pending. */
   get nextAt(): Instant | undefined {
     while (this.#events.length > 0 && this.#events[0]?.action === undefined) this.take();
     return this.#instants[0];
   }
 
-  /** Removes the first event. @returns what it does */
+  /**
+   * Removes the first event.
+   * @returns its action
+   */
   take(): (() => void) | undefined {
     const action = this.#events[0]?.action;
     const last = this.#events.length - 1;

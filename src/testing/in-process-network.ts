@@ -4,23 +4,23 @@ import type { NodeId } from "../core/ids.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { RequestHandler } from "../ports/transport.ts";
 
-/** `connect` is what a node says to open a connection, `accept` what it hears back. */
+/** `connect` opens a connection, and `accept` is the reply to it. */
 export type Leg = "connect" | "accept" | "request" | "answer";
 
 export interface Message {
-  /** The sender; of an answer, the node that was asked. */
+  /** The sender. For a response, this is the node that received the request. */
   readonly from: NodeId;
   readonly to: NodeId;
   readonly leg: Leg;
   readonly payload: Uint8Array;
-  /** The request that this is or answers; empty while a connection is opened. */
+  /** The request that this message is or responds to; empty during the handshake. */
   readonly request: Uint8Array;
 }
 
 /** When a copy of a message arrives: after so many milliseconds, or when the promise resolves. */
 export type Arrival = number | Promise<void>;
 
-/** The arrivals of the copies of a message; none: it is lost. */
+/** Returns when each copy of a message arrives. An empty list means that it is lost. */
 export type Fate = (message: Message) => readonly Arrival[];
 
 export const ARRIVES: Fate = () => [0];
@@ -31,14 +31,16 @@ export interface Host {
   /** Messages arrive as events of this clock, so they stop and pause with the node. */
   readonly clock: Clock;
   readonly handler: RequestHandler;
-  /** What the node says of itself to a peer that connects to it. */
+  /** The node's handshake introduction for a peer that connects to it. */
   introduce(to: NodeId): Introduction | undefined;
   /**
-   * Whether the peer, which names the epoch of this number, is a member, or says that it coordinates only. Nobody else
-   * can open a connection.
+   * Whether the peer, which announces this epoch, is a member or a coordinator-only node. No other node can connect.
    */
   accepts(peer: NodeId, epoch: number, said: Introduction | undefined): boolean;
-  /** A member says this of itself. @returns why it cannot open a connection all the same */
+  /**
+   * Receives a member's introduction.
+   * @returns the reason if the member is rejected anyway
+   */
   hear(peer: NodeId, said: Introduction | undefined): string | undefined;
   /** The peer may be reachable now. */
   dial(peer: NodeId): void;
@@ -55,7 +57,7 @@ export interface Host {
  * power, only its clock stops, so its peers hear nothing; it leaves the network before it joins again.
  */
 export class InProcessNetwork {
-  /** What becomes of messages between nodes for which no other fate is set. */
+  /** The default fate, for pairs of nodes that have none of their own. */
   fate: Fate;
   readonly #hosts = new Map<NodeId, Host>();
   readonly #fates = new Map<string, Fate>();
@@ -76,9 +78,9 @@ export class InProcessNetwork {
   }
 
   /**
-   * Does nothing if the node is not there.
+   * Does nothing if the node is not on the network.
    *
-   * @param run the one that leaves; another one may be there by now. undefined: whichever is there
+   * @param run the run that leaves, because another may have replaced it by now; defaults to the current one
    */
   leave(node: NodeId, run = this.#hosts.get(node)): void {
     if (run === undefined || this.#hosts.get(node) !== run) return;
@@ -86,7 +88,7 @@ export class InProcessNetwork {
     for (const host of this.#hosts.values()) host.lose(node, "the connection was reset");
   }
 
-  /** Resets the connection that `from` dialled; it does not come back before it heals. */
+  /** Resets the connection that `from` dialled, and blocks it until `heal`. */
   cut(from: NodeId, to: NodeId): void {
     this.#cuts.add(pairOf(from, to));
     this.reset(from, to);
@@ -102,18 +104,18 @@ export class InProcessNetwork {
     this.#hosts.get(from)?.dial(to);
   }
 
-  /** Sets the fate of all messages that `from` sends to `to`; undefined: the same as for everybody. */
+  /** Sets the fate of all messages from `from` to `to`; undefined restores the default. */
   setFate(from: NodeId, to: NodeId, fate: Fate | undefined): void {
     if (fate === undefined) this.#fates.delete(pairOf(from, to));
     else this.#fates.set(pairOf(from, to), fate);
   }
 
-  /** Whether the node's process runs, or ended without anybody noticing. */
+  /** Whether the node's process is running, or has died unnoticed. */
   isThere(node: NodeId): boolean {
     return this.#hosts.has(node);
   }
 
-  /** Whether a connection that `from` dials can come about: `to` is there, and the connection is not cut. */
+  /** Whether `from` can connect: `to` is on the network, and the connection is not cut. */
   isOpen(from: NodeId, to: NodeId): boolean {
     if (!this.#hosts.has(to)) return false;
     return this.#cuts.size === 0 || !this.#cuts.has(pairOf(from, to));

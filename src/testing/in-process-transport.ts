@@ -17,7 +17,7 @@ import type { Host, InProcessNetwork, Message } from "./in-process-network.ts";
 
 const WRITER_BYTES = 256;
 const EMPTY = { payload: new Uint8Array(0), request: new Uint8Array(0) } as const;
-/** Silence and deadlines are looked for this often within `peerSilenceMs`. */
+/** The number of checks for silence and expired deadlines per `peerSilenceMs`. */
 const SWEEPS_PER_SILENCE = 4;
 
 export interface InProcessOptions {
@@ -35,11 +35,11 @@ interface InProcessModules {
 /** This node's connection to one peer. */
 interface Link {
   state: PeerState;
-  /** What the peer said of itself, and what this node said. */
+  /** The peer's introduction, and this node's. */
   introduction: Introduction | undefined;
   own: Introduction | undefined;
   readonly pending: Map<number, OutgoingRequest>;
-  /** Since when the peer has owed an answer and said nothing. */
+  /** Since when the peer has been silent with a request outstanding. */
   silentSince: Instant | undefined;
   sweptAt: Instant;
   sweepTimer: Timer | undefined;
@@ -53,7 +53,7 @@ export class InProcessTransport implements Transport, Host {
   readonly #options: InProcessOptions;
   readonly #modules: InProcessModules;
   readonly #links = new Map<NodeId, Link>();
-  /** What each peer said of itself when it connected to this node. */
+  /** The introduction that each peer sent when it connected to this node. */
   readonly #callers = new Map<NodeId, Introduction | undefined>();
   #events: TransportEvents | undefined;
   #members: ReadonlySet<NodeId> = new Set();
@@ -101,8 +101,8 @@ export class InProcessTransport implements Transport, Host {
     let arrivals = 0;
     network.carry(asked, this.#self, ({ handler }) => {
       arrivals += 1;
-      // A second copy of a request is carried out like the first. But its answer is dropped: on a real
-      // connection nobody hears a second answer, and none overtakes the first.
+      // A duplicate request is executed like the first, but its response is dropped. On a real connection, a second
+      // response is never received and never overtakes the first.
       const isFirst = arrivals === 1;
       const answer = { from: to, to: this.#self, leg: "answer", request: payload } as const;
       const reply: Parameters<RequestHandler>[1] = (encode) => {
@@ -112,12 +112,12 @@ export class InProcessTransport implements Transport, Host {
     });
   }
 
-  /** How many requests it has taken so far. */
+  /** The number of requests accepted for sending so far. */
   get taken(): number {
     return this.#nextCorrelation;
   }
 
-  /** Whether the first so many requests have ended, with an answer or without one. */
+  /** Whether the first `taken` requests have ended, with or without a response. */
   haveEnded(taken: number): boolean {
     return [...this.#links.values()].every(({ pending }) => {
       const [eldest = taken] = pending.keys();
@@ -136,7 +136,7 @@ export class InProcessTransport implements Transport, Host {
     for (const peer of this.#members) if (peer !== this.#self) this.dial(peer);
   }
 
-  /** Ends the connections to peers that this node refuses by now, and theirs to this node. */
+  /** Closes the connections, in both directions, with peers that this node now rejects. */
   #review(): void {
     for (const [peer, { introduction, state }] of this.#links) {
       const refusal = this.#refusalOf(peer, introduction);
@@ -187,7 +187,7 @@ export class InProcessTransport implements Transport, Host {
     this.#modules.network.leave(this.#self, this);
   }
 
-  /** Says hello to a peer, and repeats it until the peer answers. */
+  /** Starts the handshake with a peer, and retries until the peer responds. */
   dial(peer: NodeId): void {
     const { network } = this.#modules;
     const link = this.#linkTo(peer);
@@ -202,7 +202,7 @@ export class InProcessTransport implements Transport, Host {
     network.carry(hello, this.#self, (listener) => {
       const isMember = listener.accepts(this.#self, this.#heard.layout().epoch.number, own);
       const refusal = listener.hear(this.#self, own);
-      // Only a removed member, or a node of another cluster, is told why it is refused.
+      // Only a removed member, or a node of another cluster, is given the reason for its rejection.
       if (!isMember && (refusal === undefined || !isToldToStranger(this.#self, refusal))) return;
       const introduction = listener.introduce(this.#self);
       network.carry(welcome, this.#self, (host) => {
@@ -250,7 +250,7 @@ export class InProcessTransport implements Transport, Host {
     link.redialTimer = this.clock.after(this.#options.peerReconnectDelayMs, () => this.dial(peer));
   }
 
-  /** Runs at the peer; the node that asked may be gone by now. */
+  /** Runs on the peer. The requesting node may have died by now. */
   #carryResponse(answer: Message, correlation: number): void {
     this.#modules.network.carry(answer, this.#self, (host) => {
       if (host === this) this.#receive(answer.from, correlation, answer.payload);
@@ -262,7 +262,7 @@ export class InProcessTransport implements Transport, Host {
     const request = link.pending.get(correlation);
     link.pending.delete(correlation);
     link.silentSince = link.pending.size > 0 ? this.clock.now() : undefined;
-    // Undefined: a second copy, or an answer that nobody waits for any more.
+    // undefined for a duplicate, or for a response whose request has already ended.
     request?.onReply({ kind: "payload", payload });
   }
 
@@ -271,7 +271,7 @@ export class InProcessTransport implements Transport, Host {
     link.sweptAt = this.clock.now();
     link.sweepTimer = this.clock.after(everyMs, () => {
       link.sweepTimer = undefined;
-      // After a pause of this node, answers may be about to arrive, so no peer is judged now.
+      // After a pause of this node, responses may be about to arrive, so skip this check.
       const onTime = this.clock.now() - link.sweptAt <= 2 * everyMs;
       if (onTime) this.#sweep(peer, link);
       if (link.silentSince !== undefined) this.#armSweep(peer, link);

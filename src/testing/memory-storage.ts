@@ -15,14 +15,14 @@ import type {
 import { DiskImage } from "./disk-image.ts";
 
 /**
- * The moments at which a call can be held up: before a `getMany` looks and before what it found is
- * handed over, before a batch is written and before it is synced, between closing and opening anew.
+ * The points at which a call can be delayed: before a `getMany` reads and before it returns, before a batch is written
+ * and before it is synced, and between closing and reopening.
  */
 export type DiskWork = "getMany" | "handOver" | "batch" | "sync" | "reopen";
 
 interface Fault {
   readonly kind: StorageErrorKind;
-  /** Whether the failed batch is there after a restart all the same. */
+  /** Whether the failed batch is nevertheless present after a restart. */
   readonly applied: boolean;
   /** If given, only calls with this key among their keys fail. */
   readonly key: Uint8Array | undefined;
@@ -42,17 +42,17 @@ const CAPACITY_BYTES = 2 ** 50;
 export class MemoryDisk {
   /** Calls so far, by all processes. `sync` counts the batches that asked for it. */
   readonly calls = { getMany: 0, batch: 0, sync: 0 };
-  /** Values handed out so far, and the most bytes of them in one call. */
+  /** The number of values returned so far, and the most bytes returned by one call. */
   readonly read = { values: 0, mostBytes: 0 };
-  /** Awaited before the work takes effect: how a test or simulator makes a disk slow. */
+  /** Awaited before the work takes effect. Tests and the simulator use it to make a disk slow. */
   pause: (work: DiskWork) => Promise<void> = () => Promise.resolve();
-  /** May be set at any time. A batch that does not fit, and an opening without any room, fail for lack of space. */
+  /** May be set at any time. A batch that does not fit, or an open with no free space, fails for lack of space. */
   capacityBytes = CAPACITY_BYTES;
-  /** How many files it can still make; only what it tells of its space depends on it. */
+  /** The number of free inodes. It affects only what `space` reports. */
   freeFiles = Infinity;
   /** Called with each entry that is removed. */
   onRemoved: (key: Uint8Array, value: Uint8Array) => void = () => {};
-  /** If true, the question how much room there is fails. */
+  /** If true, `space` fails. */
   failSpace = false;
   readonly #image = new DiskImage();
   readonly #faults = new Map<"getMany" | "batch", Fault>();
@@ -121,7 +121,7 @@ export class MemoryDisk {
     this.#image.reveal(entry);
   }
 
-  /** The bytes of a stored value change where they lie. */
+  /** Corrupts a stored value in place. */
   rot(key: Uint8Array, rotten: Uint8Array): void {
     this.#image.rot(key, rotten);
   }
@@ -147,20 +147,19 @@ export class MemoryDisk {
     this.#faults.set(call, { applied, times, kind, key });
   }
 
-  /** The log file is full: an fsync from now on does not cover what was written before. */
+  /** Starts a new log file, so that later fsyncs do not cover earlier writes. */
   rotateLog(): void {
     this.#image.rotate();
   }
 
-  /** The process dies, the machine does not: nothing is lost, and its calls never settle. */
+  /** Kills the process but not the machine. No data is lost, and pending calls never settle. */
   kill(): void {
     this.#open?.abandon();
     this.#open = undefined;
   }
 
   /**
-   * Machine and process die. Of each log file the first `keep(unsynced)` unsynced batches survive,
-   * none unless told otherwise.
+   * Simulates a power loss. Of each log file's unsynced batches, the first `keep(unsynced)` survive; by default none.
    */
   losePower(keep: (unsynced: number) => number = () => 0): void {
     this.kill();
@@ -190,7 +189,7 @@ interface MemoryStorageModules {
   readonly onClose: () => void;
 }
 
-/** Storage in memory, as one process has it open. Made by {@link MemoryDisk.open}. */
+/** An in-memory storage as opened by one process. Created by {@link MemoryDisk.open}. */
 export class MemoryStorage implements Storage {
   readonly #image: DiskImage;
   readonly #modules: MemoryStorageModules;
@@ -328,7 +327,7 @@ export class MemoryStorage implements Storage {
     throw new StorageError("no-space", "the disk has no room to open");
   }
 
-  /** The process is dead: whatever it waits for does not come, whatever it still calls does nothing. */
+  /** Marks the process as dead. Pending calls never settle, and later calls do nothing. */
   abandon(): void {
     this.#state = "abandoned";
   }

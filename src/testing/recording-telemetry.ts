@@ -14,7 +14,7 @@ type NameOf<Kind> = {
 
 const METRIC_NAMES = Object.keys(METRICS) as readonly MetricName[];
 
-/** Keeps what a node counts and logs, for tests to read. */
+/** Records a node's metrics and log lines for tests. */
 export class RecordingTelemetry implements Telemetry {
   readonly lines: LogLine[] = [];
   readonly log: Logger = {
@@ -36,7 +36,7 @@ export class RecordingTelemetry implements Telemetry {
     this.metrics = Object.fromEntries(families) as Metrics & Record<MetricName, unknown>;
   }
 
-  /** What a counter has come to, 0 when nobody touched it. */
+  /** The value of a counter; 0 if it was never incremented. */
   count(metric: NameOf<"counter">, ...labels: readonly string[]): number {
     return this.#find(metric, labels)?.number ?? 0;
   }
@@ -60,7 +60,7 @@ export class RecordingTelemetry implements Telemetry {
 
 /** The values of one metric, for one set of labels. */
 class Series {
-  /** Undefined: nobody touched it. */
+  /** undefined if it was never set. */
   number: number | undefined;
   readonly observations: number[] = [];
 

@@ -2,7 +2,7 @@ import { utf8 } from "../core/encoding/bytes.ts";
 import { assert } from "../core/assert.ts";
 import type { Rng } from "../ports/rng.ts";
 
-/** Rounds after the last byte of a path was taken in, so that similar paths give unlike streams. */
+/** The mixing rounds after the last byte of a path, so that similar paths give unrelated streams. */
 const MIXING_ROUNDS = 15;
 
 /**
@@ -42,14 +42,14 @@ export class SeededRng implements Rng {
     return bytes;
   }
 
-  /** With all 53 bits that a fraction has. */
+  /** Uses all 53 bits of a double. */
   fraction(): number {
     const high = this.uint32() >>> 5;
     const low = this.uint32() >>> 6;
     return (high * 2 ** 26 + low) / 2 ** 53;
   }
 
-  /** A whole number from 0 to `count` − 1. */
+  /** An integer from 0 to `count` − 1. */
   below(count: number): number {
     assert(Number.isSafeInteger(count) && count >= 1, "there is something to choose from");
     return Math.floor(this.fraction() * count);

@@ -2,9 +2,9 @@ import { assert } from "../core/assert.ts";
 import type { Clock, Instant, Timer } from "../ports/clock.ts";
 import { EventHeap } from "./event-heap.ts";
 
-/** What the wall clock shows at instant 0, unless a test says otherwise. Any moment will do, as long as it is fixed. */
+/** The default wall clock time at instant 0. Any fixed value will do. */
 const WALL_MS = 1_700_000_000_000;
-/** A run that takes longer than this in virtual time is not going to end. */
+/** A run that exceeds this much virtual time is assumed to hang. */
 const RUN_MS_MAX = 3_600_000;
 
 export interface VirtualTimeOptions {
@@ -13,7 +13,7 @@ export interface VirtualTimeOptions {
    * does that (`setImmediate`), a number of awaits does not.
    */
   readonly drain: () => Promise<void>;
-  /** Called whenever an event and all that it set in motion have ended. */
+  /** Called after each event, once all its effects have settled. */
   readonly onQuiescent?: (() => void) | undefined;
   readonly wallMs?: number;
 }
@@ -52,7 +52,7 @@ export class VirtualTime {
     return new VirtualClock(this, opts);
   }
 
-  /** Schedules an event of the world itself, such as a fault. Those of a process go through its clock. */
+  /** Schedules an event outside any process, such as a fault. A process schedules its events through its clock. */
   after(delayMs: number, action: () => void): Timer {
     assert(!Number.isNaN(delayMs), "a delay is a number");
     return this.#events.add(this.#now + Math.max(0, delayMs), action);
@@ -66,7 +66,7 @@ export class VirtualTime {
     return true;
   }
 
-  /** Runs all events of the next `ms` milliseconds, those that they cause included. */
+  /** Runs all events of the next `ms` milliseconds, including those that they schedule. */
   async advance(ms: number): Promise<void> {
     const until = this.#now + ms;
     await this.#drain();
@@ -75,7 +75,10 @@ export class VirtualTime {
     this.#now = until;
   }
 
-  /** Runs events until `condition` holds. @throws when it cannot come true any more, or not in time. */
+  /**
+   * Runs events until `condition` holds.
+   * @throws if no events are left, or on timeout.
+   */
   async runUntil(condition: () => boolean, { withinMs = RUN_MS_MAX } = {}): Promise<void> {
     const until = this.#now + withinMs;
     await this.#drain();
@@ -90,7 +93,7 @@ export class VirtualTime {
     });
   }
 
-  /** Runs events until the promise settles, and hands on its value or error. */
+  /** Runs events until the promise settles, and returns its value or throws its error. */
   async settled<T>(promise: Promise<T>, opts: { withinMs?: number } = {}): Promise<T> {
     let settled = false;
     const note = (): void => {
@@ -119,15 +122,15 @@ export class VirtualTime {
 }
 
 /**
- * The clocks of one process on a shared time line. Its wall clock is off by `wallOffsetMs`, which a
- * test sets at will. Stopping it is how a process dies: nothing that it waits for happens any more.
+ * The clocks of one process on a shared timeline. Tests can skew its wall clock with `wallOffsetMs`. Stopping the clock
+ * simulates the death of the process: none of its timers fires afterwards.
  */
 export class VirtualClock implements Clock {
   /** Set it to make the wall clock jump. */
   wallOffsetMs: number;
   readonly #time: VirtualTime;
   #state: "running" | "paused" | "stopped" = "running";
-  /** What came due during a pause, in order. */
+  /** The actions that became due during a pause, in order. */
   #held: (() => void)[] = [];
 
   constructor(time: VirtualTime, { wallOffsetMs = 0 }: { wallOffsetMs?: number } = {}) {
@@ -158,17 +161,17 @@ export class VirtualClock implements Clock {
     };
   }
 
-  /** Runs the action after all events of this instant that are known already. */
+  /** Runs the action after all events that are already scheduled for this instant. */
   soon(action: () => void): void {
     this.#time.after(0, () => this.#run(action));
   }
 
-  /** Like SIGSTOP: time goes on, the process does not. */
+  /** Like SIGSTOP: time passes, but the process does not run. */
   pause(): void {
     if (this.#state === "running") this.#state = "paused";
   }
 
-  /** What came due meanwhile happens now, each as an event of its own, in its order. */
+  /** Runs the actions that became due during the pause, in order, each as its own event. */
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";

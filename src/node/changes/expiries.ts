@@ -15,9 +15,9 @@ import type { CommitQueue } from "../store/commit-queue.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
 
-/** What the clock said when values were last found to have expired, in milliseconds since 1970. */
+/** The wall clock time at which expired values were last logged, in milliseconds since 1970. */
 const EXPIRED_KEY = metaKey("expired");
-/** Handled at a time: a node does nothing else meanwhile. */
+/** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
 export interface ExpiriesModules {
@@ -30,7 +30,7 @@ export interface ExpiriesModules {
   readonly stored: Pick<StoredRecords, "getMetadata">;
 }
 
-/** Sees to it that values which expire in buckets that can be followed are in the log of changes. */
+/** Adds a change log entry when a value expires in a bucket that has a change feed. */
 export class Expiries {
   readonly #modules: ExpiriesModules;
   #toldMs: number | undefined;
@@ -39,20 +39,23 @@ export class Expiries {
     this.#modules = modules;
   }
 
-  /** Tells of values that have expired since the last look. @throws StorageError */
+  /**
+   * Logs the values that have expired since the last call.
+   * @throws StorageError
+   */
   async look(): Promise<void> {
     const { changeLog, commits } = this.#modules;
     if (changeLog.buckets.size === 0) return;
     await this.#checkClock();
     await this.#tell();
     const due = [...changeLog.buckets].find(([, { knowsExpiries }]) => !knowsExpiries);
-    // It had values before it could be followed.
+    // The bucket had values before its change feed was enabled, so their expiry times must be indexed.
     if (due === undefined || !(await this.#index(due[0], 0))) return;
     const write = changeLog.learn(due[0], { knowsExpiries: true });
     if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
   }
 
-  /** What has expired by a clock that was set back since is there again, and will expire once more. */
+  /** If the clock was set back, expired values become visible again and will expire a second time, so reindex them. */
   async #checkClock(): Promise<void> {
     const { changeLog, clock, commits } = this.#modules;
     this.#toldMs ??= await this.#storedMs();
@@ -102,10 +105,10 @@ export class Expiries {
   }
 
   /**
-   * Notes when the values of the bucket expire. Followers hear again of those that may have been told as expired up to
-   * `toldMs`.
+   * Indexes the expiry times of the bucket's values. Keys that may already have been reported as expired, up to
+   * `toldMs`, are logged again.
    *
-   * @returns whether it came to the end
+   * @returns false if the node began to stop before the index was complete
    */
   async #index(bucket: BucketName, toldMs: number): Promise<boolean> {
     const { commits, isEnding, storage } = this.#modules;

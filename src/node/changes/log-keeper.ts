@@ -17,15 +17,15 @@ import type { ExpiriesModules } from "./expiries.ts";
 import { holdsOnly } from "../store/change-log.ts";
 import type { Logged } from "../store/change-log.ts";
 
-/** How often values are looked for that have expired. */
+/** The interval between checks for expired values. */
 const LOOK_MS = 1_000;
-/** Handled at a time: a node does nothing else meanwhile. */
+/** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
-/** Whoever is further behind begins anew, which is no more work than to read so long a log. */
+/** A subscriber that is further behind restarts from a snapshot, which costs no more than reading this many entries. */
 const ENTRIES_MAX = 5_000_000;
-/** So many new entries are a reason to look whether there are too many. */
+/** The log is checked for trimming after this many new entries. */
 const TRIM_EVERY = 100_000;
-/** Names that are read to find out whether a bucket was empty. More than that are written only to one that is in use. */
+/** How many log entries are read to check whether a bucket was empty. A bucket with more is assumed to be in use. */
 const NAMES_MAX = 1_000;
 
 interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
@@ -33,14 +33,14 @@ interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
   readonly telemetry: Telemetry;
 }
 
-/** Keeps this node's log of changes: which buckets are in it, that values which expire are, and that it stays bounded. */
+/** Maintains this node's change log: tracks which buckets are logged, logs expired values and trims old entries. */
 export class LogKeeper {
   readonly #modules: LogKeeperModules;
   readonly #pauses: Pauses;
   readonly #expiries: Expiries;
   #running: Promise<void> | undefined;
   #judging: Promise<void> = Promise.resolve();
-  /** At this entry the log is looked through for what is too old. */
+  /** The entry number at which the log is next trimmed. */
   #trimAt = 0;
 
   constructor(modules: LogKeeperModules) {
@@ -54,7 +54,7 @@ export class LogKeeper {
     this.#running = this.#run();
   }
 
-  /** From now on changes are logged in the buckets that the document says can be followed. */
+  /** Starts logging the buckets that have a change feed in the current cluster configuration. */
   onConfig(): void {
     const { changeLog, commits, document } = this.#modules;
     const before = new Set(changeLog.buckets.values());
@@ -69,7 +69,10 @@ export class LogKeeper {
       .catch((error: unknown) => this.#failed(error));
   }
 
-  /** Resolves when the copy of the partition may count. @throws StorageError */
+  /**
+   * Records that a partition was copied. The copy must not be used before this resolves.
+   * @throws StorageError
+   */
   async onCopied(partition: number): Promise<void> {
     const { changeLog, commits } = this.#modules;
     const write = changeLog.onCopied(partition);
@@ -96,7 +99,7 @@ export class LogKeeper {
     }
   }
 
-  /** Buckets that could not be noted when they began to be followed, perhaps because the disk was full. */
+  /** Retries storing the state of buckets for which that failed when their feed was enabled, such as on a full disk. */
   async #makeReady(): Promise<void> {
     const { changeLog, commits } = this.#modules;
     for (const name of changeLog.buckets.keys()) {
@@ -111,7 +114,9 @@ export class LogKeeper {
     this.#modules.telemetry.log.warn({ err: error }, "change log maintenance failed");
   }
 
-  /** A log that began with an empty bucket tells all that this directory ever held. */
+  /**
+   * Detects buckets that were empty when logging began. Their log covers everything this data directory ever stored.
+   */
   async #judge(begun: readonly (readonly [BucketName, Logged])[]): Promise<void> {
     const { changeLog, commits, storage } = this.#modules;
     for (const [bucket, { from }] of begun) {
@@ -129,7 +134,7 @@ export class LogKeeper {
     }
   }
 
-  /** Removes what is too long ago, and what buckets left behind that cannot be followed any more. */
+  /** Deletes old entries, and all entries of buckets that no longer have a change feed. */
   async #trim(): Promise<void> {
     const { changeLog, commits, storage } = this.#modules;
     if (changeLog.end < this.#trimAt) return;
@@ -140,7 +145,7 @@ export class LogKeeper {
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
     let range: ScanRange = CHANGES_RANGE;
-    // Each bucket's entries are in order, so only the first of each are looked at.
+    // Each bucket's entries are sorted by number, so the scan skips to the next bucket once it finds no old ones.
     for (;;) {
       const { entries } = await storage.scan(range, PAGE);
       const [first] = entries;

@@ -21,7 +21,7 @@ import type { ConfigManager } from "./config-manager.ts";
 
 const BALLOT_KEY = metaKey("ballot");
 
-/** What this member has promised and accepted of the document that is to be decided next. */
+/** What this member has promised and accepted for the next version of the cluster configuration. */
 interface Entry {
   readonly version: number;
   readonly promised: ConfigBallot;
@@ -40,9 +40,9 @@ interface BallotsModules {
 }
 
 /**
- * This member's vote on the next cluster document. Documents are decided one after the other, each by single-decree
- * Paxos (Lamport, "Paxos Made Simple", 2001) among the voters of the one before. Whatever a member promises or accepts
- * is on its disk before it says so, because a majority may rely on it.
+ * The Paxos acceptor for cluster configurations. Each version is decided by single-decree Paxos (Lamport, "Paxos Made
+ * Simple", 2001) among the voters of the previous version. A member writes every promise and accepted proposal to disk
+ * before it responds, because a majority may depend on it.
  */
 export class Ballots {
   readonly #modules: BallotsModules;
@@ -54,7 +54,7 @@ export class Ballots {
     this.#entry = entry;
   }
 
-  /** @throws KvError `directory-damaged`: a forgotten promise could help to decide what it had ruled out. */
+  /** @throws KvError `directory-damaged`, because a member that lost a promise could vote against that promise. */
   static async open(storage: Storage, modules: BallotsModules): Promise<Ballots> {
     const [bytes] = await storage.getMany([BALLOT_KEY]);
     if (bytes === undefined) return new Ballots(modules, undefined);
@@ -69,7 +69,7 @@ export class Ballots {
     );
   }
 
-  /** Answers one request after the other. */
+  /** Handles vote requests serially. */
   answer(request: VoteRequest): Promise<ConfigVote> {
     return this.#voting.run(() => this.#vote(request));
   }
@@ -91,9 +91,9 @@ export class Ballots {
     if (version >= request.version) {
       return this.#told({ granted: false, decided: clusterConfigJson(documents.current) });
     }
-    // It has yet to get the document before, whose voters decide this one: the next heartbeat tells of it.
+    // This member lacks the previous version, whose voters decide this one. The next heartbeat will announce it.
     if (version < request.version - 1) return this.#told({ granted: false });
-    // Until the others have had the time to say so, the directory may lack what it has promised.
+    // Until peers have had time to report a rollback, the data directory may be missing earlier promises.
     if (!resync.hasListened || store.directory.isForsaken) return this.#told({ granted: false });
     const entry = this.#entry?.version === request.version ? this.#entry : undefined;
     const { ballot } = request;
@@ -125,7 +125,7 @@ export class Ballots {
   }
 }
 
-/** Whoever coordinates by the document before may have to stop, because this one may be decided. */
+/** An accepted proposal may become decided, so this node's lease on the previous configuration may have to end. */
 function reportAccepted({ accepted, version }: Entry, { membership }: BallotsModules): void {
   const voters =
     fieldsOf(fieldsOf(accepted?.document)?.get("voters")) ?? new Map<string, unknown>();

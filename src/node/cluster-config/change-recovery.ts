@@ -5,10 +5,10 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 
-/** A newer document comes with the next heartbeat, unless whoever has it is gone. */
+/** A newer configuration normally arrives with the next heartbeat, unless the member that has it is down. */
 const PATIENCE_MS = 1_000;
 const CHANGE_MS_MAX = 10_000;
-/** Whoever makes a change first completes the one before it. */
+/** A no-op change. Proposing any change first completes the previous one. */
 const NO_CHANGE: NamesChange = { kind: "forget-names", names: [] };
 
 interface CompletionModules {
@@ -19,8 +19,9 @@ interface CompletionModules {
 }
 
 /**
- * Completes a change whose member has died after others heard of the new document, and before they had it. They would
- * wait for it, and serve nobody. A majority has accepted it, so they find it among themselves.
+ * Completes a configuration change whose proposer died after announcing the new version but before other members
+ * fetched it. Those members would otherwise wait for it and serve no requests. A majority has accepted the version, so
+ * a new Paxos round recovers it.
  */
 export class ChangeRecovery {
   readonly #modules: CompletionModules;
@@ -31,7 +32,7 @@ export class ChangeRecovery {
     this.#modules = modules;
   }
 
-  /** Called whenever a member has told how it is. */
+  /** Called after every heartbeat response. */
   wake(): void {
     const { clock, documents } = this.#modules;
     if (this.#isCompleting) return;

@@ -20,13 +20,13 @@ import type { ConfigClient } from "./config-client.ts";
 import type { ConfigManager } from "./config-manager.ts";
 import type { MajorityChanges } from "./majority-changes.ts";
 
-/** Changes that wait for the one under way; more are refused. */
+/** The limit on queued changes. Further ones are rejected. */
 const CHANGES_MAX = 16;
-/** Longest time for one change. It may have to wait until members that are away have lost the right to act. */
+/** The time limit for one change, which may have to wait for the leases of unreachable members to expire. */
 export const CHANGE_MS_MAX = 20_000;
-/** How long a change waits for the answer of a member that is only joining. */
+/** How long a change waits for the response of a joining member. */
 const JOINING_MS_MAX = 1_000;
-/** A new cluster is final by then, unless one of its members is still to start. */
+/** A new cluster is finalised within this time, unless one of its members has not started yet. */
 const NEW_MS_MAX = 5_000;
 const LOOK_MS = 50;
 
@@ -37,20 +37,22 @@ interface DocumentChangesModules {
   readonly clock: Clock;
   readonly documents: Pick<ConfigManager, "adopt" | "checkMembers" | "current">;
   readonly client: Pick<ConfigClient, "ask">;
-  /** Once a majority decides. */
+  /** Used once changes are decided by majority vote. */
   readonly majority: Pick<MajorityChanges, "change">;
-  /** The member is there and may drive a change. */
+  /** Whether the member is up and can therefore drive a change. */
   readonly isResponding: (member: NodeId) => boolean;
-  /** What each member runs, this one included. */
+  /** The release that each member runs, including this one. */
   readonly programs: () => readonly MemberReleaseInfo[];
 }
 
 /**
- * Changes the buckets and the members, one change after the other. Once the cluster is final at release 0.3.0 a majority
- * decides ({@link MajorityChanges}). Before that, one member puts all changes in order and makes them one at a time. Each
- * change begins with the documents of all other members and ends when all have stored the new one. So no two
- * documents of one version are ever acknowledged, even if members are killed in between or lose a disk. A member
- * that is only joining, or has just left, is told of the change, which does not depend on its answer.
+ * Changes the cluster configuration (buckets and members), one change at a time. Once the cluster is finalised at
+ * release 0.3.0, a majority decides each change ({@link MajorityChanges}).
+ *
+ * Before that, a single member orders all changes. Each change starts by reading the configuration of every other
+ * member, and ends when all have stored the new one. So two different configurations are never acknowledged with the
+ * same version, even if members crash or lose a disk in between. A member that is joining or has just left is notified,
+ * but the change does not depend on its response.
  */
 export class ConfigChanges {
   readonly #modules: DocumentChangesModules;
@@ -63,7 +65,7 @@ export class ConfigChanges {
 
   /**
    * May be called on any member.
-   * @returns the document after the change, which every member has stored.
+   * @returns the cluster configuration after the change.
    * @throws KvError what `changedConfig` throws; `members-missing`; `change-unknown`; `overloaded`;
    * `starting-or-draining`; `upgrade-incomplete`
    */
@@ -82,7 +84,9 @@ export class ConfigChanges {
     }
   }
 
-  /** No earlier release has used this cluster, which becomes final by itself as soon as its members have met. */
+  /**
+   * No earlier release has used this cluster, so it is finalised automatically as soon as all members are connected.
+   */
   get #isNew(): boolean {
     const { documents, programs } = this.#modules;
     const mayBeNew = ({ release, since }: MemberReleaseInfo): boolean =>
@@ -93,7 +97,7 @@ export class ConfigChanges {
   async #change(change: ConfigChange, timeoutMs: number): Promise<ClusterConfig> {
     const { client, clock, documents, self } = this.#modules;
     const first = documents.current.voters === undefined ? this.#sequencer : self;
-    // Asked here as well, because a sequencer of an earlier release does not know this change.
+    // Also checked here, because a sequencer that runs an earlier release does not know this kind of change.
     this.#checkPrograms(change, "upgrade-incomplete");
     const grantedMs = Math.min(timeoutMs, CHANGE_MS_MAX);
     const deadline = clock.now() + grantedMs;
@@ -108,7 +112,7 @@ export class ConfigChanges {
     throw new KvError(answer.kind === "refused" ? "members-missing" : "change-unknown", why);
   }
 
-  /** A disk that hangs keeps the change waiting, but not whoever asked for it. */
+  /** Applies the caller's timeout. A hanging disk blocks the change itself, but must not block the caller. */
   async #inTime(change: Promise<ClusterConfig>, timeoutMs: number): Promise<ClusterConfig> {
     const deadline = new Deadline(this.#modules.clock, timeoutMs);
     try {
@@ -124,8 +128,8 @@ export class ConfigChanges {
   }
 
   /**
-   * This member makes the changes that nobody asks for. Where a majority decides, another one does it while the first is
-   * away, and two at a time do no harm.
+   * Whether this member drives the automatic changes. With majority voting, the next member takes over while the first
+   * is down, and it is harmless if two drive at once.
    */
   get isSequencer(): boolean {
     const { documents, isResponding, self } = this.#modules;
@@ -136,7 +140,7 @@ export class ConfigChanges {
     return staying.find(({ id }) => id === self || isResponding(id))?.id === self;
   }
 
-  /** Makes the change after those that wait already. Only for the member that puts changes in order. */
+  /** Queues the change behind earlier ones. Without majority voting, only the sequencer may call this. */
   inOrder(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     if (this.#waiting >= CHANGES_MAX) {
       const detail = `${this.#waiting} configuration changes are already queued; retry later`;
@@ -157,7 +161,7 @@ export class ConfigChanges {
     documents.checkMembers();
     if (documents.current.voters !== undefined) return majority.change(asked, deadline);
     const change = this.#withVoters(asked);
-    // The change before this one may have made another member the one that puts changes in order.
+    // The previous change may have made another member the sequencer.
     if (!this.isSequencer) {
       const detail = `${this.#sequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
@@ -168,7 +172,7 @@ export class ConfigChanges {
       answer.kind === "ok" ? [answer.value] : [],
     );
     const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a), documents.current);
-    // This node lost its disk, or was away. Other members may have to be asked, and by another member.
+    // This node lost its disk or was down. The newer configuration may have other members and another sequencer.
     const isLater = newest.layout.epoch.number > documents.current.layout.epoch.number;
     if (isLater || newest.voters !== undefined) {
       await this.#adopt(newest, "members-missing");
@@ -178,10 +182,10 @@ export class ConfigChanges {
     this.#checkPrograms(change, "upgrade-incomplete");
     const changed = changedConfig(newest, change);
     const isSplit = changed === newest && rivals.some((rival) => !isSame(rival, newest));
-    // Members hold different documents of this version, none of them acknowledged. The next version replaces them.
+    // Members store different configurations with this version, none acknowledged. The next version replaces them.
     const next = isSplit ? { ...newest, version: newest.version + 1 } : changed;
     await this.#adopt(next, "change-unknown");
-    // A member that has gone back meanwhile would take the document without what makes it final.
+    // A member that has been rolled back meanwhile would store the configuration without its finalisation.
     this.#checkPrograms(change, "change-unknown");
     const taken = await this.#readFromOthers(adoptRequest(next), deadline, newest);
     const text = clusterConfigText(next);
@@ -190,7 +194,7 @@ export class ConfigChanges {
     return next;
   }
 
-  /** A cluster that becomes final at a release with this feature is changed by a majority from then on. */
+  /** Finalising at a release that supports majority voting also sets the initial voters. */
   #withVoters(change: ConfigChange): ConfigChange {
     const isDecided =
       change.kind === "finalise" && !isEarlier(change.release, FEATURES["majority-decides"].since);
@@ -221,7 +225,7 @@ export class ConfigChanges {
     }
   }
 
-  /** @returns the answers of all members whose answer is needed, and the documents that the others sent in time. */
+  /** @returns the responses of all full members, and the configurations that the other members returned in time. */
   async #readFromOthers(
     question: ConfigQuery,
     deadline: Instant,
@@ -243,21 +247,21 @@ export class ConfigChanges {
   }
 }
 
-/** A member that says that it could not store the document counts like one that did not answer. */
+/** A member that reports a failure to store the configuration is treated like one that did not respond. */
 function failedResponse(error: unknown): ReplicaResponse<ClusterConfig> {
   if (error instanceof KvError) return { kind: "unknown", reason: "storage-error" };
   throw error;
 }
 
-/** A member that has another document of this version has not taken this one. */
+/** A member that has a different configuration with this version has not stored this one. */
 function of(next: string, answer: ReplicaResponse<ClusterConfig>): ReplicaResponse<ClusterConfig> {
   const isTaken = answer.kind !== "ok" || clusterConfigText(answer.value) === next;
   return isTaken ? answer : { kind: "unknown", reason: "damaged-answer" };
 }
 
 /**
- * Among documents of one version the one that is final at the latest release comes first: its members may have stored
- * what earlier releases cannot read.
+ * Among configurations with the same version, the one finalised at the latest release wins: its members may have stored
+ * data that earlier releases cannot read.
  */
 function isNewer(a: ClusterConfig, b: ClusterConfig): boolean {
   if (a.version !== b.version) return a.version > b.version;

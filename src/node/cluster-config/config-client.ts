@@ -15,7 +15,7 @@ import type { Instant } from "../../ports/clock.ts";
 import { requestPeer } from "../request-peer.ts";
 import type { PeerRequestModules } from "../request-peer.ts";
 
-/** Asks members about the cluster document. */
+/** Sends requests about the cluster configuration to members. */
 export class ConfigClient {
   readonly #modules: PeerRequestModules;
 
@@ -36,7 +36,7 @@ export class ConfigClient {
       if (answer.value.kind !== "document")
         throw new DecodeError("the response contains no cluster configuration");
       const json = answer.value.document;
-      // A document that names no layout has the first one, which this node may have left behind while it waited.
+      // A configuration without a layout implies the initial one, which this node may have replaced while it waited.
       const { layout } = fieldsOf(json)?.has("layout") === true ? this.#modules.document() : before;
       return { kind: "ok", value: readClusterConfig(json, layout) };
     } catch (error) {

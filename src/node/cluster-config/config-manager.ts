@@ -11,7 +11,7 @@ import type { Store } from "../store/store.ts";
 import { clusterConfigWrite } from "../store/stored-config.ts";
 import type { ConfigClient } from "./config-client.ts";
 
-/** How long an operation waits for a newer document that this node has heard of. */
+/** How long an operation waits for a newer configuration that a peer has announced. */
 const CATCH_UP_MS_MAX = 2_000;
 const RETRY_AFTER_MS = 1_000;
 const OUTDATED =
@@ -19,7 +19,7 @@ const OUTDATED =
 
 interface ConfigManagerModules {
   readonly self: NodeId;
-  /** Whether this node serves anybody by the document. */
+  /** Whether the configuration still includes this node. */
   readonly hasPart: (document: ClusterConfig) => boolean;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
@@ -30,29 +30,28 @@ interface ConfigManagerModules {
 }
 
 /**
- * The cluster document that this node goes by. A newer one counts only once it is on this node's disk. As soon as
- * the node hears of a newer one, it coordinates nothing until it has it.
+ * Holds the cluster configuration that this node uses. A newer one takes effect only after it is on this node's disk.
+ * From the moment a peer announces a newer one until it is stored, the node coordinates no requests.
  *
- * A node that found no document on its disk, or a salvaged one, may have lost changes that it had confirmed. It
- * then has to hear from one member that knows the newest document, because every acknowledged change is on every
- * member's disk.
+ * A node that finds no configuration on its disk, or only a salvaged one, may have lost changes that it acknowledged.
+ * It must then get the version from one member that knows the newest configuration.
  */
 export class ConfigManager {
   readonly #modules: ConfigManagerModules;
-  /** Peers that have not said yet whether they know the newest document. Empty: this node knows it. */
+  /** Peers that have not yet reported whether they know the newest configuration. Empty once this node knows it. */
   readonly #awaited: Set<NodeId>;
-  /** A node outside this node's peer list has a later layout, so this node's list is out of date. */
+  /** A node that is not in this node's peer list has a later layout, so the list is out of date. */
   #isOutdated = false;
-  /** Another member has the same version. Any later change that was acknowledged would be on the disks of both. */
+  /** Another member has the same version. Any later acknowledged change would be on the disks of both. */
   #isShared = false;
-  /** What each peer has said last. */
+  /** The version that each peer reported last. */
   readonly #heard = new Map<NodeId, number>();
   #newestHeard = 0;
   #isMember = true;
   #fetching = false;
   #storing: Promise<void> = Promise.resolve();
   readonly #waiting = new Set<() => void>();
-  /** The directories of peers that have shown a document of another cluster. */
+  /** The directory ids of peers that returned the configuration of another cluster. */
   readonly #strange = new Map<NodeId, string>();
   readonly #onChange: (() => void)[] = [];
 
@@ -62,7 +61,7 @@ export class ConfigManager {
     this.#awaited = new Set(store.hadConfig ? [] : current.get().layout.others(self));
   }
 
-  /** Calls back whenever a newer document has become the current one, or the current one turns out to be the newest. */
+  /** Calls `onChange` when a newer configuration becomes current, or the current one is confirmed to be the newest. */
   watch(onChange: () => void): void {
     this.#onChange.push(onChange);
   }
@@ -71,12 +70,12 @@ export class ConfigManager {
     return this.#modules.current.get();
   }
 
-  /** False: this node has yet to learn which document its cluster goes by. */
+  /** False until this node has learned which configuration its cluster uses. */
   get isInformed(): boolean {
     return this.#awaited.size === 0 && !this.#isOutdated;
   }
 
-  /** For heartbeats; 0 while this node does not know whether it has the newest. */
+  /** The version to report in heartbeats; 0 while this node does not know whether it has the newest. */
   get announced(): number {
     return this.isInformed ? this.current.version : 0;
   }
@@ -85,7 +84,7 @@ export class ConfigManager {
     return !this.isInformed || this.#hasHeardOfNewer || !this.isMember;
   }
 
-  /** It has heard of a newer document that it does not have yet. */
+  /** A peer has announced a newer configuration that this node does not have yet. */
   get isMissingNewest(): boolean {
     return this.isInformed && this.#hasHeardOfNewer && this.isMember;
   }
@@ -94,12 +93,12 @@ export class ConfigManager {
     return this.#newestHeard > this.current.version;
   }
 
-  /** False: it has left the cluster, and knows nothing of what came after. */
+  /** False once this node has left the cluster. It learns of no later changes. */
   get isMember(): boolean {
     return this.#isMember && !this.#modules.membership.isRemoved;
   }
 
-  /** The node serves nobody until it hears from a member that it knows: it would not find what others have written. */
+  /** Stops serving requests until a known member responds, because reads could miss writes to the new members. */
   onLaterEpoch(): void {
     if (this.#isOutdated || this.#isShared || !this.isMember) return;
     this.#isOutdated = true;
@@ -109,37 +108,39 @@ export class ConfigManager {
     );
   }
 
-  /** @throws KvError `starting-or-draining`: this node knows none of the present members, and must not go on alone. */
+  /** @throws KvError `starting-or-draining` if this node knows no current member. It must not proceed alone. */
   checkMembers(): void {
     if (this.#isOutdated) {
       throw new KvError("starting-or-draining", OUTDATED, { reason: "peers-outdated" });
     }
   }
 
-  /** A peer has said which version it has. */
+  /** Called when a peer has reported its configuration version. */
   onHeard(peer: NodeId, version: number): void {
     this.#heard.set(peer, version);
-    // A change that nobody has any more, because its only disk was lost, was never acknowledged.
+    // The maximum can decrease: a version whose only copy was lost with a disk was never acknowledged.
     this.#newestHeard = Math.max(...this.#heard.values());
     this.#notifyWaiters();
     if (version === this.current.version) this.#share();
     if (version > this.current.version) {
       void this.#catchUp(peer);
     } else if (this.#awaited.size > 0) {
-      // One member that knows the newest document is enough. If no member knows, there has never been a change.
+      // One member that knows the newest configuration is enough. If none knows it, there has never been a change.
       if (version > 0) this.#awaited.clear();
       else this.#awaited.delete(peer);
       if (this.#awaited.size === 0) this.#learned();
     }
   }
 
-  /** The document, once all pending ones are on the disk: the caller may make the next one from it. */
+  /**
+   * Returns the configuration once all pending writes are on disk, so that the caller can derive the next one from it.
+   */
   async stored(): Promise<ClusterConfig> {
     await this.#storing;
     return this.current;
   }
 
-  /** Resolves when the document, or a newer one, is on the disk and counts. */
+  /** Resolves when this configuration, or a newer one, is on disk and current. */
   adopt(document: ClusterConfig): Promise<void> {
     const stored = this.#storing.then(() => this.#store(document));
     this.#storing = stored.catch(() => {});
@@ -147,9 +148,9 @@ export class ConfigManager {
   }
 
   /**
+   * Waits until this node has the newest configuration.
    * @returns undefined when there is nothing to wait for.
-   * @throws KvError `starting-or-draining` with this outcome when the newest document has not come after a while,
-   * or by `until`
+   * @throws KvError `starting-or-draining` with this outcome if it does not arrive within 2 s, or by `until`
    */
   caughtUp(outcome: Outcome, until: Instant): Promise<void> | undefined {
     if (!this.isBehind) return undefined;
@@ -211,7 +212,7 @@ export class ConfigManager {
     this.#notifyWaiters();
   }
 
-  /** This node has the newest document. It is stored so that a later start finds it. */
+  /** The current configuration is confirmed to be the newest. Store it, so that the next start finds it. */
   #learned(): void {
     this.#storing = this.#storing
       .then(() => this.#modules.store.putDocument(clusterConfigWrite(this.current), this.current))
@@ -220,7 +221,7 @@ export class ConfigManager {
     this.#notifyWaiters();
   }
 
-  /** Fetches one document at a time. If there is a newer one by then, the next heartbeat tells of it. */
+  /** Fetches one configuration at a time. If an even newer one exists by then, the next heartbeat announces it. */
   async #catchUp(peer: NodeId): Promise<void> {
     if (this.#fetching) return;
     this.#fetching = true;
@@ -232,7 +233,7 @@ export class ConfigManager {
         this.#disown(peer);
         return;
       }
-      // A joining node may hear, from another one, of a document that does not list it yet. It has not left.
+      // A joining node may get a configuration from another joining node that does not list it yet. It has not left.
       const isNew = this.#awaited.size > 0 && !this.#modules.hasPart(answer.value);
       if (!isNew) await this.adopt(answer.value);
     } catch (error) {
@@ -242,7 +243,7 @@ export class ConfigManager {
     }
   }
 
-  /** What the peer says counts no more: this node would wait for ever for a document that it does not take. */
+  /** Ignores the peer's version. Otherwise this node would wait forever for a configuration that it rejects. */
   #disown(peer: NodeId): void {
     this.#heard.delete(peer);
     this.#newestHeard = Math.max(0, ...this.#heard.values());
@@ -253,7 +254,9 @@ export class ConfigManager {
     this.#notifyWaiters();
   }
 
-  /** The peer's directory that is of another cluster. With another directory it may be a member again. */
+  /**
+   * The id of the peer's data directory if that belongs to another cluster. With a new directory, the peer may rejoin.
+   */
   strangeIdOf(peer: NodeId): string | undefined {
     return this.#strange.get(peer);
   }

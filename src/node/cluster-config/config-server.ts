@@ -21,7 +21,7 @@ interface DocumentServerModules {
   readonly store: Pick<Store, "space">;
 }
 
-/** Answers what other members ask about the cluster document. Rejects only because of a bug. */
+/** Handles peers' requests about the cluster configuration. `answer` rejects only because of a bug. */
 export class ConfigServer {
   readonly #modules: DocumentServerModules;
 

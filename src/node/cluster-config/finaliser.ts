@@ -12,11 +12,11 @@ import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 import { Pauses } from "../pauses.ts";
 
-/** Between two looks at the members. A new cluster gets its identity after one or two of them. */
+/** The interval between checks of the members. A new cluster gets its identity after one or two checks. */
 const LOOK_MS = 500;
 
 export interface FinaliserOptions {
-  /** 0: an upgrade becomes final only when an operator says so. */
+  /** 0: an upgrade is finalised only on an operator's command. */
   readonly finaliseAfterMs: number;
 }
 
@@ -24,7 +24,7 @@ interface FinaliserModules {
   readonly changes: Pick<ConfigChanges, "change" | "isSequencer">;
   readonly clock: Clock;
   readonly documents: Pick<ConfigManager, "current" | "isBehind">;
-  /** As far as this node can tell by the other members' clocks. */
+  /** Whether this node's clock agrees with the other members' clocks. */
   readonly isClockSafe: () => boolean;
   readonly programs: () => readonly MemberReleaseInfo[];
   readonly rng: Rng;
@@ -32,8 +32,8 @@ interface FinaliserModules {
 }
 
 /**
- * Makes an upgrade final by itself, some time after the last member has begun to run the release. A cluster that no
- * earlier release has used becomes final, and gets its identity, as soon as all members are connected.
+ * Finalises an upgrade automatically, `finaliseAfterMs` after the last member started running the new release. A
+ * cluster that no earlier release has used is finalised, and gets its identity, as soon as all members are connected.
  */
 export class Finaliser {
   readonly #options: FinaliserOptions;
@@ -48,7 +48,7 @@ export class Finaliser {
     this.#pauses = new Pauses(modules.clock);
   }
 
-  /** Looks until the cluster is final. */
+  /** Checks periodically until the cluster is finalised. */
   start(): void {
     void this.#run();
   }
@@ -70,7 +70,7 @@ export class Finaliser {
     }
   }
 
-  /** The release at which the cluster has to become final now. */
+  /** The release at which to finalise the cluster now; undefined if finalisation is not due. */
   #due(): string | undefined {
     const { changes, clock, documents, isClockSafe, programs } = this.#modules;
     const { current, isBehind } = documents;
@@ -81,7 +81,7 @@ export class Finaliser {
     const atMs = finalAtMs(members, this.#options);
     if (atMs === undefined) return undefined;
     if (atMs === 0) return FINAL_RELEASE;
-    // A clock that is a day ahead would take the way back from everybody at once.
+    // A clock that is a day ahead would end the rollback window for the whole cluster immediately.
     if (!isClockSafe()) return undefined;
     const inMs = atMs - clock.wallMs();
     if (inMs > 0) this.#announce(atMs, inMs);

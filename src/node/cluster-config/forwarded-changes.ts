@@ -15,7 +15,7 @@ interface ForwardedChangesModules {
   readonly membership: Pick<Membership, "isAtLeast">;
 }
 
-/** Leaves changes of buckets and members to a member. */
+/** Forwards configuration changes from a coordinator-only node to a member. */
 export class ForwardedChanges {
   readonly #modules: ForwardedChangesModules;
 

@@ -11,7 +11,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 
-/** A node that is to join runs already, so it is connected within moments. One that does not holds up only the plan. */
+/** A joining node is normally running already and connects quickly. One that is not running delays only the plan. */
 const MEET_MS_MAX = 2_000;
 const LOOK_MS = 50;
 
@@ -28,8 +28,8 @@ interface Objection {
 }
 
 /**
- * Checks that joining nodes are what the operator says. A wrong zone would put all replicas of a key in one zone, and a
- * wrong address would leave the change waiting for ever.
+ * Checks that joining nodes match the operator's description. A wrong zone could put all replicas of a key in one zone,
+ * and a wrong address would block the rebalance forever.
  */
 export class JoinCheck {
   readonly #modules: NewcomersModules;
@@ -39,8 +39,8 @@ export class JoinCheck {
   }
 
   /**
-   * To be called with a change that was made. Takes a node out of the plan again if it says that it is in another zone,
-   * or if another node, or a node of another cluster, responds at its address.
+   * Call this after a change has been made. Removes a node from the plan if it reports a different zone, or if a
+   * different node, or a node of another cluster, responds at its address.
    *
    * @throws KvError `members-refused`
    */
@@ -82,7 +82,7 @@ export class JoinCheck {
     return `${node} belongs to another cluster, and was left as it is: check the address. A node that joins needs a new data directory, this cluster's --cluster-id, and a --peers list of all members and itself`;
   }
 
-  /** @returns what is still under way afterwards, as a sentence; empty if nothing is. */
+  /** @returns a sentence about the part of the plan that is still in progress; empty if there is none. */
   async #withdraw(ids: readonly NodeId[]): Promise<readonly string[]> {
     try {
       const { layout } = await this.#modules.changes.change({ ...NO_PLAN, leave: ids });

@@ -26,15 +26,15 @@ import type { Ballots } from "./ballots.ts";
 import type { ConfigClient } from "./config-client.ts";
 import type { ConfigManager } from "./config-manager.ts";
 
-/** The pause before the next attempt, when another member has outbid this one or too few have answered. */
+/** The pause before a retry, after this proposer was preempted or too few voters responded. */
 const PAUSE_MS = 100;
-/** How long a majority may be missing before a change is refused that nobody has accepted yet. */
+/** How long to retry without a majority before rejecting a change that no voter was asked to accept yet. */
 const MISSING_MS_MAX = 3_000;
-/** Whoever asked for a change hears this long before its deadline that it did not come about. */
+/** A failure is reported this long before the caller's deadline, so that the response arrives in time. */
 const SPARE_MS = 200;
-/** How often it is looked whether a document counts. */
+/** The polling interval while waiting for votes, or for a configuration to take effect. */
 const LOOK_MS = 50;
-/** Once a majority goes by a new document, the others have this long to say that they do, too. */
+/** Once a majority has stored a new configuration, the remaining members get this long to confirm it. */
 const REST_MS = 500;
 
 interface MajorityChangesModules {
@@ -50,25 +50,26 @@ interface MajorityChangesModules {
   readonly store: Pick<Store, "directory">;
 }
 
-/** What the members said to one request. */
+/** The members' responses to one request. */
 interface Votes {
   readonly told: ReadonlyMap<NodeId, ConfigVote>;
-  /** So many voters did what they were asked. */
+  /** How many voters granted the request. */
   readonly granted: number;
   readonly needed: number;
-  /** Why the others did not. */
+  /** Why the other members failed. */
   readonly failures: string;
 }
 
 /**
- * Changes the cluster document with a majority of its voters, whichever member is asked. The voters of each document
- * decide the next one (see `Ballots`). A change is answered once the new document counts: nobody can act by the former
- * one any more. Until then no further change begins, so that members are never more than one document apart.
+ * The Paxos proposer for cluster configurations; any member can run it. The voters of each configuration decide the
+ * next one (see `Ballots`). A change returns once the new configuration is in effect, which means that no node can
+ * still coordinate with the previous one. No further change starts until then, so active nodes are never more than one
+ * version apart.
  */
 export class MajorityChanges {
   readonly #modules: MajorityChangesModules;
   #round = 0;
-  /** The newest version that is known to count. */
+  /** The newest version that is known to be in effect. */
   #counted = 0;
 
   constructor(modules: MajorityChangesModules) {
@@ -76,9 +77,9 @@ export class MajorityChanges {
   }
 
   /**
-   * To be called for one change at a time.
+   * Call this for one change at a time.
    *
-   * @returns the document after the change
+   * @returns the cluster configuration after the change
    * @throws KvError what `changedConfig` throws; `members-missing`: nothing was changed; `change-unknown`
    */
   async change(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
@@ -109,7 +110,10 @@ export class MajorityChanges {
     }
   }
 
-  /** @returns undefined: to be tried again, by another document or with another ballot. */
+  /**
+   * Paxos phase 1.
+   * @returns undefined if the caller must retry with a newer configuration or a higher ballot.
+   */
   async #prepare(
     base: ClusterConfig,
     attempt: Attempt,
@@ -138,7 +142,7 @@ export class MajorityChanges {
     return this.#isMet(votes, base, attempt);
   }
 
-  /** Whether the voters did what they were asked. If not, takes over what they know, and pauses. */
+  /** Whether enough voters granted the request. If not, adopts a newer configuration from them, or backs off. */
   async #isMet(votes: Votes, base: ClusterConfig, attempt: Attempt): Promise<boolean> {
     const { clock, documents, rng } = this.#modules;
     const decided = [...votes.told.values()]
@@ -165,14 +169,17 @@ export class MajorityChanges {
     return false;
   }
 
-  /** Has every member go by the decided document. @returns what those said that do */
+  /**
+   * Sends the decided configuration to every member.
+   * @returns the responses of those that have stored it
+   */
   async #tell(
     base: ClusterConfig,
     next: ClusterConfig,
     deadline: Instant,
   ): Promise<ReadonlyMap<NodeId, ConfigVote>> {
     const request = { ask: "take", document: clusterConfigJson(next) } as const;
-    // It was decided, whether this node's disk takes it or not.
+    // The configuration is decided, whether or not this node can store it.
     await this.#modules.documents.adopt(next).catch(notStored);
     const members = [...base.layout.members, ...next.layout.members].map(({ id }) => id);
     const { told } = await this.#queryMembers([...new Set(members)], next, { request, deadline });
@@ -180,9 +187,9 @@ export class MajorityChanges {
   }
 
   /**
-   * Waits until nobody can act by an earlier document any more.
+   * Waits until no node can coordinate with an earlier configuration.
    *
-   * @param told what members said when they took the document: for how long they have told others of no earlier one
+   * @param told the responses of the members that stored it, which say how long ago each last renewed an earlier lease
    */
   async #untilCounted(
     document: ClusterConfig,
@@ -192,7 +199,7 @@ export class MajorityChanges {
     const { clock, documents, membership } = this.#modules;
     const lapsesAt = clock.now() + this.#lapseMs(document, told);
     while (this.#counted < document.version) {
-      // No later one is decided before this one counts. Without a disk that takes it, this node still has an earlier one.
+      // A later version is decided only after this one is in effect. If its disk failed, this node has an earlier one.
       const ahead = documents.current.version - document.version;
       if (
         ahead > 0 ||
@@ -225,7 +232,7 @@ export class MajorityChanges {
     return `${which} is stored, but ${wait}. It is safe to repeat the command then`;
   }
 
-  /** How long it takes until the right to act has ended of all nodes that have not taken the document. */
+  /** The time until the leases of all nodes that have not stored this configuration have expired. */
   #lapseMs(document: ClusterConfig, told: ReadonlyMap<NodeId, ConfigVote>): number {
     const { voters = new Map<NodeId, string>(), layout } = document;
     const absent = layout.members.filter(({ id }) => !told.has(id));
@@ -237,7 +244,7 @@ export class MajorityChanges {
     if (document.version === document.votedSince) return Infinity;
     const needed = votesNeeded(voters, lostOf(voters, told));
     if (votes.length < needed) return Infinity;
-    // Whoever acts needs the word of a majority, and at least one of these votes is part of any.
+    // A lease needs confirmation from a majority, and every majority includes at least one of these voters.
     const leftOf = (quietOf: (vote: ConfigVote) => number): number => {
       const quiet = votes.map(([, vote]) => quietOf(vote)).toSorted((a, b) => b - a);
       return LEASE_EXPIRY_MS - (quiet[needed - 1] ?? 0);
@@ -261,7 +268,7 @@ export class MajorityChanges {
     return { round: this.#round, run: store.directory.state.startEpoch, by: self };
   }
 
-  /** Asks the voters of the document. */
+  /** Sends the request to the voters of the configuration. */
   async #ask(document: ClusterConfig, request: VoteRequest, deadline: Instant): Promise<Votes> {
     const { layout, voters = new Map<NodeId, string>() } = document;
     const asked =
@@ -306,7 +313,7 @@ export class MajorityChanges {
     }
   }
 
-  /** @returns why there is none, as a text */
+  /** @returns the member's vote, or the reason why there is none */
   async #voteOf(
     member: NodeId,
     request: VoteRequest,
@@ -323,17 +330,20 @@ export class MajorityChanges {
   }
 }
 
-/** One change that is being made. */
+/** The state of one change in progress. */
 interface Attempt {
   readonly begun: Instant;
   readonly deadline: Instant;
-  /** Voters were asked to accept it, so it may be decided by now. */
+  /** Voters were asked to accept the change, so it may already be decided. */
   isInDoubt: boolean;
-  /** Why it has not come about yet. */
+  /** Why the change has not succeeded yet. */
   failures: string;
 }
 
-/** @returns what went wrong, as a text. @throws what only a bug can be */
+/**
+ * @returns the message of an expected error.
+ * @throws any other error, which is a bug
+ */
 function notStored(error: unknown): string {
   if (error instanceof KvError || error instanceof StorageError) return error.message;
   throw error;
@@ -343,7 +353,7 @@ function failureOf({ isInDoubt, failures }: Attempt): KvError {
   return new KvError(isInDoubt ? "change-unknown" : "members-missing", failures);
 }
 
-/** Voters that are there with another directory than the one that votes. */
+/** The number of voters that responded with a different data directory than the one registered for their vote. */
 function lostOf(
   voters: ReadonlyMap<NodeId, string>,
   told: ReadonlyMap<NodeId, ConfigVote>,

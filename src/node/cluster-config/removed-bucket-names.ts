@@ -12,30 +12,31 @@ import { Pauses } from "../pauses.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 
-/** Names looked up in one round, the oldest first. Each costs a look into every partition of every member. */
+/** The names checked in one round, oldest first. Each check reads every partition of every member. */
 const NAMES_MAX = 1_000;
-/** For the answers of all members about one name, and for the change. */
+/** The timeout for all members' responses about one name, and for the configuration change. */
 const ANSWER_MS_MAX = 10_000;
-/** Share of the time that is spent on waiting, so that clients notice nothing. */
+/** The pause after each check, as a multiple of its duration, so that clients are not slowed down. */
 const REST_PER_LOOK = 4;
 
 interface FormerNamesModules {
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
-  /** Every member is up and has this document, and no partition is moving. */
+  /** Every member is up and has this configuration, and no rebalance is in progress. */
   readonly isSteady: () => boolean;
   readonly replicas: Replicas;
   readonly telemetry: Telemetry;
 }
 
 /**
- * Frees the names of removed buckets. Under a name that is used again, whatever a disk still held of the old bucket would
- * be its keys again. So the member that puts changes in order asks every member, and forgets a name once all of them
- * have twice in a row held nothing under it: what was on its way the first time has arrived by the second.
+ * Frees the names of removed buckets for reuse. If a name were reused too early, records of the old bucket that remain
+ * on some disk would reappear in the new one. So the sequencer queries every member, and frees a name only after all of
+ * them have reported it empty in two consecutive rounds. Writes that were in flight during the first round have arrived
+ * by the second.
  *
- * None is forgotten before the cluster is final: a member that goes back to release 0.1.0 could bring back an old value
- * under a name that is used again.
+ * No name is freed before the cluster is finalised, because a member rolled back to release 0.1.0 could resurrect an
+ * old value under a reused name.
  */
 export class RemovedBucketNames {
   readonly #options: TombstoneGcOptions;
@@ -49,7 +50,7 @@ export class RemovedBucketNames {
     this.#pauses = new Pauses(modules.clock);
   }
 
-  /** Looks from time to time, and more often than removed data leaves the disks. */
+  /** Starts periodic checks. They run twice as often as the sweep that deletes the records of removed buckets. */
   start(): void {
     if (this.#options.forgetAfterMs > 0) void this.#run();
   }
@@ -65,7 +66,7 @@ export class RemovedBucketNames {
       try {
         await this.#round();
       } catch (error) {
-        // Members may be missing for a change. The next round finds the same names again.
+        // The change may fail because members are down. The next round finds the same names again.
         this.#modules.telemetry.log.info(
           { why: messageOf(error) },
           "could not free the names of removed buckets",
@@ -91,7 +92,7 @@ export class RemovedBucketNames {
     await changes.inOrder({ kind: "forget-names", names }, clock.now() + ANSWER_MS_MAX);
   }
 
-  /** Whether every member says that it holds nothing of the bucket. */
+  /** Whether every member reports that it stores no record of the bucket. */
   async #isGone(bucket: BucketName): Promise<boolean> {
     const { document, replicas } = this.#modules;
     const members = document().layout.members.map(({ id }) => id);

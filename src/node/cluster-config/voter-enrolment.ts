@@ -11,7 +11,7 @@ import type { Store } from "../store/store.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 
-/** For one change of the voters. */
+/** The timeout for one change of the voters. */
 const CHANGE_MS_MAX = 20_000;
 const RETRY_MS = 1_000;
 
@@ -21,16 +21,16 @@ interface EnrolmentModules {
   readonly clock: Clock;
   readonly documents: Pick<ConfigManager, "current" | "isBehind">;
   readonly membership: Pick<Membership, "addressOf" | "introductionOf">;
-  /** The member answers, or is this one. */
+  /** Whether the member is responding, or is this node. */
   readonly isThere: (member: NodeId) => boolean;
   readonly store: Pick<Store, "directory" | "put">;
   readonly telemetry: Telemetry;
 }
 
 /**
- * Keeps the voters of the cluster document up to date. Each member asks for its own vote, after it has joined and
- * whenever it has another directory. Whoever makes the changes that nobody asks for takes the votes of nodes that leave
- * and are away, and notes where members have moved to.
+ * Keeps the voters in the cluster configuration up to date. Each member enrols itself after it has joined, and again
+ * whenever it has a new data directory. The sequencer retires the voters that are leaving and down, and records
+ * members' new addresses.
  */
 export class VoterEnrolment {
   readonly #modules: EnrolmentModules;
@@ -42,7 +42,7 @@ export class VoterEnrolment {
     this.#pauses = new Pauses(modules.clock);
   }
 
-  /** Called when there may be something to change. */
+  /** Called when a change of the voters may be due. */
   wake(): void {
     if (this.#isChanging || this.#pauses.ended) return;
     const due = this.#due();
@@ -67,12 +67,14 @@ export class VoterEnrolment {
     if (!changes.isSequencer) return undefined;
     if (votedSince !== undefined) return { kind: "settle" };
     const id = nextToRetire(documents.current, isThere);
-    // A living one helps to decide until the last stage of the transfer begins, see `Transfers`.
+    // A leaving voter that is up keeps its vote until the last stage of the rebalance begins; see `Transfers`.
     const isDue = id !== undefined && (layout.transfer === undefined || !isThere(id));
     return isDue ? { kind: "retire", id } : this.#moved();
   }
 
-  /** A member that is at another address now. The secret and its directory have shown that it is the same one. */
+  /**
+   * Finds a member whose address has changed. The cluster secret and its directory id prove that it is the same node.
+   */
   #moved(): VoterChange | undefined {
     const { documents, membership } = this.#modules;
     const { layout, voters } = documents.current;

@@ -7,9 +7,9 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { KnownMember } from "./known-member.ts";
 
-/** Short, because a clock that has been set right is believed at once. */
+/** Short, because a corrected clock is trusted immediately. */
 const RETRY_AFTER_MS = 1_000;
-/** Wall clocks are read in whole milliseconds, so a smaller difference does not show that a clock has moved. */
+/** Wall clocks have a resolution of 1 ms, so a smaller difference does not indicate a jump. */
 const MOVED_MS = 2;
 
 interface ClockGuardOptions {
@@ -20,21 +20,21 @@ interface ClockGuardOptions {
 interface ClockGuardModules {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  /** All members but this node. */
+  /** All members except this node. */
   readonly members: ReadonlyMap<NodeId, KnownMember>;
   readonly isResponding: (peer: NodeId) => boolean;
 }
 
 /**
- * Keeps a node with a wrong wall clock from coordinating: its stamps and its idea of what has expired would be
- * wrong. The node goes on as a replica, because replicas that judged clocks would not converge.
- * {@link clocksAgainst} says when a clock is wrong.
+ * Stops a node with a skewed wall clock from coordinating, because its timestamps and expiry decisions would be wrong.
+ * The node keeps working as a replica: replicas that rejected writes based on clocks would not converge. {@link
+ * clocksAgainst} defines when a clock is skewed.
  */
 export class ClockGuard {
   readonly #options: ClockGuardOptions;
   readonly #modules: ClockGuardModules;
   #problem: string | undefined;
-  /** This node's wall clock minus its monotonic clock, when the wall clock was last judged. */
+  /** This node's wall clock minus its monotonic clock, at the last check. */
   #judgedAtMs = Number.NaN;
 
   constructor(options: ClockGuardOptions, modules: ClockGuardModules) {
@@ -42,14 +42,14 @@ export class ClockGuard {
     this.#modules = modules;
   }
 
-  /** What is wrong with this node's clock, as a sentence for operators. */
+  /** A description of the clock skew for operators; undefined if the clock is safe. */
   get problem(): string | undefined {
     return this.#problem;
   }
 
-  /** Also when the clock was set a moment ago. */
+  /** Whether the clock is safe. Checks again if the clock has jumped since the last check. */
   isRight(): boolean {
-    // A clock that jumped since the last heartbeat may have become wrong, or right again.
+    // A jump since the last heartbeat may have introduced skew, or corrected it.
     if (this.#hasMoved()) this.judge();
     return this.#problem === undefined;
   }
@@ -67,12 +67,12 @@ export class ClockGuard {
     const offsets = this.#offsets();
     const { clockOffsetMaxMs, role } = this.#options;
     const against = clocksAgainst(offsets, {
-      // The clock of a node that coordinates only is nobody's measure.
+      // The clock of a coordinator-only node does not count towards the majority.
       members: members.size + (role === "member" ? 1 : 0),
       clockOffsetMaxMs,
     });
     const before = this.#problem;
-    // Once no other clock can be read, nobody knows which was right. The verdict then stands until this clock is set.
+    // Without responding peers it is unknown whose clock is right, so the last result stands until this clock is set.
     const isKnown = against.some(isResponding) || (before !== undefined && !hasMoved);
     this.#problem = isKnown && against.length > 0 ? this.#sentence(against, offsets) : undefined;
     const isWrong = this.#problem !== undefined;
@@ -86,7 +86,7 @@ export class ClockGuard {
     else telemetry.log.info({}, "this node's clock is no longer skewed");
   }
 
-  /** Whether this node's wall clock was set since it was last judged. */
+  /** Whether this node's wall clock has jumped since the last check. */
   #hasMoved(): boolean {
     return !(Math.abs(this.#aheadMs() - this.#judgedAtMs) < MOVED_MS);
   }

@@ -8,44 +8,48 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { KnownMember, Moment } from "./known-member.ts";
 
 /**
- * For how long a majority's word holds that there is no newer cluster document. Dozens of heartbeats fit into it, so that a
- * busy machine does not lose its right.
+ * How long a majority's confirmation that there is no newer cluster configuration remains valid. This spans dozens of
+ * heartbeats, so that a busy machine does not lose its lease.
  */
 const RIGHT_MS = 8_000;
 /**
- * After this time nobody acts by a document that a majority has replaced: the right that it gave last has ended, even by
- * a clock that is a fifth slower than this node's.
+ * After this time, no node still uses a configuration that a majority has replaced. The last lease on it has expired,
+ * even on a clock that runs 20% slower than this node's.
  */
 export const LEASE_EXPIRY_MS = 10_000;
-/** How long an operation waits for the right to act. */
+/** How long an operation waits for the lease to be renewed. */
 const WAIT_MS_MAX = 2_000;
 const RETRY_AFTER_MS = 1_000;
-/** So many voters are all needed for every change. */
+/** With this many voters or fewer, every change needs all of them. */
 const ALL_VOTERS_MAX = 2;
 
 interface ConfigLeaseModules {
   readonly self: NodeId;
   readonly clock: Clock;
-  /** By what this node votes. */
+  /** The identity with which this node votes. */
   readonly voter: () => Voter;
   readonly document: () => ClusterConfig;
   readonly isConnected: (member: NodeId) => boolean;
-  /** All members but this node. */
+  /** All members except this node. */
   readonly members: ReadonlyMap<NodeId, KnownMember>;
 }
 
 /**
- * Whether this node may coordinate by its cluster document. A majority of the voters can decide another one while this
- * node is cut off. So the right to act ends unless a majority has confirmed a moment ago that it knows no newer document,
- * and whoever changes the cluster waits until the right of all who did not hear of it has ended.
+ * The configuration lease decides whether this node may coordinate requests with its cluster configuration. A majority
+ * of the voters can decide a new configuration while this node is partitioned from them. So the lease expires unless a
+ * majority has recently confirmed that it knows no newer one, and a configuration change waits until the leases of all
+ * nodes that missed it have expired.
  */
 export class ConfigLease {
   readonly #modules: ConfigLeaseModules;
-  /** Up to when the right lasts, by both clocks: one stands still while a machine is suspended, the other can be set. */
+  /**
+   * When the lease expires. Both clocks are checked: the monotonic one stops during suspend, and the wall clock can
+   * jump.
+   */
   #until: Moment = { at: 0, wallMs: 0 };
-  /** Since when this node has gone by its present document. */
+  /** When this node started using its current configuration. */
   #since: Instant;
-  /** Others may go by a document of this version, and change it without this node, which has accepted it. */
+  /** The version of a proposal that this node has accepted, and whose voters can make changes without this node. */
   #dispensedBy = 0;
   readonly #waiting = new Set<() => void>();
 
@@ -61,13 +65,14 @@ export class ConfigLease {
   }
 
   /**
-   * @returns undefined if this node may act.
-   * @throws KvError `starting-or-draining` with this outcome if it still may not after a while, or by `until`
+   * Waits for a valid lease.
+   * @returns undefined if the lease is valid now.
+   * @throws KvError `starting-or-draining` with this outcome if it is not renewed within 2 s, or by `until`
    */
   held(outcome: Outcome, until: Instant): Promise<void> | undefined {
     if (this.holds) return undefined;
     const { clock } = this.#modules;
-    // Without a majority there is nothing to wait for, and the client had better ask another node at once.
+    // Without a connection to a majority, waiting is pointless. Fail fast so that the client tries another node.
     if (!this.#reachesMajority) return Promise.reject(refusal(outcome));
     return new Promise((resolve, reject) => {
       const end = (): void => {
@@ -90,7 +95,7 @@ export class ConfigLease {
     return others.length + own >= votesNeeded(voters, this.#lost(voters));
   }
 
-  /** Called when this node goes by another document. */
+  /** Called when this node has switched to a new cluster configuration. */
   onConfig(): void {
     const { clock, members } = this.#modules;
     this.#since = clock.now();
@@ -99,14 +104,14 @@ export class ConfigLease {
     this.renew();
   }
 
-  /** Called before this node says that it has accepted the document, and at a start if it had. */
+  /** Called before this node reports that it has accepted a proposal, and at startup if it had accepted one. */
   onAccepted(version: number, voters: ReadonlySet<string>): void {
     const isNeeded = voters.size <= ALL_VOTERS_MAX && voters.has(this.#modules.self);
     this.#dispensedBy = isNeeded ? 0 : version;
     this.renew();
   }
 
-  /** Called when a member has answered, or may have. */
+  /** Recomputes the lease. Called whenever a member may have responded to a heartbeat. */
   renew(): void {
     this.#until = this.#granted();
     if (!this.holds) return;
@@ -132,8 +137,8 @@ export class ConfigLease {
   }
 
   /**
-   * Whether nobody acts by an earlier document any more, those included that have not heard of the present one: a
-   * majority of the voters has had it for long enough.
+   * Whether all leases on earlier configurations have expired, even on nodes that never saw the current one. This is
+   * true once a majority of the voters has had the current one for `LEASE_EXPIRY_MS`.
    */
   get hasLapsedElsewhere(): boolean {
     const { clock, document, self, voter } = this.#modules;
@@ -147,7 +152,7 @@ export class ConfigLease {
     return others.length + (isOwn ? 1 : 0) >= votesNeeded(voters, this.#lost(voters));
   }
 
-  /** Voters that have the directory of their vote, this node left out. */
+  /** The other voters that still have the data directory registered for their vote. */
   #others(voters: ReadonlyMap<NodeId, string>): readonly KnownMember[] {
     const { document, members } = this.#modules;
     return [...voters.keys()].flatMap((id) => {
@@ -157,7 +162,7 @@ export class ConfigLease {
     });
   }
 
-  /** Voters that say that they have another directory now. */
+  /** The number of voters that report a different data directory than the one registered for their vote. */
   #lost(voters: ReadonlyMap<NodeId, string>): number {
     const { members, self, voter } = this.#modules;
     return [...voters].filter(([id, directory]) => {
@@ -177,7 +182,7 @@ function refusal(outcome: Outcome): KvError {
   });
 }
 
-/** @returns undefined before the member has said anything */
+/** @returns undefined until the member has responded to a heartbeat */
 function voterOf({ answer }: KnownMember): Voter | undefined {
   return answer && { directory: answer.directory.directoryId, claims: answer.claims === true };
 }

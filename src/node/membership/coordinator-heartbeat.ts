@@ -5,10 +5,10 @@ import { requestPeer } from "../request-peer.ts";
 import { HeartbeatSender } from "./heartbeat-sender.ts";
 import type { HeartbeatSenderModules } from "./heartbeat-sender.ts";
 
-/** How long a node that stops waits until the members know. */
+/** How long a stopping node waits for the members to acknowledge that it is leaving. */
 const LEAVE_MS_MAX = 500;
 
-/** How a node that coordinates only keeps in touch with the members: it asks, and they do not ask back. */
+/** Sends a coordinator-only node's heartbeats to the members. Members send no heartbeats back. */
 export class CoordinatorHeartbeat {
   readonly #self: NodeId;
   readonly #modules: HeartbeatSenderModules;
@@ -35,12 +35,14 @@ export class CoordinatorHeartbeat {
     this.#beats.beat(peer);
   }
 
-  /** This node goes by another document: no member has to wait until it might have heard of it. */
+  /**
+   * Reports the new configuration version immediately, so that members need not wait for this node's lease to expire.
+   */
   onConfig(): void {
     for (const peer of this.#modules.membership.peers) this.#beats.beat(peer);
   }
 
-  /** Says that this node coordinates nothing any more. Resolves when all connected members know, or soon. */
+  /** Announces that this node has stopped coordinating. Resolves when all connected members respond, or on timeout. */
   async close(): Promise<void> {
     const { clock, document, membership } = this.#modules;
     this.#beats.close();

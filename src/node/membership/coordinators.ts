@@ -7,37 +7,37 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { encodeMeta, metaKey } from "../store/meta.ts";
 import { LEASE_EXPIRY_MS } from "./config-lease.ts";
 
-/** This directory's node has told some coordinator which document it has. */
+/** Present if this node has ever reported its configuration version to a coordinator-only node. */
 const ATTENDED_KEY = metaKey("attended");
-/** Who has said nothing for so long has ended, or is cut off. */
+/** A coordinator-only node that has sent no heartbeat for this long has stopped or is partitioned. */
 const GONE_MS = 2_000;
 
 interface Attendant {
-  /** Of the cluster document that it goes by. */
+  /** The version of the cluster configuration that it uses. */
   version: number;
-  /** When it last asked, and was told which document this node has. */
+  /** When it last sent a heartbeat and received this node's configuration version. */
   askedAt: Instant;
-  /** When it was last told of the document before the present one. */
+  /** When this node last confirmed the previous configuration to it. */
   toldFormerAt: Instant | undefined;
 }
 
 interface CoordinatorsModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
-  /** Stores entries, synced. */
+  /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly telemetry: Telemetry;
 }
 
 /**
- * The nodes that coordinate only and ask this one. They are no members, and the cluster document does not name them. So
- * each member remembers which of them may still act by an earlier document because this member has confirmed it: a
- * coordinator needs the word of a majority, no more than `ConfigLease` gives any node.
+ * Tracks the coordinator-only nodes that send heartbeats to this member. The cluster configuration does not list them,
+ * so each member tracks which of them may still hold a lease on an earlier configuration that it confirmed. Like any
+ * node, they need a majority's confirmation for a lease (see `ConfigLease`).
  */
 export class Coordinators {
   readonly #modules: CoordinatorsModules;
   readonly #coordinatorHeartbeat = new Map<NodeId, Attendant>();
-  /** Before this run the node may have told some of an earlier document. */
+  /** Until this time, leases that this node confirmed before its restart may still be valid. */
   readonly #unknownUntil: Instant;
   #isNoted: boolean;
   #isNoting = false;
@@ -54,7 +54,7 @@ export class Coordinators {
     return new Coordinators(modules, noted !== undefined);
   }
 
-  /** Those that are there, as far as this node knows. */
+  /** The coordinator-only nodes that have sent a heartbeat recently. */
   get present(): readonly NodeId[] {
     const since = this.#modules.clock.now() - GONE_MS;
     return [...this.#coordinatorHeartbeat]
@@ -62,7 +62,11 @@ export class Coordinators {
       .map(([id]) => id);
   }
 
-  /** @returns whether it may be told which document this node has: only once the disk remembers that some was */
+  /**
+   * Records a heartbeat.
+   * @returns whether the response may include the configuration version. That extends a lease, so it is allowed only
+   * once `ATTENDED_KEY` is on disk.
+   */
   asked({ documentVersion, from, isLeaving }: CoordinatorHeartbeatMessage): boolean {
     if (isLeaving) {
       this.#coordinatorHeartbeat.delete(from);
@@ -75,7 +79,7 @@ export class Coordinators {
     const now = this.#modules.clock.now();
     const known = this.#coordinatorHeartbeat.get(from);
     const version = Math.max(documentVersion, known?.version ?? 0);
-    // What it is told from now on is of the present document, and confirms no earlier one.
+    // From now on, responses report the current configuration and extend no lease on an earlier one.
     const toldFormerAt =
       version >= this.#modules.document().version ? undefined : known?.toldFormerAt;
     this.#coordinatorHeartbeat.set(from, { version, askedAt: now, toldFormerAt });
@@ -83,7 +87,7 @@ export class Coordinators {
     return true;
   }
 
-  /** This node goes by another document. */
+  /** Called when this node has switched to a new cluster configuration. */
   onConfig(): void {
     const { version } = this.#modules.document();
     for (const one of this.#coordinatorHeartbeat.values()) {
@@ -91,7 +95,7 @@ export class Coordinators {
     }
   }
 
-  /** How long ago this node last confirmed an earlier document to one that may still act by it. */
+  /** How long ago this node last confirmed an earlier configuration to a node that may still use it. */
   get quietMs(): number {
     const now = this.#modules.clock.now();
     const unknownMs =
@@ -102,7 +106,7 @@ export class Coordinators {
     return Math.min(unknownMs, ...quiet);
   }
 
-  /** Some may still act by an earlier document, because this node has confirmed it. */
+  /** Some coordinator-only node may still hold a lease on an earlier configuration that this node confirmed. */
   get areLagging(): boolean {
     return this.quietMs < LEASE_EXPIRY_MS;
   }
@@ -111,7 +115,7 @@ export class Coordinators {
     this.#sweepTimer?.cancel();
   }
 
-  /** Forgets those that have been silent for so long that they have no right to act any more. */
+  /** Removes the nodes whose last heartbeat is so old that their lease has expired. */
   #sweep(): void {
     const { clock } = this.#modules;
     const before = clock.now() - LEASE_EXPIRY_MS;

@@ -3,7 +3,7 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
-/** The log gets at most one line in this time; the counter counts every such write. */
+/** At most one line is logged in this interval. The metric counts every such write. */
 const LOG_EVERY_MS = 10_000;
 
 interface FutureTimestampsModules {
@@ -12,8 +12,8 @@ interface FutureTimestampsModules {
 }
 
 /**
- * Notes clients' writes whose stamp is far ahead of this node's clock: some node's clock is wrong, or
- * was when it last wrote the key. Nothing is refused: a replica that judged stamps would not converge.
+ * Reports client writes whose timestamp is far ahead of this node's clock. They mean that some node's clock is skewed,
+ * or was when it last wrote the key. The writes are not rejected, because replicas would then not converge.
  */
 export class FutureTimestamps {
   readonly #limitMs: number;

@@ -11,7 +11,7 @@ import type { Reply } from "../../ports/transport.ts";
 import type { Heard } from "./known-member.ts";
 import type { Membership } from "./membership.ts";
 
-/** How long a heartbeat may take to be answered. It is long because even a slow answer is a sign of life. */
+/** The heartbeat timeout. It is long because even a slow response shows that the peer is alive. */
 const ANSWER_MS_MAX = 2_000;
 /** Spreads the heartbeats of nodes that were started together. */
 const JITTER = 0.25;
@@ -21,28 +21,28 @@ export interface HeartbeatSenderModules {
   readonly rng: Rng;
   readonly document: () => ClusterConfig;
   readonly membership: Membership;
-  /** Called before the peer's answer counts. */
+  /** Called with a response before `Membership` records it. */
   readonly onHeard: (peer: NodeId, answer: HeartbeatResponse) => void;
-  /** Called after that: whatever waits for other members may go on. */
+  /** Called after `Membership` has recorded a response, to wake tasks that wait for other members. */
   readonly onTold: () => void;
 }
 
 interface Asking {
-  /** What the peer is asked, called when it is sent. */
+  /** Builds the heartbeat request at the time of sending. */
   readonly question: (peer: NodeId) => PeerRequest;
-  /** What stands in for `heartbeatEveryMs` while the node rests. */
+  /** The interval that replaces `heartbeatEveryMs` in idle mode. */
   readonly restPauseMs?: () => number | undefined;
 }
 
-/** The newest heartbeat to a peer. */
+/** The latest heartbeat to a peer. */
 interface Beat {
   readonly at: Instant;
   readonly next: Timer;
-  /** The next one is put off, because the node rested. */
+  /** The next heartbeat was scheduled with the longer interval of idle mode. */
   readonly isRare: boolean;
 }
 
-/** Asks every peer how it is, on a new connection at once, then every `heartbeatEveryMs`. */
+/** Sends heartbeats to every peer: immediately on a new connection, then every `heartbeatEveryMs`. */
 export class HeartbeatSender {
   readonly #everyMs: number;
   readonly #modules: HeartbeatSenderModules & Asking;
@@ -57,13 +57,13 @@ export class HeartbeatSender {
     this.#modules = modules;
   }
 
-  /** A peer that is connected by now has been asked already. */
+  /** Skips peers that have already been sent a heartbeat because they connected earlier. */
   start(): void {
     const { peers } = this.#modules.membership;
     for (const peer of peers) if (!this.#beats.has(peer)) this.beat(peer);
   }
 
-  /** Asks the peer now, then periodically for as long as it is a member. Without a connection nothing is sent. */
+  /** Sends a heartbeat now, then periodically while the peer is a member. Nothing is sent without a connection. */
   beat(peer: NodeId): void {
     const { clock, membership, restPauseMs, rng } = this.#modules;
     if (this.#closed) return;
@@ -78,8 +78,8 @@ export class HeartbeatSender {
   }
 
   /**
-   * A node at rest asks back whoever asks it, unless that is the peer's own asking back. So a peer that has news, or never
-   * rests, is asked as often as ever, and between two nodes at rest question and answer travel together.
+   * In idle mode, replies to a peer's heartbeat with one of its own, unless the peer's was itself such a reply. So an
+   * active peer gets heartbeats at the normal rate, and two idle nodes exchange theirs at the same time.
    */
   askBack(peer: NodeId): void {
     const beat = this.#beats.get(peer);
@@ -89,7 +89,7 @@ export class HeartbeatSender {
     if (clock.now() - beat.at >= echoMs) this.beat(peer);
   }
 
-  /** Asks at once all whose next heartbeat was put off. */
+  /** Immediately sends all heartbeats that idle mode has postponed. */
   wake(): void {
     for (const [peer, { isRare }] of this.#beats) if (isRare) this.beat(peer);
   }
@@ -123,7 +123,7 @@ export class HeartbeatSender {
   }
 }
 
-/** A refusal, for example because of another epoch, counts as no answer at all. */
+/** A rejection, for example because of an epoch mismatch, is treated as no response. */
 function responseOf(reply: Reply): HeartbeatResponse | undefined {
   if (reply.kind !== "payload") return undefined;
   try {

@@ -13,15 +13,15 @@ import type { HeartbeatSenderModules } from "./heartbeat-sender.ts";
 import { IdleMode } from "./idle-mode.ts";
 import type { IdleModeOptions } from "./idle-mode.ts";
 
-/** Longest wait of a node that stops until its peers know. */
+/** How long a stopping node waits for its peers to learn of the shutdown. */
 const STOP_MS_MAX = 1_000;
-/** A peer that sends a second heartbeat has read the answer to the first. */
+/** A peer that sends a second heartbeat has read the response to the first. */
 const HEARTBEATS_TO_KNOW = 2;
 
-/** What this node tells its peers of itself. */
+/** The state that this node reports in heartbeat responses. */
 interface SelfReport {
   readonly directory: DirectoryState;
-  /** 0 while it does not know whether it has the newest document. */
+  /** 0 while this node does not know whether it has the newest cluster configuration. */
   readonly documentVersion: number;
   readonly resynchronising: boolean;
   readonly readOnly: boolean;
@@ -36,19 +36,19 @@ interface SelfReport {
 interface HeartbeatsModules extends HeartbeatSenderModules {
   readonly report: () => SelfReport;
   readonly telemetry: Telemetry;
-  /** The greatest directory state that the peer ever announced to this node. */
+  /** The newest directory state that the peer has ever reported to this node. */
   readonly remembered: (peer: NodeId) => RememberedDirectory | undefined;
-  /** Called before this node answers a heartbeat. */
+  /** Called before this node responds to a heartbeat. */
   readonly onAsked: (heartbeat: Heartbeat) => void;
 }
 
 interface Stopping {
-  /** Heartbeats that a peer has yet to send. */
+  /** How many more heartbeats are expected from each peer. */
   readonly awaited: Map<NodeId, number>;
   readonly resolve: () => void;
 }
 
-/** Asks every other member how it is, and answers the same question. */
+/** Sends heartbeats to all other members, and responds to theirs. */
 export class Heartbeats {
   readonly #self: NodeId;
   readonly #modules: HeartbeatsModules;
@@ -91,9 +91,9 @@ export class Heartbeats {
   }
 
   /**
-   * Says in heartbeats that others should mint, as a node does whose disk is full: every release understands that.
-   * Otherwise a write that is on its way to this node when it ends would be in doubt. Resolves when all connected peers
-   * know, or soon.
+   * Reports this node as read-only in heartbeats, so that peers choose other sequencers. Every release understands that
+   * flag. Otherwise, a write forwarded to this node as it stops would have an unknown outcome. Resolves when all
+   * connected peers know, or on timeout.
    */
   async announceStop(): Promise<void> {
     const { clock, membership } = this.#modules;
@@ -126,7 +126,7 @@ export class Heartbeats {
     return told;
   }
 
-  /** What this node says of itself to whoever asks. */
+  /** This node's current heartbeat response. */
   told(): HeartbeatResponse {
     const { clock, report } = this.#modules;
     const said = report();

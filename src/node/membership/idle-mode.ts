@@ -14,21 +14,22 @@ interface IdleModeModules {
   readonly clock: Clock;
   readonly membership: Membership;
   readonly telemetry: Telemetry;
-  /** What this node would say of itself now. */
+  /** This node's current heartbeat response. */
   readonly told: () => HeartbeatResponse;
-  /** There is something to do again. */
+  /** Called when idle mode ends. */
   readonly onEnd: () => void;
 }
 
 /**
- * Lets a member that has long had nothing to do ask its peers rarely, so that an idle cluster costs little however many
- * members it has. It looks at itself as often as ever: with news it asks all peers at once, and they ask back.
+ * Reduces the heartbeat rate of a member that has been idle for a long time, so that an idle cluster uses little CPU
+ * regardless of its size. The member still checks its own state at the normal rate. When that state changes, it sends
+ * heartbeats to all peers immediately, and they reply with theirs.
  */
 export class IdleMode {
   readonly #options: IdleModeOptions;
   readonly #modules: IdleModeModules;
   readonly #calm: IdleTracker;
-  /** Undefined unless the node rests. */
+  /** The timer for the next check of this node's own state; undefined outside idle mode. */
   #look: Timer | undefined;
   #isClosed = false;
 
@@ -38,12 +39,12 @@ export class IdleMode {
     this.#calm = new IdleTracker(options, modules.clock.now());
   }
 
-  /** Between two heartbeats to one peer; undefined: the node does not rest. */
+  /** The interval between heartbeats to one peer; undefined outside idle mode. */
   get pauseMs(): number | undefined {
     return this.#look && this.#calm.pauseMs(this.#modules.membership.peers.length);
   }
 
-  /** A member has said how it is, or this node has. */
+  /** Called with each heartbeat response, from a peer or from this node. */
   said(node: NodeId, answer: HeartbeatResponse): void {
     const { clock, membership } = this.#modules;
     const now = clock.now();
@@ -54,13 +55,13 @@ export class IdleMode {
     if (!rests && this.#look !== undefined) this.#end();
   }
 
-  /** The node rests no more, now or later. */
+  /** Ends idle mode permanently. */
   close(): void {
     this.#isClosed = true;
     if (this.#look !== undefined) this.#end();
   }
 
-  /** After a clock was set, or the machine was suspended, it takes heartbeats until the node serves again. */
+  /** After a clock jump or a suspend, the node needs heartbeats before it can serve again, so it must not idle. */
   #couldServe(): boolean {
     const { configLease, clockGuard } = this.#modules.membership;
     return configLease.holds && clockGuard.isRight();

@@ -7,12 +7,12 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MemberState } from "../../ports/node-view.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
-/** How long the node must be outnumbered before it says so: longer than it takes to connect, or to look away. */
+/** How long the node must be in a minority before it reports that. Longer than a reconnect or a brief stall. */
 const OUTNUMBERED_MS = 2_000;
 
 interface ReachGuardModules {
   readonly self: NodeId;
-  /** False: it coordinates only. */
+  /** False on a coordinator-only node. */
   readonly isMember: boolean;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
@@ -21,8 +21,8 @@ interface ReachGuardModules {
 }
 
 /**
- * Finds out whether this node is cut off while others may serve: {@link isInMinority}. The node then says that it is not
- * ready, so that clients are sent elsewhere. It refuses nothing for it.
+ * Detects that this node is partitioned from members that may still be serving ({@link isInMinority}). The node then
+ * reports not ready, so that clients are routed elsewhere. It does not reject requests for this reason.
  */
 export class IsolationGuard {
   readonly #modules: ReachGuardModules;
@@ -34,17 +34,17 @@ export class IsolationGuard {
     this.#modules = modules;
   }
 
-  /** What this node hears of the others, as a sentence for operators; undefined: it is not cut off. */
+  /** Describes for operators which members are unreachable; undefined if this node is not isolated. */
   get problem(): string | undefined {
     return this.#problem;
   }
 
-  /** Most of the members that this node knows say that it was removed. It may have missed that change. */
+  /** Most of the known members report that this node was removed. It may have missed that change. */
   get isRemoved(): boolean {
     return this.#isRemoved;
   }
 
-  /** @param heldUp this node itself stood still, so that answers may lie unread */
+  /** @param heldUp this process was stalled, so responses may still be unread */
   judge({ heldUp }: { readonly heldUp: boolean }): void {
     const { clock, document, isMember, self, stateOf, telemetry } = this.#modules;
     const { buckets, layout } = document();

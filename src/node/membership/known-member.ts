@@ -7,46 +7,46 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 
 /** The weight of the newest round trip in the smoothed one. */
 const ROUND_TRIP_WEIGHT = 0.25;
-/** A disk that takes no longer for a batch than this, on average, holds nobody up. */
+/** A disk that commits a batch within this time, on average, is not considered slow. */
 const QUICK_BATCH_MS = 50;
 
-/** One answered heartbeat, on this node's monotonic clock. */
+/** A heartbeat response, with times on this node's monotonic clock. */
 export interface Heard {
   readonly answer: HeartbeatResponse;
   readonly sentAt: number;
   readonly respondedAt: number;
-  /** This node's wall clock when it was sent. */
+  /** This node's wall clock when the heartbeat was sent. */
   readonly sentWallMs: number;
 }
 
-/** A moment on both clocks of this node. */
+/** A point in time on both the monotonic and the wall clock of this node. */
 export interface Moment {
   readonly at: Instant;
   readonly wallMs: number;
 }
 
-/** What this node knows of one other member from its connection to it. */
+/** What this node knows about one peer from its connection to it. */
 export class KnownMember {
   suspicion: FailureDetector;
   #hasResponded = false;
-  /** The peer has said on the present connection that it is about to end. */
+  /** The peer has announced its shutdown on the current connection. */
   isStopping = false;
   #hasAsked = false;
-  /** The peer's last answer, on whatever connection. */
+  /** The peer's latest heartbeat response, on any connection. */
   answer: HeartbeatResponse | undefined;
   #respondedAt = 0;
   clock = new PeerClock();
-  /** Since when the peer has been under suspicion; undefined: it is prompt. */
+  /** Since when the peer has been suspect; undefined if it responds promptly. */
   suspectSince: number | undefined;
-  /** When this node last asked, and was told that the peer knows no newer cluster document. */
+  /** When this node sent the latest heartbeat whose response confirmed that the peer has no newer configuration. */
   confirmed: Moment | undefined;
-  /** Since when the peer has had its version of the cluster document, as far as this node knows. */
+  /** When this node first saw the peer report its current configuration version. */
   hasSince: Instant = 0;
-  /** When this node last told the peer which document it has. */
+  /** When this node last reported its configuration version to the peer. */
   toldAt: Instant | undefined;
-  /** The same of the document before the present one. */
+  /** When this node last reported the previous configuration version to the peer. */
   toldFormerAt: Instant | undefined;
-  /** Smoothed round trip of the heartbeats on the present connection. */
+  /** The smoothed round-trip time of heartbeats on the current connection. */
   roundTripMs: number | undefined;
   readonly #options: FailureDetectorOptions;
 
@@ -55,7 +55,7 @@ export class KnownMember {
     this.suspicion = new FailureDetector(options);
   }
 
-  /** Starts anew: how the peer behaved on another connection says nothing about this one. */
+  /** Resets the connection state, because behaviour on an earlier connection says nothing about the new one. */
   connected(): void {
     this.#hasResponded = false;
     this.isStopping = false;
@@ -74,7 +74,7 @@ export class KnownMember {
       isConnected,
       hasResponded: this.#hasResponded,
       hasAsked: this.#hasAsked,
-      // Every round asks this of each replica, and reading the clock would be most of it.
+      // Every quorum round calls this for each replica, and reading the clock would be most of its cost.
       standing: suspicion.isSpotless ? "prompt" : suspicion.standing(clock.now()),
     };
   }
@@ -88,7 +88,7 @@ export class KnownMember {
     return standing;
   }
 
-  /** @param version of this node's cluster document */
+  /** @param version the version of this node's cluster configuration */
   heard({ answer, sentAt, respondedAt, sentWallMs }: Heard, version: number): void {
     const { documentVersion } = answer;
     if (documentVersion > 0 && documentVersion <= version) {
@@ -113,7 +113,7 @@ export class KnownMember {
   }
 }
 
-/** A restarted peer may have a new clock, so its clock is measured anew. */
+/** A restarted peer may have a different clock, so its offset is measured again. */
 function isSameRun(before: DirectoryState, now: DirectoryState): boolean {
   return before.directoryId === now.directoryId && before.startEpoch === now.startEpoch;
 }

@@ -14,9 +14,9 @@ interface WatchedTransportModules {
 }
 
 /**
- * A transport that watches which requests are answered. A silent peer gets no more than `peerSuspectInFlightMax`
- * requests at a time: each may be held in memory until the peer comes back, and a dead peer must not fill the
- * memory that the answers of the others need.
+ * Wraps a transport and feeds each request and response to the peer's failure detector. It limits an unresponsive peer
+ * to `peerSuspectInFlightMax` requests in flight: each may stay in memory until the peer returns, and a dead peer must
+ * not use up the memory needed for the others.
  */
 export class WatchedTransport implements Omit<Transport, "close" | "open"> {
   readonly #inFlightMax: number;
@@ -31,7 +31,7 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
     this.#modules = modules;
   }
 
-  /** How many it was asked to send, heartbeats left out. */
+  /** The number of calls to `send` so far. Heartbeats are not included. */
   get requests(): number {
     return this.#requests;
   }
@@ -47,7 +47,7 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
     this.probe(to, request);
   }
 
-  /** Sends also to a silent peer, as a heartbeat must: only an answer ends a suspicion. */
+  /** Sends without the in-flight limit. Heartbeats need this, because only a response clears a suspicion. */
   probe(to: NodeId, request: OutgoingRequest): void {
     const { clock, members, transport } = this.#modules;
     const suspicion = members.get(to)?.suspicion;

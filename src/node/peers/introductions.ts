@@ -20,11 +20,11 @@ interface IntroductionsModules {
   readonly membership: Pick<Membership, "has" | "introductionOf" | "isAtLeast">;
   readonly resync: Pick<Resync, "remembered">;
   readonly store: Pick<Store, "directory">;
-  /** In which this node stands by its own configuration. */
+  /** The zone that this node was started with. */
   readonly zone: string | undefined;
 }
 
-/** What members say of themselves to each other, and which of them this node refuses for it. */
+/** Builds this node's handshake introduction, and decides from a peer's introduction whether to reject it. */
 export class Introductions {
   readonly #modules: IntroductionsModules;
 
@@ -63,7 +63,7 @@ export class Introductions {
     return this.#removalOf(peer, said) ?? refusalOfPeer(host, { peer, said });
   }
 
-  /** Who has just left stays connected for a while, and hears that it has. */
+  /** A member that has just left stays connected for a while, so that it learns that it has left. */
   #removalOf(peer: NodeId, said: Introduction | undefined): string | undefined {
     const { documents, membership } = this.#modules;
     const { layout } = documents.current;
@@ -71,7 +71,7 @@ export class Introductions {
     return isLeaving ? undefined : removalOf(documents.current, { peer, said });
   }
 
-  /** What every member runs, as far as this node is connected to it. */
+  /** The release that each member runs, as far as this node is connected to it. */
   programs(): readonly MemberReleaseInfo[] {
     const { document, membership, self } = this.#modules;
     return document().layout.members.map(({ id }) => {
@@ -87,7 +87,7 @@ export class Introductions {
 
   #remembered(peer: NodeId): readonly string[] | undefined {
     const { documents, resync } = this.#modules;
-    // A node that has lost its document takes that of any member, and must not be refused for it.
+    // A node that has lost its configuration adopts that of any member, and must not be rejected for it.
     const known = documents.isInformed ? resync.remembered(peer) : undefined;
     return known && idsOf(known);
   }

@@ -13,16 +13,16 @@ import { RemoteReplica } from "./remote-replica.ts";
 interface MemberReplicasModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
-  /** This node has yet to copy partitions that are moving to it, so others are asked before it. */
+  /** This node still has inbound transfers, so other replicas are queried first. */
   readonly isInbound: () => boolean;
   readonly membership: Membership;
-  /** This node's own; undefined: it coordinates only. */
+  /** The local replica; undefined on a coordinator-only node. */
   readonly replica: PeerHandler | undefined;
 }
 
 type OnMissed = (peer: NodeId, key: RecordKey) => void;
 
-/** All members, this node among them, as a coordinator asks them. */
+/** Gives a coordinator access to the replicas on all members, including the local one. */
 export class MemberReplicas implements Replicas {
   readonly self: NodeId;
   readonly #modules: MemberReplicasModules;
@@ -34,7 +34,7 @@ export class MemberReplicas implements Replicas {
     this.#modules = modules;
   }
 
-  /** Calls back with the key of each write of a client that a peer has missed. */
+  /** Calls `onMissed` with the key of each client write that a peer has missed. */
   watch(onMissed: OnMissed): void {
     this.#onMissed = onMissed;
   }
@@ -43,7 +43,7 @@ export class MemberReplicas implements Replicas {
     return (node === this.self ? this.#modules.replica : undefined) ?? this.#remote(node);
   }
 
-  /** @param own of this node; undefined: it coordinates only */
+  /** @param own the local sequencer; undefined on a coordinator-only node */
   sequencers(own: Sequencer | undefined): Sequencers {
     return { of: (node) => (node === this.self ? own : undefined) ?? this.#remote(node) };
   }

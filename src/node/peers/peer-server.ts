@@ -47,11 +47,11 @@ interface PeerServerModules {
   readonly onReport: () => ReplicaResponse<Report>;
   readonly onTold: (told: PeerReportMessage) => void;
   /**
-   * Enough members have said what they remember of this node's directory. A member that asks says so itself, and a node
-   * that coordinates only remembers nothing.
+   * Whether enough members have reported what they remember of this node's data directory. A member reports that itself
+   * before it sends queries, but a coordinator-only node remembers nothing.
    */
   readonly isVouchedFor: () => boolean;
-  /** No replica has forgotten anything that is stamped above this. */
+  /** No replica has garbage-collected anything with a timestamp above this. */
   readonly highestWatermark: () => HlcTimestamp;
   /** Never rejects. */
   readonly onScan: (scan: ScanRequest, deadline: Instant) => Promise<ReplicaResponse<ScanPage>>;
@@ -65,21 +65,23 @@ type SendResponse = (encode: (writer: ByteWriter) => void) => void;
 
 interface Asker {
   readonly send: SendResponse;
-  /** It knows all failures that this release knows. */
+  /** The peer understands all failure reasons of this release. */
   readonly knowsNewer: boolean;
-  /** It coordinates only. */
+  /** The peer is a coordinator-only node. */
   readonly isCoordinator: boolean;
 }
 
 const NEWER_FORMATS: Feature = "newer-formats";
-/** By these a member that was away learns of the present epoch, and people learn of the member. */
+/**
+ * Requests served even to a peer whose epoch is far off: it needs them to catch up, and operators to see its status.
+ */
 const NEWS: ReadonlySet<PeerRequest["kind"]> = new Set([
   "attend",
   "document",
   "heartbeat",
   "report",
 ]);
-/** What is asked to learn what this replica holds, or that it holds nothing. */
+/** Requests whose response is evidence of what this replica stores, or does not store. */
 const QUESTIONS: ReadonlySet<PeerRequest["kind"]> = new Set([
   "digest",
   "learn",
@@ -88,7 +90,7 @@ const QUESTIONS: ReadonlySet<PeerRequest["kind"]> = new Set([
   "read",
 ]);
 
-/** Answers the requests that peers send to this node's replica. */
+/** Decodes and dispatches the requests that peers send to this node. */
 export class PeerServer {
   readonly #modules: PeerServerModules;
   readonly #newerLines = new LogRateLimiter({ perSecond: 0.1, burst: 1 });
@@ -112,7 +114,7 @@ export class PeerServer {
       this.#reportNewer(asker);
       return refuse(to, "newer-message");
     }
-    // The nodes were given different peer lists, so neither may count the other's answers.
+    // Nodes that were started with different peer lists must not count each other's responses.
     const { layout, voters } = this.#modules.document();
     const { epoch } = message.envelope;
     const isLate = voters !== undefined && isFarFrom(epoch, layout.epoch);
@@ -147,7 +149,7 @@ export class PeerServer {
       case "learn":
         return replica.learn(request, deadline, encodedBy(encodeTimestampQueryResponse, to));
       case "write": {
-        // Written out, because on Node 20 a spread with a property behind it takes 1.5 µs.
+        // No object spread here: on Node 20, a spread followed by a property takes 1.5 µs.
         const { key, record, durability } = request;
         this.#modules.futureTimestamps.note(record);
         const write = { key, record, durability, purpose: "client" } as const;
@@ -165,7 +167,7 @@ export class PeerServer {
       case "log":
         return replica.log(request.log, deadline, encodedBy(encodeLogResponse, to));
       case "repair": {
-        // What it has read may have been deleted since, and the delete forgotten without waiting for it.
+        // The value may have been deleted since it was read. Tombstone GC does not wait for coordinator-only nodes.
         const above = to.isCoordinator ? highestWatermark() : undefined;
         const write = { ...request, durability: "sync", purpose: "repair", above } as const;
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to));

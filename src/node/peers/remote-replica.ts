@@ -35,14 +35,14 @@ interface RemoteReplicaModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
   readonly membership: Membership;
-  /** Called with the key of a client's write that did not reach the peer, or that the peer did not answer. */
+  /** Called with the key of a client write that did not reach the peer, or got no response. */
   readonly onMissed: (key: RecordKey) => void;
 }
 
-/** A replica stores larger records after smaller ones. */
+/** A replica commits records above this size after smaller ones. */
 const SMALL_RECORD_BYTES_MAX = 64 * 1024;
 
-/** After these refusals of a write, nothing speaks against a repair a little later. */
+/** Rejections of a write that are transient, so that a repair shortly afterwards can succeed. */
 const MISSED: ReadonlySet<Refusal> = new Set<Refusal>(["not-sent", "overloaded"]);
 
 /** A replica on another node, behind the same interface as the local one. */
@@ -72,7 +72,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     this.#ask({ kind: "learn", key, idHash }, deadline, decodeTimestampQueryResponse, onResponse);
   }
 
-  /** Repairs are always synced: what they bring was acknowledged before, or read. */
+  /** Repairs always use fsync, because they carry data that was already acknowledged or read. */
   write(
     { key, record, durability, purpose }: ReplicaWrite,
     deadline: Instant,
@@ -117,8 +117,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   /**
-   * Reports what the peer missed, but not what it refused for lack of space, say: a repair would take that very
-   * space.
+   * Reports missed writes for hints. A write rejected for lack of disk space gets none: a repair would need that space.
    */
   #noting<T>(key: RecordKey, onResponse: OnResponse<T>): OnResponse<T> {
     return (answer) => {
@@ -130,8 +129,9 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   /**
-   * Asks only a peer that has answered a heartbeat on this connection. Any other may be a new process on a
-   * directory that lacks what it once acknowledged, so what it holds proves nothing. Writing to it does no harm.
+   * Sends a query, but only to a peer that has exchanged heartbeats on this connection. Any other peer may be a new
+   * process whose data directory is missing acknowledged writes, so its response cannot be trusted. Writes to such a
+   * peer are harmless, and use `#send`.
    */
   #ask<T>(
     request: ReplicaRequest,

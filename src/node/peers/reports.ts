@@ -12,7 +12,7 @@ import { requestPeer } from "../request-peer.ts";
 import type { Coordinators } from "../membership/coordinators.ts";
 import type { Membership } from "../membership/membership.ts";
 
-/** People wait for the slowest node, and see at least that it is slow. */
+/** Short, because the user waits for the slowest node. A node that misses it is shown as unreachable. */
 const ANSWER_MS_MAX = 1_000;
 
 interface ReportsModules {
@@ -20,36 +20,36 @@ interface ReportsModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
   readonly membership: Pick<Membership, "introductionOf" | "transport" | "view">;
-  /** undefined: this node coordinates only, and knows no others of its kind. */
+  /** undefined on a coordinator-only node, which does not know the other coordinator-only nodes. */
   readonly coordinators?: Pick<Coordinators, "present"> | undefined;
 }
 
-/** What the nodes say of themselves to people, who ask any one of them. */
+/** Collects the status reports of all nodes, so that an operator can get them from any one node. */
 export class Reports {
   readonly #modules: ReportsModules;
   #own: (() => Report) | undefined;
   #underWay: Promise<readonly PeerReport[]> | undefined;
-  /** Whom this node waits for of those that nobody can ask. */
+  /** The coordinator-only nodes whose reports are awaited. They accept no requests, so they push their reports. */
   readonly #awaited = new Map<NodeId, (report: Report) => void>();
 
   constructor(modules: ReportsModules) {
     this.#modules = modules;
   }
 
-  /** @param own makes the report of this node, whenever another one asks */
+  /** @param own builds this node's report whenever a peer requests it */
   open(own: () => Report): void {
     this.#own = own;
   }
 
-  /** What this node says of itself. It has to have heard from the others first. */
+  /** This node's report. It is unavailable until `open`, which is called after the peers have been heard from. */
   own(): ReplicaResponse<Report> {
     if (this.#own === undefined) return { kind: "refused", reason: "resynchronising" };
     return { kind: "ok", value: this.#own() };
   }
 
   /**
-   * Asks all others at once, and answers within {@link ANSWER_MS_MAX}. Whoever wants to know meanwhile gets the same
-   * answer: many pages may be open.
+   * Queries all other nodes concurrently, and resolves within {@link ANSWER_MS_MAX}. Concurrent callers share one
+   * result, because many consoles may be open.
    */
   others(): Promise<readonly PeerReport[]> {
     const { coordinators, document, self } = this.#modules;
@@ -64,7 +64,7 @@ export class Reports {
     return this.#underWay;
   }
 
-  /** Whether the node, which coordinates only, may tell how it is. */
+  /** Whether this member is waiting for a report from the coordinator-only node. */
   wants(coordinator: NodeId): boolean {
     return this.#awaited.has(coordinator);
   }
@@ -73,7 +73,7 @@ export class Reports {
     this.#awaited.get(from)?.(report);
   }
 
-  /** Tells a member, which wants to know, how this node is. */
+  /** Sends this node's report to a member that has requested it. */
   async tell(member: NodeId): Promise<void> {
     const { clock, document, membership, self } = this.#modules;
     const own = this.own();
@@ -81,7 +81,7 @@ export class Reports {
     const request = { kind: "tell", told: { from: self, report: own.value } } as const;
     const deadline = clock.now() + ANSWER_MS_MAX;
     const { transport } = membership;
-    // If it does not arrive, the member will say again that it wants it.
+    // If the report is lost, the member will request it again.
     await requestPeer({ peer: member, request, deadline }, decodeWriteResponse, {
       clock,
       document,
@@ -114,7 +114,7 @@ export class Reports {
   #trouble(node: NodeId, failure: Failure): { state: "not-ready" | "unreachable"; reason: string } {
     const { state } = this.#modules.membership.view(node);
     const isReached = failure.kind === "refused" && failure.reason !== "not-sent";
-    // The connection itself knows best why there is none.
+    // Without a connection, the transport has the most precise reason.
     const known = "reason" in state && !isReached ? state.reason : undefined;
     return {
       state: isReached ? "not-ready" : "unreachable",
@@ -122,7 +122,7 @@ export class Reports {
     };
   }
 
-  /** It sends heartbeats, and hears in the answer to one that this node wants its report. */
+  /** Waits for a coordinator-only node's report. The response to its next heartbeat requests it. */
   #await(node: NodeId): Promise<PeerReport> {
     return new Promise((resolve) => {
       const answer = (report: PeerReport): void => {

@@ -17,19 +17,19 @@ import { Pauses } from "../pauses.ts";
 import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
 import { Repairs } from "./repairs.ts";
 
-/** Keys compared at a time. The number is small because a node does nothing else while it compares them. */
+/** Keys per page. Pages are small because comparing one blocks the event loop. */
 const PAGE_KEYS = 250;
-/** Longest wait for what the replicas hold of one page. */
+/** The timeout for the replicas' responses for one page. */
 const PAGE_MS_MAX = 10_000;
-/** The rest after a page, as a multiple of its time: keys with large values, or in many partitions, cost more. */
+/** The pause after a page, as a multiple of its duration. Pages with large values or many partitions cost more. */
 const REST_PER_PAGE = 9;
 const REST_MS_MAX = 5_000;
-/** Peers that are back first get time to answer heartbeats: they are looked at so often, and for so long. */
+/** The polling interval and the time limit while waiting for reconnected peers to respond to heartbeats. */
 const RETURN_MS = 1_000;
 const RETURN_MS_MAX = 30_000;
 
 export interface AntiEntropyOptions {
-  /** 0: replicas are never compared. */
+  /** 0 disables anti-entropy. */
   readonly antiEntropyKeysPerSecond: number;
   readonly antiEntropyEveryMs: number;
 }
@@ -40,15 +40,15 @@ interface AntiEntropyModules {
   readonly tombstoneGc: TombstoneGc;
   readonly replicas: Replicas;
   /**
-   * Reads the key from this many replicas, which repairs those that differ.
-   * @returns how many bytes its record has
+   * Reads the key from this many replicas, which triggers read repair.
+   * @returns the size of its record in bytes
    * @throws KvError as a read does
    */
   readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
   readonly telemetry: Telemetry;
 }
 
-/** How many replicas answered with a page, and how many refused because something in it is damaged. */
+/** How many replicas returned a page, and how many rejected the request because the page contains corrupt data. */
 interface Told {
   readonly whole: number;
   readonly damaged: number;
@@ -57,30 +57,30 @@ interface Told {
 /** The part of a bucket that lies in partitions with the same replicas. */
 interface Stretch {
   readonly bucket: BucketName;
-  /** With fewer answers there is nothing to do. */
+  /** With fewer responses there is nothing to compare. */
   readonly responsesMin: number;
   readonly replicas: readonly NodeId[];
   readonly partitions: readonly number[];
 }
 
 /**
- * Finds the keys on which replicas differ, without waiting for somebody to read them (anti-entropy: Demers et al.,
- * PODC 1987; Dynamo, section 4.7). It only finds them. Reading such a key from all its replicas then repairs them,
- * as any other read does, so nothing here can overwrite anything.
+ * Finds keys whose replicas differ, without waiting for a client to read them (anti-entropy: Demers et al., PODC 1987;
+ * Dynamo, section 4.7). It repairs such a key with an ordinary read from all replicas, so this class never overwrites
+ * anything itself.
  *
- * Each partition is compared by the first of its replicas that is up. The replicas answer with outlines of what
- * they hold, page by page, as for a listing. docs/design/003-anti-entropy.md has the reasons and the costs.
+ * Each partition is compared by the first of its replicas that is up. The replicas return record metadata page by page,
+ * as for a key listing. See docs/design/003-anti-entropy.md for the rationale and the costs.
  */
 export class AntiEntropy {
   readonly #options: AntiEntropyOptions;
   readonly #modules: AntiEntropyModules;
   readonly #pauses: Pauses;
   readonly #repairs: Repairs;
-  /** The pause between two comparisons, which ends early when a peer comes back. */
+  /** The pause between two passes. It ends early when a peer reconnects. */
   #rest: Pauses;
-  /** A peer came back after the comparison under way had begun. */
+  /** A peer reconnected after the current pass had begun. */
   #isDue = false;
-  /** So far in this comparison, all replicas of each key were compared and, where they differed, repaired. */
+  /** So far in this pass, all replicas of every key were compared, and all differences were repaired. */
   #isComplete = true;
 
   constructor(options: AntiEntropyOptions, modules: AntiEntropyModules) {
@@ -95,13 +95,13 @@ export class AntiEntropy {
     if (this.#options.antiEntropyKeysPerSecond > 0) void this.#run();
   }
 
-  /** A peer is connected again: it may have missed writes, or this node may have. */
+  /** Called when a peer has reconnected. Either node may have missed writes. */
   returned(): void {
     this.#isDue = true;
     this.#rest.end();
   }
 
-  /** Requests under way end when they are answered. */
+  /** Requests in flight are not cancelled. */
   stop(): void {
     this.#pauses.end();
     this.#rest.end();
@@ -124,8 +124,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Waits for peers that are connected but are not prompt yet. A busy node answers late just after its
-   * start, and if it were left out now it would have to wait for the next comparison.
+   * Waits for peers that are connected but not yet responding promptly. A busy node is slow just after its start, and
+   * if this pass skipped it, it would have to wait for the next one.
    */
   async #untilBack(): Promise<void> {
     const { clock, document, replicas } = this.#modules;
@@ -145,7 +145,7 @@ export class AntiEntropy {
     for (const [bucket, properties] of buckets) {
       for (const stretch of this.#stretches(bucket, properties)) {
         if (this.#pauses.ended) return;
-        // Most buckets are small: one page holds all that they have in these partitions.
+        // Most buckets are small, so one page covers all their keys in these partitions.
         if ((await this.#compare(stretch, undefined)) !== undefined)
           await this.#compareApart(stretch);
       }
@@ -153,8 +153,8 @@ export class AntiEntropy {
   }
 
   /**
-   * What this node compares: the partitions of which it is the first replica that is up. A node that is only
-   * becoming a replica is left out, because it has yet to copy the partition.
+   * The partitions that this node compares: those for which it is the first replica that is up. A node that is only
+   * gaining a partition is excluded, because it has yet to copy it.
    */
   #stretches(bucket: BucketName, { mode, n }: BucketProperties): readonly Stretch[] {
     const { document, replicas } = this.#modules;
@@ -167,7 +167,7 @@ export class AntiEntropy {
         bucket,
         replicas: nodes,
         partitions: partitions.filter(isFirst),
-        // A lone replica differs from nobody, but its records of these modes may have to give up what has expired.
+        // A single replica cannot differ, but in these modes a repair is also what removes expired values.
         responsesMin: nodes.length === 1 && mode !== "lww" ? 1 : 2,
       }))
       .filter(({ partitions }) => partitions.length > 0);
@@ -190,8 +190,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Runs {@link #compareOnce}, and runs it again if that left the first gap in the comparison: a replica that was busy
-   * for a moment must not spoil the whole comparison.
+   * Runs {@link #compareOnce}, and retries once if that made the pass incomplete. A replica that was briefly busy must
+   * not invalidate the whole pass.
    */
   async #compare(stretch: Stretch, after: Key | undefined): Promise<Key | undefined> {
     const wasComplete = this.#isComplete;
@@ -203,8 +203,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Compares the next keys, repairs those that differ, then rests.
-   * @returns the last key compared; undefined when there are no more, or too few replicas answer.
+   * Compares the next page of keys, repairs those that differ, then pauses.
+   * @returns the last key compared; undefined when there are no more, or too few replicas respond.
    */
   async #compareOnce(stretch: Stretch, after: Key | undefined): Promise<Key | undefined> {
     const { clock } = this.#modules;
@@ -224,13 +224,13 @@ export class AntiEntropy {
   ): Promise<{ readonly keys: number; readonly through: Key | undefined }> {
     const { metrics } = this.#modules.telemetry;
     const pages = answers.flatMap((it) => (it.kind === "ok" ? [it.value] : []));
-    // A replica that refused does not say which keys are damaged: it finds out when it is asked for each of them.
+    // A rejection does not say which keys are corrupt. The replica finds them when each key is read individually.
     const damaged = answers.filter(
       (it) => it.kind !== "ok" && it.reason === "damaged-record",
     ).length;
     if (pages.length < stretch.replicas.length) this.#missed(stretch.bucket);
     if (pages.length + damaged < stretch.responsesMin) return { keys: 0, through: undefined };
-    // Each replica that answered has damage somewhere, but hardly all of them in the same partitions.
+    // Every responding replica has corruption somewhere, but probably not all in the same partition.
     if (pages.length === 0 && stretch.partitions.length > 1) await this.#compareApart(stretch);
     const { entries, through } = mergePages(pages);
     const due = entries.filter(({ values }) => {
@@ -246,8 +246,9 @@ export class AntiEntropy {
   }
 
   /**
-   * Compares what `replicas` hold of a key. Those that have forgotten it already make no difference. Where all hold a
-   * value that expired long ago, they cannot forget it each on its own: a repair takes it out of all records at once.
+   * Compares the records that `replicas` replicas returned for a key. A replica that has already garbage-collected the
+   * key does not count as different. If all store a value that expired long ago, they cannot remove it independently: a
+   * repair removes it from all records together.
    */
   #judge(
     [first, ...others]: readonly KvRecord[],
@@ -278,8 +279,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Notes a gap. It matters only where deletes are forgotten, which are lww buckets, or where followers rely on the
-   * replicas' being alike, and where there is more than one replica to compare.
+   * Marks the pass as incomplete. That matters only for buckets with more than one replica that either garbage-collect
+   * tombstones (`lww`) or have a change feed, whose subscribers depend on the replicas being equal.
    */
   #missed(bucket: BucketName): void {
     const properties = this.#modules.document().buckets.get(bucket);
@@ -295,7 +296,7 @@ export class AntiEntropy {
     });
   }
 
-  /** A replica whose record is damaged, perhaps for good (W = 1), must not keep the others from being repaired. */
+  /** A replica whose record is corrupt, perhaps permanently (W = 1), must not block the repair of the others. */
   async #bringTogether(key: RecordKey, { whole, damaged }: Told): Promise<number> {
     const { repair } = this.#modules;
     try {

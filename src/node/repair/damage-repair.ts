@@ -11,21 +11,21 @@ import { readFromOthers } from "./repair-read.ts";
 
 const REPAIRS_IN_FLIGHT_MAX = 4;
 const REPAIR_TIMEOUT_MS = 2_000;
-/** The pause after a failed attempt; doubles with each. */
+/** The pause after a failed attempt. It doubles with each failure. */
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** So many new actors a run of this node gets at once, and then one in this time, for all damage found until then. */
+/** A run may renew its actor this many times without delay, and after that once per `RENEWAL_EVERY_MS`. */
 const RENEWALS_AT_ONCE = 8;
 const RENEWAL_EVERY_MS = 1_200_000;
 
 interface DamageRepairModules {
-  /** The actor under which this node mints. */
+  /** The actor with which this node creates versions. */
   readonly actor: () => ActorId;
   readonly clock: Clock;
   readonly commits: CommitQueue;
   readonly document: () => ClusterConfig;
   readonly quarantine: Quarantine;
-  /** From then on this node mints under a new actor. */
+  /** Switches this node to a new actor. */
   readonly renewActor: () => Promise<void>;
   readonly replicas: Replicas;
   readonly telemetry: Telemetry;
@@ -33,19 +33,18 @@ interface DamageRepairModules {
 
 interface Task {
   readonly key: RecordKey;
-  /** The actor under which this node minted when the damage was found. */
+  /** This node's actor at the time the corruption was found. */
   readonly actor: ActorId;
   readonly retryMs: number;
 }
 
 /**
- * Repairs quarantined keys without waiting for a client to touch them. It takes a few keys at a time, reads each
- * from its other replicas, and tries again until that succeeds. No more keys wait than are in quarantine, which is
- * bounded.
+ * Repairs quarantined keys in the background. It takes a few keys at a time, reads each from its other replicas, and
+ * retries until that succeeds. The queue is no larger than the quarantine, which has a limit.
  *
- * A repair begins only after `requestTimeoutMaxMs`. A write that this replica acknowledged before it lost it may
- * still be on its way to the others, and its coordinator may count this replica among the W. By then the
- * coordinator has given up, or enough others hold the write.
+ * A repair starts only after `requestTimeoutMaxMs`. A write that this replica acknowledged and then lost may still be
+ * in flight to the other replicas, and its coordinator may count this replica towards W. After that delay, either the
+ * coordinator has given up or enough other replicas have the write.
  */
 export class DamageRepair {
   readonly #waitMs: number;
@@ -110,12 +109,12 @@ export class DamageRepair {
   }
 
   /**
-   * Gives this node a new actor if the key needs one. A damaged record may have held versions minted by this node
-   * that no other replica holds, and a later version of the same actor would pass for having superseded them. One
-   * new actor serves for all damage found before it: busy keys remember every actor that wrote them, and take no
-   * write once there are too many. So a disk that goes bad little by little gets a new one only from time to time.
+   * Switches to a new actor if the key requires it. A corrupt record may have contained versions created by this node
+   * that no other replica has, and a later version from the same actor would appear to supersede them. One renewal
+   * covers all corruption found before it. Renewals are rate-limited, because busy keys remember every actor that wrote
+   * them and reject writes once there are too many, which a slowly failing disk could otherwise cause.
    *
-   * @returns false when it is too soon for a new actor, or none could be stored.
+   * @returns false if it is too soon for a new actor, or it could not be stored.
    */
   async #becomeAnother({ key, actor }: Task): Promise<boolean> {
     const { clock, document, renewActor } = this.#modules;

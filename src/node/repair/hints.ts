@@ -9,40 +9,40 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
 import { Repairs } from "./repairs.ts";
 
-/** Keys kept for one peer, some 10 MB. What it missed beyond them is found when all keys are compared. */
+/** The hints kept for one peer, about 10 MB. Anti-entropy finds any further missed writes. */
 const HINTS_MAX = 100_000;
-/** By then a peer that is back has had time to answer a heartbeat, and a write that was only late has arrived. */
+/** Long enough for a reconnected peer to respond to a heartbeat, and for a delayed write to arrive. */
 const LOOK_EVERY_MS = 1_000;
-/** Few enough that clients who come meanwhile are soon noticed. */
+/** Keys per batch. Small enough that new client requests are noticed soon. */
 const REPAIRED_AT_A_TIME = 64;
-/** The same while no client waits. */
+/** Keys per batch while no client request is in flight. */
 const REPAIRED_AT_A_TIME_QUIET = 512;
-/** More than differences that were looked for: what waits for one fsync of the peer shares it. */
+/** Concurrent repairs. Higher than for anti-entropy, because concurrent repairs share an fsync on the peer. */
 const AT_ONCE_MAX = 64;
-/** How many times as quickly as keys are compared those are repaired that are known to lack something. */
+/** Hints are repaired at this multiple of the anti-entropy rate. */
 const PACE = 10;
 /**
- * The hints are dropped after this many failed attempts. A node that has just started answers no questions yet; one
- * whose disk is full takes no repairs for long.
+ * The hints are dropped after this many failed attempts. A node that has just started rejects queries only briefly, but
+ * one with a full disk rejects repairs for a long time.
  */
 const LOOKS_IN_VAIN_MAX = 30;
 
-/** What one peer has missed. */
+/** The keys that one peer has missed. */
 interface Missed {
   readonly keys: Set<string>;
-  /** How many times in a row not one of the keys could be repaired, although the peer was there. */
+  /** Consecutive attempts in which no key could be repaired although the peer was up. */
   looksInVain: number;
 }
 
 interface HintsModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
-  /** Clients wait for this node at this moment. */
+  /** Whether client requests are in flight on this node. */
   readonly isServing: () => boolean;
   readonly replicas: Replicas;
   /**
-   * Reads the key from this many replicas, which repairs those that differ.
-   * @returns how many bytes its record has
+   * Reads the key from this many replicas, which triggers read repair.
+   * @returns the size of its record in bytes
    * @throws KvError as a read does
    */
   readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
@@ -50,10 +50,10 @@ interface HintsModules {
 }
 
 /**
- * Notes the keys of which a peer has missed a write that this node sent, and repairs them as soon as the peer can
- * be reached. Dynamo's hinted handoff (section 4.6) keeps the writes themselves. Here a hint is the key alone, in
- * memory, because a read of its replicas brings the newest version. Anti-entropy finds whatever the hints do not
- * cover, or lose when this process ends.
+ * Records the keys for which a peer missed a write from this node, and repairs them as soon as the peer is reachable.
+ * Dynamo's hinted handoff (section 4.6) stores the writes themselves. Here a hint is only the key, kept in memory,
+ * because reading its replicas yields the newest version. Anti-entropy covers whatever the hints miss, including hints
+ * lost when this process exits.
  */
 export class Hints {
   readonly #keysPerSecond: number;
@@ -81,7 +81,7 @@ export class Hints {
     if (!this.#isRunning) void this.#run();
   }
 
-  /** Requests under way end when they are answered. */
+  /** Requests in flight are not cancelled. */
   stop(): void {
     this.#pauses.end();
   }
@@ -102,8 +102,8 @@ export class Hints {
   }
 
   /**
-   * Repairs the keys that are there now, until one of them cannot be repaired or the peer is gone again. Further ones
-   * wait for the next look: a peer that goes on missing writes must not hold up the others.
+   * Repairs the keys that are hinted now, until a repair fails or the peer goes down again. Newer hints wait for the
+   * next round, so that a peer that keeps missing writes does not starve the others.
    */
   async #handOff(peer: NodeId, missed: Missed): Promise<void> {
     const { clock, isServing, replicas } = this.#modules;
@@ -129,13 +129,13 @@ export class Hints {
         isEnded: () => this.#pauses.ended,
         atOnceMax: AT_ONCE_MAX,
       });
-      // The peer went away meanwhile, so the keys may have been read from the other replicas alone.
+      // The peer went down meanwhile, so the reads may have reached only the other replicas.
       if (!replicas.isPrompt(peer)) for (const key of some) keys.add(latin1Text(key));
       missed.looksInVain = failed < some.length ? 0 : missed.looksInVain + 1;
       this.#show(peer, missed);
       const tookMs = clock.now() - begun;
       const paceMs = (1_000 * some.length) / (PACE * this.#keysPerSecond);
-      // Clients get at least half of the time, however busy the nodes are or how large the values.
+      // Leave at least half of the time to clients, regardless of load and value sizes.
       const isQuiet = !isServing();
       atATime = isQuiet ? Math.min(2 * atATime, REPAIRED_AT_A_TIME_QUIET) : REPAIRED_AT_A_TIME;
       await this.#pauses.pause(isQuiet ? paceMs - tookMs : Math.max(tookMs, paceMs));

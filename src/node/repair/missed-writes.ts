@@ -9,7 +9,7 @@ import { requestPeer } from "../request-peer.ts";
 import type { PeerRequestModules } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 
-/** Keys kept until a member takes them. What is missed beyond them is found when all keys are compared. */
+/** The keys buffered until a member accepts them. Anti-entropy finds any further missed writes. */
 const KEYS_MAX = 10_000;
 const TELL_EVERY_MS = 200;
 const ANSWER_MS_MAX = 1_000;
@@ -21,8 +21,8 @@ interface MissedWritesModules extends PeerRequestModules {
 }
 
 /**
- * Tells members which replicas have missed writes that this node sent. They keep them as hints, so that nothing is lost
- * when this node ends.
+ * Reports to members which replicas missed writes from this coordinator-only node. The members keep them as hints, so
+ * that they survive this node's shutdown.
  */
 export class MissedWritesReporter {
   readonly #modules: MissedWritesModules;
@@ -44,7 +44,7 @@ export class MissedWritesReporter {
     this.#reportLater();
   }
 
-  /** Resolves when the members know, or do not answer. */
+  /** Sends the remaining keys. Resolves when a member has them, or none responds. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();

@@ -9,7 +9,7 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 
-/** What enough other replicas hold of a key, together; `record` is undefined when they hold nothing. */
+/** The merged record of enough other replicas; `record` is undefined if they store nothing for the key. */
 export interface RepairRead {
   readonly record: KvRecord | undefined;
 }
@@ -22,12 +22,11 @@ interface Question {
 }
 
 /**
- * Reads the key from so many other replicas that one of them holds whatever this replica acknowledged, even if this
- * one has lost it. What fewer than W replicas hold was neither acknowledged nor returned by a read. With W = 1
- * there are not enough others, so nothing can be proven. Nobody reads a removed bucket any more, so nothing of it
- * is missing.
+ * Reads the key from enough other replicas that at least one has every write this replica acknowledged and may have
+ * lost. A version on fewer than W replicas was neither acknowledged nor returned by a read. With W = 1 there are never
+ * enough other replicas. A removed bucket is no longer read, so its records need no recovery.
  *
- * @returns undefined when too few others answered.
+ * @returns undefined if too few other replicas responded.
  */
 export function readFromOthers(question: Question): Promise<RepairRead | undefined> {
   const { key, document, replicas, deadline } = question;
@@ -37,8 +36,8 @@ export function readFromOthers(question: Question): Promise<RepairRead | undefin
   if (properties === undefined) return Promise.resolve(undefined);
   const { list, n, w, extra } = document.layout.replicaSet(partitionOfRecordKey(key), properties);
   const others: readonly NodeId[] = list.filter((node) => node !== replicas.self);
-  // While the partition moves, the list is longer than N. As many more answers are needed, so that they include as
-  // many former replicas as before.
+  // During a rebalance the list is longer than N. Each extra replica requires one more response, so that the responses
+  // include as many of the previous replicas as before.
   const needed = othersThatHoldAll({ n, w }) + extra;
   if (others.length < needed) return Promise.resolve(undefined);
   const tally = new Tally({ replicas: others, needed });

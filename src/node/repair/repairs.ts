@@ -3,13 +3,15 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
 const AT_ONCE_MAX = 16;
-/** Each record is in memory here and there, and on its way to a disk that clients' writes wait for too. */
+/**
+ * Limits the bytes in flight. Each record takes memory on several nodes, and competes with client writes for the disk.
+ */
 const BYTES_AT_ONCE_MAX = 4 * 1024 * 1024;
 
 interface Repair {
   /**
-   * Reads the key, which repairs those of its replicas that differ.
-   * @returns how many bytes its record has
+   * Reads the key, which triggers read repair.
+   * @returns the size of its record in bytes
    * @throws KvError as a read does
    */
   readonly repair: (key: RecordKey) => Promise<number>;
@@ -20,22 +22,22 @@ interface Repair {
 }
 
 /**
- * Repairs several keys at once: as many as the size of the last ones allows, and fewer while they fail. Each repair of
- * a register is a write, and a replica that is too busy for it is behind anew. So repairs that crowd each other out
- * would keep each other going.
+ * Repairs keys concurrently. The concurrency depends on the size of recent records, and drops while repairs fail.
+ * Repairing a `strong` key is itself a write, so a replica that is too busy for it falls behind again. Without the
+ * backoff, repairs that overload a replica would keep causing new repairs.
  */
 export class Repairs {
   readonly #telemetry: Telemetry;
-  /** What the next keys are like is not known before the first of them is read. */
+  /** How many records fit into the byte limit. Until the first one has been read, assume 1 MiB each. */
   #fitting = BYTES_AT_ONCE_MAX / (1024 * 1024);
-  /** Halved by each failure, and one more after as many successes, like the window of TCP. */
+  /** A congestion window as in TCP: halved by each failure, and increased by one after a full window of successes. */
   #window = Number.POSITIVE_INFINITY;
 
   constructor({ telemetry }: { readonly telemetry: Telemetry }) {
     this.#telemetry = telemetry;
   }
 
-  /** Repairs each of the keys once. What fails is found again by the next comparison. */
+  /** Attempts each key once. The next anti-entropy pass finds the failed ones again. */
   async run(keys: readonly RecordKey[], modules: Repair): Promise<void> {
     const running = new Set<Promise<void>>();
     const { atOnceMax = AT_ONCE_MAX } = modules;

@@ -11,11 +11,11 @@ import type { CommitQueue } from "../store/commit-queue.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
 
-/** The pause before the first check, so that nodes that are restarted every day get there. */
+/** The delay before the first check. It is short enough for nodes that are restarted daily. */
 const FIRST_AFTER_MS = 3_600_000;
-/** The pause between two checks. Disks rot slowly. */
+/** The interval between checks. Disks corrupt data slowly. */
 const CHECK_EVERY_MS = 7 * 86_400_000;
-/** Few enough to leave the disk to clients: 2.4 TB a week. */
+/** Low enough to leave the disk to clients: 2.4 TB a week. */
 const BYTES_PER_SECOND = 4 * 1024 * 1024;
 const PAGE_KEYS = 100;
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
@@ -29,9 +29,10 @@ interface ValueCheckModules {
 }
 
 /**
- * Reads the records that stand apart, from time to time. Comparing replicas reads their outlines only, so a value that
- * has rotted would otherwise be found when it is needed, perhaps as the last one. Reading puts it into quarantine, and
- * it is repaired from the other replicas. A value without its outline belongs to nothing, and is removed.
+ * Periodically scrubs the values that are stored separately from their record metadata. Anti-entropy reads only the
+ * metadata, so a corrupt value would otherwise be found only when it is needed, perhaps as the last copy. Reading a
+ * corrupt value quarantines it, and it is then repaired from the other replicas. A value without metadata is an orphan
+ * and is removed.
  */
 export class ValueCheck {
   readonly #modules: ValueCheckModules;
@@ -69,7 +70,7 @@ export class ValueCheck {
 
   async #check(): Promise<void> {
     let after: Uint8Array = VALUE_RANGE.after;
-    // The loop ends, because keys only grow, and a page without keys is the last.
+    // Terminates because keys only increase, and an empty page is the last.
     while (!this.#pauses.ended) {
       const page: KeyPage = await this.#modules.storage.scanKeys(
         { ...VALUE_RANGE, after },
@@ -85,8 +86,8 @@ export class ValueCheck {
   }
 
   /**
-   * A block that cannot be read hides the keys in it and behind it, and one that has rotted may have other keys. Their
-   * records still have outlines.
+   * The fallback that finds the values through their record metadata. An unreadable block hides the keys in and after
+   * it, and a corrupt block may contain wrong keys.
    */
   async #checkMetadata(afterValue: Uint8Array): Promise<void> {
     const range = {

@@ -3,13 +3,13 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
 
-/** Damage on the disk shows when records are read again, so nothing is remembered for longer. */
+/** Entries expire after this time, because disk corruption is detected only when records are read again. */
 const RUN_MS_MAX = 60_000;
 
-/** A run that is being read. */
+/** A range that is being read. */
 interface Begun {
   readonly partition: number;
-  /** Below all its addresses. */
+  /** Its exclusive lower bound. */
   readonly after: Uint8Array;
   readonly aliveAt: HlcTimestamp;
   readonly ticket: ReadTicket;
@@ -17,19 +17,19 @@ interface Begun {
 }
 
 interface DeadRun extends Begun {
-  /** Nothing up to this address is alive. */
+  /** No key up to and including this one is live. */
   readonly through: Uint8Array;
 }
 
 interface DeadRunsModules {
-  /** Its tickets tell whether anything may have been written since a partition was read. */
+  /** Its tickets show whether a partition may have been written since it was read. */
   readonly cache: Pick<RecordCache, "partitionTicket">;
   readonly clock: Clock;
 }
 
 /**
- * Runs of records that were all found dead lately, one for each partition. The next page, and other listings, pass over
- * them without reading. What is dead at one reading of a clock is so at all later ones, until the next write.
+ * Caches, for each partition, one range of keys that were all recently found dead (deleted or expired). Later pages and
+ * other listings skip that range without reading it. A record that is dead at one time stays dead until the next write.
  */
 export class DeadRuns {
   readonly #modules: DeadRunsModules;
@@ -40,9 +40,9 @@ export class DeadRuns {
   }
 
   /**
-   * Called before records are read.
-   * @param after below the first address that is asked for
-   * @returns where to begin: everything between is dead
+   * Call this before reading records.
+   * @param after the exclusive lower bound of the requested range
+   * @returns where to start reading; all keys skipped are dead
    */
   begin(partition: number, after: Uint8Array, aliveAt: HlcTimestamp): Begun {
     const { cache, clock } = this.#modules;
@@ -63,14 +63,14 @@ export class DeadRuns {
     return { ...begun, after: isPassed ? known.through : after };
   }
 
-  /** @param through everything up to this address was found dead */
+  /** @param through all keys up to and including this one were found dead */
   enter(begun: Begun, through: Uint8Array): void {
     const { partition, after, ticket } = begun;
     const known = this.#runs.get(partition);
     const goesOn =
       known !== undefined && known.ticket === ticket && compareBytes(known.through, after) === 0;
     if (!goesOn) return void this.#runs.set(partition, { ...begun, through });
-    // Both together are as old as the first, and known to be dead as late as the later one of them.
+    // The merged range keeps the read time of the first, and is known to be dead from the later `aliveAt` of the two.
     const aliveAt = known.aliveAt > begun.aliveAt ? known.aliveAt : begun.aliveAt;
     this.#runs.set(partition, { ...known, aliveAt, through });
   }

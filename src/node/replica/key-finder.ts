@@ -8,36 +8,39 @@ import { keyOfRecordKey, parseRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Storage } from "../../ports/storage.ts";
 
-/** Partitions read at a time for one list. */
+/** Partitions scanned concurrently for one listing. */
 const SCANS_MAX = 64;
-/** How often a list reads further in partitions that hold more than their share of the page's keys. */
+/** How many times a listing reads further in partitions that have more than their share of the page's keys. */
 const EXTENSIONS_MAX = 64;
-/** In how many of them it reads further at a time. */
+/** How many partitions are read further each time. */
 const EXTENDED_MAX = 16;
 
 export interface KeyQuery {
   readonly range: KeyRange;
   readonly partitions: readonly number[];
   readonly keysMax: number;
-  /** Called before each read. @returns why there must not be any more. */
+  /**
+   * Called before each read.
+   * @returns the reason to stop, if there is one.
+   */
   readonly refusal: () => Failure | undefined;
 }
 
 export interface FoundKeys {
-  /** The first keys of the range, in the order of the keys themselves: at least one, unless there is none. */
+  /** The first keys of the range, sorted by client key. Empty only if the range is empty. */
   readonly keys: readonly RecordKey[];
-  /** There are no more. */
+  /** The range has no further keys. */
   readonly ended: boolean;
 }
 
-/** What is known of one partition's keys: those read so far, and whether these are all. */
+/** The keys read so far from one partition, and whether it has more. */
 interface Run extends OrderedPage<RecordKey> {
   readonly partition: number;
 }
 
 /**
- * Finds the first keys of a range over many partitions, without reading what is stored for them. It reads a little
- * way into each partition, and knows all keys up to the last one of the partition that was read least far.
+ * Finds the first keys of a range across many partitions, without reading their records. It reads the first few keys of
+ * each partition. The merged result is complete up to the lowest last key among the partitions that have more.
  */
 export class KeyFinder {
   readonly #storage: Pick<Storage, "scanKeys">;
@@ -50,7 +53,7 @@ export class KeyFinder {
   async find(asked: KeyQuery): Promise<FoundKeys | Failure> {
     const { partitions, keysMax } = asked;
     const share = keysMax / partitions.length;
-    // The keys of a page are spread over the partitions by hash: few have many more than their share.
+    // Keys are spread over the partitions by hash, so few partitions have many more than their share.
     const runKeys = Math.ceil(share + 3 * Math.sqrt(share)) + 2;
     const runs = new Map<number, Run>(
       partitions.map((partition) => [partition, { partition, entries: [], ended: false }]),
@@ -68,7 +71,10 @@ export class KeyFinder {
     }
   }
 
-  /** Reads a little further in each of the `open` runs. @returns the failure, if there was one. */
+  /**
+   * Reads the next keys of each `open` run.
+   * @returns the failure, if there was one.
+   */
   async #extend(
     runs: Map<number, Run>,
     open: readonly Run[],
@@ -99,7 +105,7 @@ export class KeyFinder {
   }
 }
 
-/** @returns undefined when something is stored whose very key cannot be read. */
+/** @returns undefined if a stored key cannot be parsed. */
 function entriesOf(keys: readonly Uint8Array[]): readonly PageEntry<RecordKey>[] | undefined {
   const entries: PageEntry<RecordKey>[] = [];
   for (const bytes of keys) {
@@ -110,7 +116,7 @@ function entriesOf(keys: readonly Uint8Array[]): readonly PageEntry<RecordKey>[]
   return entries;
 }
 
-/** The runs that were read least far: they decide where the page ends. */
+/** The unfinished runs with the lowest last keys. They determine where the page ends. */
 function shortest(runs: readonly Run[]): Run[] {
   return runs
     .filter(({ ended }) => !ended)

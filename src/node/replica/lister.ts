@@ -26,15 +26,16 @@ import type { RecordCache } from "../store/record-cache.ts";
 import { NEWER } from "../store/stored-records.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
 
-/** Lists answered at a time, for all callers together, and how many more may wait. */
+/** The concurrency limit for listings across all callers, and how many more may be queued. */
 const LISTS_MAX = 4;
 const LISTS_WAITING_MAX = 256;
-/** Bytes of outlines in one answer, which holds at least one. */
+/** The limit on record metadata in one response. A response always has room for one entry. */
 const RESPONSE_BYTES_MAX = 256 * 1024;
 /**
- * After this time an answer ends with the records that were read for it. Whoever waits much longer takes the replica for
- * a silent one, and has another read the same records. Where finding their keys took long, reading may take several times
- * as long, because the next page has to find its keys again; but never more than half of the time that is left.
+ * After this time, a response is sent with the records read so far. A coordinator that waits much longer considers the
+ * replica unresponsive, and asks another one for the same records. If finding the keys was slow, reading may take
+ * several times as long as that, because the next page must search again; but never more than half of the remaining
+ * time.
  */
 const READ_MS = 200;
 const READ_PER_SEARCH = 4;
@@ -42,7 +43,7 @@ const READ_PER_SEARCH = 4;
 type Page = OrderedPage<KvRecord>;
 
 interface ReadPage extends Page {
-  /** What the records of its entries weigh with their values. */
+  /** The total size of the records that were read for its entries. */
   readonly recordBytes: number;
 }
 
@@ -62,16 +63,18 @@ interface PageLimits {
 }
 
 /**
- * Lists the keys that this replica stores, page by page, in one order over many partitions. Where all are asked for, or
- * records are heavy, it first finds the keys of the page, then reads the records of these alone. A gap must not pass for
- * absence, so a page with anything damaged in it is refused.
+ * Lists the keys that this replica stores, page by page, in key order across many partitions. If dead keys are
+ * requested too, or the records are large, it first finds the page's keys and then reads only their records. A page
+ * that contains anything corrupt is rejected, so that a gap is never mistaken for an absent key.
  */
 export class Lister {
   readonly #modules: ListerModules;
   readonly #finder: KeyFinder;
   readonly #liveFinder: LiveFinder;
   readonly #outlines: MetadataReader;
-  /** Buckets whose keys are found before their records are read, until a page of them is light again. */
+  /**
+   * Buckets with large records, whose keys are found before their records are read. Reset by a page of small records.
+   */
   readonly #heavy = new Set<BucketName>();
   #running = 0;
   #isClosed = false;
@@ -95,7 +98,7 @@ export class Lister {
     this.#waiting.push(start);
   }
 
-  /** Ends the lists under way. Resolves when their reads are done, so that the storage may be closed. */
+  /** Aborts the listings in progress. Resolves when their reads are done, so that the storage can be closed. */
   close(): Promise<void> {
     this.#isClosed = true;
     if (this.#running === 0) return Promise.resolve();
@@ -119,7 +122,7 @@ export class Lister {
       const page = await this.#pageFor(request, deadline);
       if ("kind" in page) return page;
       const end = page.ended ? undefined : (page.through ?? page.entries.at(-1)?.key);
-      // Those that were repaired meanwhile may have been looked for before.
+      // A key that was repaired meanwhile may have been scanned while it was still missing.
       const lacks = [...before, ...this.#quarantined(request)].some(
         (key) => end === undefined || compareBytes(key, end) <= 0,
       );
@@ -167,7 +170,7 @@ export class Lister {
     const refusal = (): Failure | undefined => this.#refusal(deadline);
     const begun = clock.now();
     let { after } = range;
-    // The loop ends, because each turn begins behind the keys of the one before.
+    // Terminates because each iteration starts after the keys of the previous one.
     for (;;) {
       const asked = { range: { ...range, after }, partitions, keysMax, refusal };
       const found = await this.#finder.find(asked);
@@ -181,13 +184,13 @@ export class Lister {
     }
   }
 
-  /** When an answer is to end whose keys took so long to find. */
+  /** When to stop reading records for a response, given how long it took to find its keys. */
   #until(deadline: Instant, searchMs = 0): Instant {
     const now = this.#modules.clock.now();
     return now + Math.min(Math.max(READ_MS, READ_PER_SEARCH * searchMs), (deadline - now) / 2);
   }
 
-  /** Reads the records of the keys, as far as the page reaches. */
+  /** Reads the records of the keys until the page is full or its time is up. */
   async #pageOf(
     { keys, ended }: FoundKeys,
     { withRecent, until, refusal }: PageLimits,
@@ -216,9 +219,9 @@ export class Lister {
     return { entries, ended: ended && read === keys.length, recordBytes };
   }
 
-  /** Keys of the range for which nothing may be stored any more, although there was something. */
+  /** The quarantined keys in the range. Their records may be missing from the storage. */
   #quarantined({ range, partitions, keys }: ListRequest): readonly Key[] {
-    // Those that were asked for one by one are judged one by one.
+    // Keys that are requested individually are checked individually.
     if (keys !== undefined) return [];
     const asked = new Set(partitions);
     return this.#modules.quarantine

@@ -23,20 +23,20 @@ import type { RecordCache } from "../store/record-cache.ts";
 import { NEWER } from "../store/stored-records.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
 
-/** Records that a page may pass in all partitions together, most of them dead. */
+/** The records that one page may scan across all partitions, most of them dead. */
 const PASSED_MAX = 32 * 1024;
-/** Those of one partition. They are looked at in one go, in which this process does nothing else. */
+/** The same limit for one partition. Processing its records blocks the event loop. */
 const RUN_RECORDS_MAX = 2_048;
-/** A page ends where a run does, so a few heavy records between light ones must not end it. */
+/** Generous, because a page ends where a run ends, and a few large records among small ones should not end it. */
 const RUN_BYTES_MAX = 4 * 1024 * 1024;
-/** Partitions scanned at a time: scans must not keep single reads from the threads that serve both. */
+/** Partitions scanned concurrently. Scans share a thread pool with single reads, and must not starve them. */
 const SCANS_MAX = 4;
-/** Reading a heavier record for nothing costs more than finding keys. */
+/** Above this mean record size, finding the keys first is cheaper than reading records that are not needed. */
 const MEAN_BYTES_MAX = 16 * 1024;
-/** What a page may cost, in bytes read and as a part of the time that is left. Where it would cost more, it ends earlier. */
+/** The budget of one page, in bytes read and as a share of the remaining time. A costlier page is shortened. */
 const PAGE_BYTES = 32 * 1024 * 1024;
 const TIME_SHARE = 0.25;
-/** How far the cost may be ahead of the share of partitions that are done; so much more each time the page is shortened. */
+/** How far the budget used may exceed the share of partitions done. The margin grows by this with each shortening. */
 const AHEAD = 0.25;
 
 interface LiveKeyQuery extends KeyQuery {
@@ -46,7 +46,7 @@ interface LiveKeyQuery extends KeyQuery {
 }
 
 interface ReadRun extends LiveRun<KvRecord> {
-  /** What was read for it. */
+  /** The entries that were read for it. */
   readonly entries: StoragePage["entries"];
 }
 
@@ -58,8 +58,8 @@ interface LiveFinderModules {
 }
 
 /**
- * Finds the next live keys of a range over many partitions. It reads the records of each partition in one sweep, in which
- * a dead one costs a few microseconds.
+ * Finds the next live keys of a range across many partitions. It reads each partition's records in one scan, in which a
+ * dead record costs a few microseconds.
  */
 export class LiveFinder {
   readonly #modules: LiveFinderModules;
@@ -71,7 +71,7 @@ export class LiveFinder {
   }
 
   /**
-   * @returns `heavy`: the records are too large to read others than those of the page
+   * @returns `heavy` if the records are so large that only those of the page should be read
    * @throws StorageError
    */
   async find(asked: LiveKeyQuery): Promise<OrderedPage<KvRecord> | Failure | "heavy"> {
@@ -115,7 +115,7 @@ export class LiveFinder {
     const page = await this.#modules.storage.scanMetadata(
       { after: begun.after, before },
       {
-        // The first partitions decide how far the page reaches. The others have about as many records up to there.
+        // The first partitions determine where the page ends. The others have about as many records up to that key.
         entriesMax: through === undefined ? Math.min(share, RUN_RECORDS_MAX) : RUN_RECORDS_MAX,
         bytesMax: RUN_BYTES_MAX,
       },
@@ -132,7 +132,7 @@ export class LiveFinder {
     return { live, reach: ended ? undefined : keyOf(last), entries };
   }
 
-  /** Outlines of the live records, or why one of the records cannot be judged. */
+  /** The metadata of the live records, or a failure if one of the records cannot be decoded. */
   async #sift(
     entries: StoragePage["entries"],
     { aliveAt }: LiveKeyQuery,
@@ -152,7 +152,7 @@ export class LiveFinder {
     return live;
   }
 
-  /** Whoever reads single records knows what to do about damage, and whether it was repaired meanwhile. */
+  /** Rereads through `StoredRecords`, which quarantines corruption and notices a repair that has happened meanwhile. */
   async #readAgain(address: RecordKey): Promise<KvRecord | undefined | Failure> {
     const [stored] = await this.#modules.stored.getMany([address]);
     if (stored?.kind === "failed") throw stored.error;
@@ -161,7 +161,7 @@ export class LiveFinder {
   }
 }
 
-/** What a page has cost so far, and where it could end instead. */
+/** Tracks the cost of a page, and finds an earlier key at which it could end. */
 class PageCost {
   readonly #clock: Clock;
   readonly #begun: Instant;
@@ -169,7 +169,7 @@ class PageCost {
   #bytes = 0;
   #records = 0;
   #ahead = AHEAD;
-  /** What was read of one partition last: the others have about as much before each of its keys. */
+  /** The entries last read from one partition. They serve as a sample of the key distribution in the others. */
   #ruler: StoragePage["entries"] = [];
 
   constructor(clock: Clock, deadline: Instant) {
@@ -188,20 +188,23 @@ class PageCost {
     return isHeavy(this.#bytes, this.#records);
   }
 
-  /** @param share of the partitions that are done */
+  /**
+   * Whether the page is over budget.
+   * @param share the fraction of the partitions that are done
+   */
   isAhead(share: number): boolean {
     const ms = this.#clock.now() - this.#begun;
     return Math.max(ms / this.#msMax, this.#bytes / PAGE_BYTES) > share + this.#ahead;
   }
 
-  /** Up to this key the other partitions cost half as much. */
+  /** The key up to which the remaining partitions cost half as much. */
   halfway(): Key | undefined {
     this.#ahead += AHEAD;
     return keyOf(this.#ruler[(this.#ruler.length - 1) >> 1]);
   }
 }
 
-/** Whether records cost less when their keys are found first, and only those of the page are read. */
+/** Whether it is cheaper to find the keys first and read only the records of the page. */
 export function isHeavy(bytes: number, records: number): boolean {
   return bytes > MEAN_BYTES_MAX * records;
 }

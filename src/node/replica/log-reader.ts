@@ -16,21 +16,21 @@ import type { Directory } from "../store/directory.ts";
 import type { RecordCache } from "../store/record-cache.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
 
-/** How much of the log is read at a time, and for one answer: most names may begin otherwise. */
+/** The size of one log read, and the reads allowed for one response. Most keys may not match the prefix. */
 const READ = { entriesMax: 512, bytesMax: 256 * 1024 };
 const READS_MAX = 16;
-/** Bytes of outlines in one answer, which holds at least one. */
+/** The limit on record metadata in one response. A response always has room for one entry. */
 const RESPONSE_BYTES_MAX = 512 * 1024;
 
 interface LogReaderModules {
   readonly cache: Pick<RecordCache, "ticket">;
   readonly changeLog: ChangeLog;
   readonly clock: Clock;
-  /** The clock by which expiry is judged. */
+  /** The clock reading that decides expiry. */
   readonly clockReading: () => HlcTimestamp;
   readonly directory: Pick<Directory, "state">;
   readonly clusterWatermark: () => HlcTimestamp;
-  /** This replica holds whatever it acknowledged in the partition. */
+  /** Whether this replica has every write that it acknowledged in the partition. */
   readonly isInSync: (partition: number) => boolean;
   readonly storage: Pick<Storage, "scan">;
   readonly stored: Pick<StoredRecords, "getMetadata">;
@@ -42,11 +42,11 @@ type Names = Pick<LogResponse, "ended"> & {
   readonly entries: readonly Omit<LogEntry, "outline">[];
 };
 
-/** Tells coordinators what has changed in this directory. */
+/** Serves this replica's change log to the coordinators of change feeds. */
 export class LogReader {
   readonly #modules: LogReaderModules;
   readonly #outlines: MetadataReader;
-  /** Answers under way. */
+  /** Requests in progress. */
   readonly #running = new Set<Promise<unknown>>();
   #isClosed = false;
 
@@ -55,7 +55,7 @@ export class LogReader {
     this.#outlines = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
   }
 
-  /** Resolves when nothing is read any more, so that the storage may be closed. */
+  /** Resolves when no read is in progress, so that the storage can be closed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(this.#running);
@@ -86,7 +86,7 @@ export class LogReader {
   async #page(request: LogRequest, logged: Logged): Promise<LogResponse> {
     const { changeLog, clockReading, directory, clusterWatermark } = this.#modules;
     const { directoryId } = directory.state;
-    // Before anything is read: what is copied meanwhile counts from the next page on.
+    // Computed before reading, so that a partition copied meanwhile counts only from the next page.
     const counts = this.#counting(request);
     const begin = this.#beginning(request, logged);
     const copied = Array.from({ length: PARTITION_COUNT }, (_, at) => changeLog.copiedTo(at));
@@ -108,7 +108,7 @@ export class LogReader {
     const counts = new Set<number>();
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       if (!isInSync(partition)) continue;
-      // Whoever begins at the end will ask for everything that is there.
+      // A subscriber that starts at the end gets the existing keys from a snapshot, not from the log.
       if (position === "end" || changeLog.copiedTo(partition) <= fence) counts.add(partition);
     }
     return counts;
@@ -123,7 +123,7 @@ export class LogReader {
     return isKnown ? position.number : changeLog.beginning(logged, fence);
   }
 
-  /** The first time that each key is named behind `begin`. */
+  /** The first log entry of each key after `begin`. */
   async #names({ bucket, prefix, entriesMax }: LogRequest, begin: number): Promise<Names> {
     const { changeLog, storage } = this.#modules;
     const { end } = changeLog;

@@ -4,13 +4,13 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
 
-/** Bytes of all outlines together. */
+/** The size limit of the cache. */
 const OUTLINES_BYTES_MAX = 8 * 1024 * 1024;
-/** Damage on the disk shows when records are read again, so nothing is remembered for longer. */
+/** Entries expire after this time, because disk corruption is detected only when records are read again. */
 const OUTLINE_MS_MAX = 60_000;
-/** Reading a lighter record again costs no more than remembering it. */
+/** Rereading a smaller record costs no more than caching it. */
 const RECORD_BYTES_MIN = 4 * 1024;
-/** What an entry costs beside its key and its outline's bytes, above all the bookkeeping of a Map. */
+/** The memory that an entry uses in addition to its key and metadata, mostly for the Map. */
 const ENTRY_OVERHEAD_BYTES = 400;
 
 /** What a listing needs of a record. */
@@ -19,7 +19,7 @@ export interface CachedMetadata {
   /** The record without its values. */
   readonly record: KvRecord;
   readonly withRecent: boolean;
-  /** The size of what was read for it. */
+  /** The size of the record that was read. */
   readonly recordBytes: number;
 }
 
@@ -30,14 +30,14 @@ interface Kept {
 }
 
 interface OutlineMemoryModules {
-  /** Its tickets tell whether a record may have been written since it was read. */
+  /** Its tickets show whether a record may have been written since it was read. */
   readonly cache: Pick<RecordCache, "ticket">;
   readonly clock: Clock;
 }
 
 /**
- * Outlines of heavy records that were read lately, as they are stored now. The next page of a listing, and other
- * listings of the same keys, then need not read these records again.
+ * Caches the metadata of large records that were read recently and have not been written since. Later pages, and other
+ * listings of the same keys, then need not read those records again.
  */
 export class MetadataCache {
   readonly #modules: OutlineMemoryModules;

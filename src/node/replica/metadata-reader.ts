@@ -4,14 +4,14 @@ import type { CachedMetadata, MetadataCache } from "./metadata-cache.ts";
 import type { RecordCache } from "../store/record-cache.ts";
 import type { Stored, StoredRecords } from "../store/stored-records.ts";
 
-/** Records are read together while they weigh no more than this, judged by those read just before. */
+/** The byte limit of one read, estimated from the records read just before. */
 const READ_BYTES = 4 * 1024 * 1024;
-/** Their weight shows only once they are in memory, so even light ones are read a few at a time. */
+/** Record sizes are known only after reading, so even small records are read a few at a time. */
 const READ_RECORDS_MAX = 32;
-/** How many are read while nothing is known of their weight. */
+/** The number of records in the first read, when nothing is known about their size. */
 const READ_RECORDS_FIRST = 4;
 
-/** `nothing`: the record was forgotten since its key was found. */
+/** `nothing`: the record was garbage-collected after its key was found. */
 export type MetadataResult =
   | CachedMetadata
   | "nothing"
@@ -23,7 +23,7 @@ interface OutlineReaderModules {
   readonly stored: Pick<StoredRecords, "getMetadata">;
 }
 
-/** Reads what a listing needs of records. Their values are dropped at once, so few are in memory together. */
+/** Reads record metadata for listings. Values are discarded immediately, so few are in memory at a time. */
 export class MetadataReader {
   readonly #modules: OutlineReaderModules;
 
@@ -31,13 +31,13 @@ export class MetadataReader {
     this.#modules = modules;
   }
 
-  /** One answer a key, in the order of `keys`, some at a time. Nothing more is read once the caller stops asking. */
+  /** Yields one result per key, in the order of `keys`, in batches. Reading stops when the caller stops iterating. */
   async *read(
     keys: readonly RecordKey[],
     withRecent: boolean,
   ): AsyncIterable<readonly MetadataResult[]> {
     let count = READ_RECORDS_FIRST;
-    // The loop ends, because each turn takes at least one key.
+    // Terminates because each iteration consumes at least one key.
     for (let at = 0; at < keys.length;) {
       const outlined = await this.#readTogether(keys.slice(at, at + count), withRecent);
       at += outlined.length;

@@ -8,7 +8,7 @@ import type { StoredMetadata, StoredRecords } from "../store/stored-records.ts";
 
 export interface Reading {
   readonly key: RecordKey;
-  /** False: the caller needs no values, so a large record may come as its outline. */
+  /** If false, a large record may be returned as metadata only. */
   readonly withValues: boolean;
 }
 
@@ -24,12 +24,12 @@ interface ReadQueueModules {
   readonly telemetry: Telemetry;
 }
 
-/** Reads of what is not cached; those that arrive together become one `getMany`. */
+/** Serves reads from the cache, and batches the cache misses that arrive together into one storage read. */
 export class ReadQueue {
   readonly #readQueueMax: number;
   readonly #modules: ReadQueueModules;
   #waiting: Waiting[] = [];
-  /** Queued or under way. */
+  /** Reads that are queued or in progress. */
   #outstanding = 0;
 
   constructor({ readQueueMax }: { readQueueMax: number }, modules: ReadQueueModules) {
@@ -37,7 +37,7 @@ export class ReadQueue {
     this.#modules = modules;
   }
 
-  /** Reads that wait for the storage or are under way there. */
+  /** The number of storage reads that are queued or in progress. */
   get length(): number {
     return this.#outstanding;
   }

@@ -34,18 +34,18 @@ import type { KnownRecord } from "../store/record-cache.ts";
 interface ReplicaModules extends StoreRecords {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  /** This node's hybrid logical clock as it reads now. */
+  /** The current reading of this node's clock, as an HLC timestamp. */
   readonly clockReading: () => HlcTimestamp;
-  /** False: the partition may lack what this node acknowledged, so what it holds proves nothing. */
+  /** False if the partition may be missing acknowledged writes, so its content cannot be trusted. */
   readonly isInSync: (partition: number) => boolean;
   readonly directory: Pick<Directory, "state">;
-  /** Up to this stamp all replicas hold the same. */
+  /** The cluster GC watermark. All replicas store the same up to this timestamp. */
   readonly clusterWatermark: () => HlcTimestamp;
-  /** This replica takes no new writes that are stamped up to this. */
+  /** The write fence. This replica rejects new writes with a timestamp at or below it. */
   readonly fence: () => HlcTimestamp;
 }
 
-/** This node as a replica: its reads and commits, whoever coordinates. */
+/** The local replica. It serves reads and writes for any coordinator, local or remote. */
 export class Replica implements PeerHandler {
   readonly #modules: ReplicaModules;
   readonly #reads: ReadQueue;
@@ -59,12 +59,12 @@ export class Replica implements PeerHandler {
     this.#logReader = new LogReader(modules);
   }
 
-  /** Reads that wait for the storage or are under way there. */
+  /** The number of storage reads that are queued or in progress. */
   get readsWaiting(): number {
     return this.#reads.length;
   }
 
-  /** Ends the listings under way. */
+  /** Aborts the listings in progress. */
   async close(): Promise<void> {
     await Promise.all([this.#lister.close(), this.#logReader.close()]);
   }
@@ -141,7 +141,7 @@ export class Replica implements PeerHandler {
     void this.#logReader.answer(request, deadline).then(onResponse);
   }
 
-  /** A replica does not vote while its directory may lack what it promised. */
+  /** A replica does not vote while its data directory may be missing earlier promises. */
   #vote(
     { key, record, purpose, judge }: Ballotage,
     deadline: Instant,
@@ -162,7 +162,7 @@ export class Replica implements PeerHandler {
     };
     commits.write({ key, record, next, purpose }, deadline, (answer) => {
       if (answer.kind !== "ok") return onResponse(answer);
-      // The partition may have turned out to lack something during the write, which cannot be undone.
+      // The partition may have been found out of sync during the write, which cannot be undone.
       if (vote === undefined || !isInSync(partition)) return onResponse(DOUBT);
       onResponse({ kind: "ok", value: vote });
     });
@@ -173,7 +173,7 @@ export class Replica implements PeerHandler {
     const partition = partitionOfRecordKey(reading.key);
     if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
     this.#reads.read(reading, deadline, (answer) =>
-      // The partition may have turned out to lack something during the read.
+      // The partition may have been found out of sync during the read.
       onResponse(isInSync(partition) ? answer : RESYNCHRONISING),
     );
   }
@@ -194,10 +194,10 @@ function learnt(
 
 interface Ballotage {
   readonly key: RecordKey;
-  /** What the second phase proposes; undefined in the first. */
+  /** The proposal of Paxos phase 2; undefined in phase 1. */
   readonly record: StrongRecord | undefined;
   readonly purpose: WritePurpose;
-  /** What the stored register becomes; undefined: it has promised a higher ballot. */
+  /** Returns the register's new state; undefined if it has promised a higher ballot. */
   readonly judge: (stored: StrongRecord | undefined) => StrongRecord | undefined;
 }
 

@@ -13,53 +13,56 @@ import { PageCopier } from "./page-copier.ts";
 import type { PageCopierModules, PageCopierOptions } from "./page-copier.ts";
 import { StoredPages } from "./stored-pages.ts";
 
-/** So that a page of one is stored while a page of the other is on its way. */
+/** Two, so that one partition's page is stored while the other's is being fetched. */
 const PARTITIONS_AT_ONCE = 2;
-/** The pause between two passes through the missing partitions. It doubles while the passes bring nothing. */
+/** The pause between passes over the missing partitions. It doubles while the passes make no progress. */
 const PASS_PAUSE_MS = 250;
 const PASS_PAUSE_MS_MAX = 5_000;
 
 /**
- * For so long a node waits for a former replica that is away, although the others have all that was acknowledged: a
- * machine restarts within this time. After it, only writes that asked for less than the bucket's W may be missed.
+ * How long to wait for a previous replica that is down, even though the others have all acknowledged writes. A machine
+ * restarts within this time. After it, only writes that used a lower W than the bucket's can be missed.
  */
 export const RESTART_MS_MAX = 5 * 60_000;
 
-/** Where keys of more buckets move, but not of all, the partition is copied in one go: each bucket costs a request. */
+/** If more buckets than this move, the whole partition is copied in one scan, because each bucket costs a request. */
 const BUCKETS_APART_MAX = 16;
 
 export interface CopierOptions extends PageCopierOptions {
   readonly requestTimeoutMaxMs: number;
 }
 
-/** Partitions that a node's directory lacks. */
+/** The partitions that a node's data directory is missing. */
 export interface Lacking {
-  /** To be copied now. Empty until it is known what is missing, and that the sources hold all of it. */
+  /** The partitions to copy now. Empty until it is known what is missing, and that the sources have all of it. */
   readonly toCopy: readonly number[];
-  /** Changes when there is more to copy: copies from before the change prove nothing any more. */
+  /** Changes when there is more to copy. Copies that started before the change are no longer valid. */
   readonly generation: number;
   readonly isFullyInSync: boolean;
-  /** They move to this node. Otherwise its directory has lost them. */
+  /** True if a rebalance moves them to this node; false if its data directory has lost them. */
   readonly areInbound: boolean;
-  /** Called when the partition holds what enough others hold, copied since `generation` began. */
+  /** Called when the partition has been copied from enough other replicas within `generation`. */
   copied(partition: number, generation: number): Promise<void>;
 }
 
 export type CopierModules = PageCopierModules &
   MissedKeysModules & {
     readonly isResponding: (peer: NodeId) => boolean;
-    /** Up to this stamp the peer has all that any replica holds; undefined when it lacks something itself. */
+    /** The peer's local GC watermark; undefined if the peer is itself out of sync. */
     readonly floorOf: (peer: NodeId) => HlcTimestamp | undefined;
-    /** The partition was copied, and counts as whole when this has resolved. @throws StorageError */
+    /**
+     * Called after a partition is copied. It counts as in sync only after this resolves.
+     * @throws StorageError
+     */
     readonly beforeInSync: (partition: number) => Promise<void>;
-    /** The last missing partition was copied. */
+    /** Called after the last missing partition has been copied. */
     readonly onCopied: () => Promise<void>;
     readonly lacking: Lacking;
   };
 
-/** What the copy of a partition has found out so far. */
+/** The state that the copy of one partition accumulates across its sources. */
 interface Found {
-  /** undefined: this directory holds nothing that may have been forgotten. */
+  /** undefined if this data directory has nothing that others may have garbage-collected. */
   readonly missed: MissedKeys | undefined;
   readonly stored: StoredPages;
 }
@@ -71,23 +74,23 @@ interface Range {
 }
 
 /**
- * Copies the partitions that this node's directory lacks from enough other replicas, one page after the other. What
- * is copied is merged like any other record, so writes go on meanwhile.
+ * Copies the partitions that this node is missing from enough other replicas, page by page. Copied records are merged
+ * like any others, so writes continue during the copy.
  *
- * It begins `requestTimeoutMaxMs` after the loss was found out. A write that the lost directory acknowledged may
- * still be on its way to the others, and its coordinator may count this node among the W. By then the coordinator
- * has given up, or enough others hold the write.
+ * Copying starts `requestTimeoutMaxMs` after the loss was detected. A write that the lost data directory acknowledged
+ * may still be in flight to the other replicas, and its coordinator may count this node towards W. After that delay,
+ * either the coordinator has given up or enough other replicas have the write.
  */
 export class Copier {
   readonly #options: CopierOptions;
   readonly #modules: CopierModules;
   readonly #pauses: Pauses;
   readonly #pages: PageCopier;
-  /** Why this node could not copy from a peer when it last tried. */
+  /** Why the last attempt to copy from each peer failed. */
   readonly #obstacles = new Map<NodeId, string>();
-  /** Partitions that were copied from what sources there were, with those that stand in the way, and since when. */
+  /** For each partition that was copied from too few sources: the peers that block it, and since when. */
   readonly #incomplete = new Map<number, ReadonlyMap<NodeId, Instant>>();
-  /** Each partition that ends rewrites the list of those that are left. */
+  /** Completions are serialised, because each rewrites the stored list of remaining partitions. */
   readonly #ending = new SerialQueue();
   #running: Promise<void> | undefined;
 
@@ -102,7 +105,7 @@ export class Copier {
     return this.#obstacles;
   }
 
-  /** There may be something to copy. */
+  /** Called when there may be something to copy. */
   wake(): void {
     if (this.#running !== undefined || this.#pauses.ended) return;
     if (this.#modules.lacking.toCopy.length === 0) return;
@@ -147,12 +150,12 @@ export class Copier {
     await this.#modules.onCopied();
   }
 
-  /** @param left shared with the others that copy meanwhile */
+  /** @param left an iterator that is shared with the other concurrent workers */
   async #copyEach(left: Iterable<number>): Promise<void> {
     const { lacking, telemetry } = this.#modules;
     const { generation } = lacking;
     for (const partition of left) {
-      // With more to copy, perhaps from other replicas, the wait before a copy begins anew.
+      // A new generation may need other sources, so the delay before copying starts again.
       if (this.#pauses.ended || generation !== lacking.generation) return;
       try {
         await this.#copyPartition(partition);
@@ -179,7 +182,7 @@ export class Copier {
     const inTheWay = this.#incomplete.get(partition);
     const away = this.#awayFor(at.document, inTheWay);
     const failed = new Map<NodeId, Instant>();
-    // The others were copied before, so nothing is copied again until those that stood in the way no longer do.
+    // The other sources were copied before. Try the blockers first, and recopy the rest only if that succeeds.
     const isLater = (peer: NodeId): number => (inTheWay?.has(peer) === true ? 0 : 1);
     for (const peer of sources.toSorted((a, b) => isLater(a) - isLater(b))) {
       if (areEnough(copied, at, away)) break;
@@ -199,7 +202,7 @@ export class Copier {
         partition,
         new Map([...(inTheWay ?? []), ...failed].filter(([peer]) => !copied.has(peer))),
       );
-      // All others were copied, so only the dead may have had the rest. An operator has to accept that.
+      // All live sources were copied, so only dead members may have had the rest. An operator must accept the loss.
       const dead = failed.size === 0 ? at.document.layout.transfer?.dead : undefined;
       for (const peer of dead ?? []) this.#obstacles.set(peer, "declared dead");
       return;
@@ -212,18 +215,18 @@ export class Copier {
     });
   }
 
-  /** Those that have stood in the way for too long to be only restarting. */
+  /** The blockers that have been failing for too long to be merely restarting. */
   #awayFor(
     { voters }: ClusterConfig,
     inTheWay: ReadonlyMap<NodeId, Instant> = new Map(),
   ): ReadonlySet<NodeId> {
-    // Before that, no stage of a transfer ends while a member is away.
+    // Without majority voting, no stage of a rebalance ends while a member is down.
     if (voters === undefined) return new Set();
     const before = this.#modules.clock.now() - RESTART_MS_MAX;
     return new Set([...inTheWay].flatMap(([peer, since]) => (since <= before ? [peer] : [])));
   }
 
-  /** The buckets of the partition that are to be copied; undefined: all, in one go. */
+  /** The buckets to copy in this partition; undefined stands for all of them in one scan. */
   #bucketsToCopy(partition: number): readonly (BucketName | undefined)[] {
     const { document, lacking } = this.#modules;
     const { buckets, layout, voters } = document();
@@ -235,7 +238,7 @@ export class Copier {
     return isAll ? [undefined] : gained;
   }
 
-  /** @returns what stood in the way; undefined: everything that the peer holds is stored here. */
+  /** @returns the reason for a failure; undefined if everything that the peer has is now stored here. */
   async #copyFrom(peer: NodeId, partition: number, found: Found): Promise<string | undefined> {
     for (const bucket of this.#bucketsToCopy(partition)) {
       const obstacle = await this.#copyRange(peer, { partition, bucket }, found);
@@ -251,10 +254,10 @@ export class Copier {
   ): Promise<string | undefined> {
     const floor = this.#modules.floorOf(peer);
     let after: RecordKey | undefined;
-    // The loop ends, because keys only grow, and a page holds at least one or ends the partition.
+    // Terminates because keys only increase, and a page either has a key or ends the partition.
     for (;;) {
       const scan = { partition, after, bucket };
-      // To tell which keys a page lacks takes its keys, also if they are stored.
+      // Finding the keys that a page lacks requires decoding it, even if an identical page is already stored.
       const known = missed === undefined ? stored : new StoredPages();
       const answer = await this.#pages.copy(peer, scan, known);
       if (answer.kind !== "ok") return answer.reason;

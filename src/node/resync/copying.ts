@@ -6,13 +6,13 @@ import type { CopierModules, CopierOptions, Lacking } from "./copier.ts";
 import type { Resync } from "./resync.ts";
 
 interface CopyingModules extends Omit<CopierModules, "lacking" | "scan"> {
-  /** Partitions that move to this node. */
+  /** The partitions that a rebalance moves to this node. */
   readonly arrivals: Lacking;
   readonly resync: Resync;
   readonly transport: Pick<Transport, "send">;
 }
 
-/** Copies from other replicas what this directory has lost, and what moves to this node. */
+/** Runs two copiers: one for the resync of lost partitions, and one for inbound transfers. */
 export class Copying {
   readonly #resync: Resync;
   readonly #lost: Copier;
@@ -43,7 +43,7 @@ export class Copying {
       lacking: arrivals,
       onCopied: async () => {
         telemetry.log.info({}, "inbound transfer complete: all partitions are copied");
-        // A node that joins held nothing before: like a lost directory, it has everything from others.
+        // A joining node had no data before. Like a resynced node, it has received everything from other replicas.
         if (!document().layout.isFullMember(options.id)) await onCopied();
       },
     });
@@ -60,7 +60,7 @@ export class Copying {
     await Promise.all([this.#lost.close(), this.#arriving.close()]);
   }
 
-  /** What this directory has lost, and for whom a copy of it waits. */
+  /** The resync status, including the peers that block the copy. */
   get view(): ResyncView | undefined {
     const { view } = this.#resync;
     if (view === undefined) return undefined;

@@ -2,7 +2,7 @@ import type { RememberedDirectory } from "../../core/messages/heartbeat.ts";
 
 const DIRECTORY_ID = /^[0-9a-f]{16}$/;
 
-/** Checks a state that was read from the disk. */
+/** Validates a directory state that was read from disk. */
 export function isDirectoryState(value: unknown): value is RememberedDirectory {
   if (typeof value !== "object" || value === null) return false;
   const fields = new Map<string, unknown>(Object.entries(value));
@@ -20,7 +20,7 @@ function isCount(value: unknown): boolean {
   return typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
 }
 
-/** Earlier versions stored none. */
+/** Earlier releases did not store this field. */
 function isIds(value: unknown): boolean {
   if (value === undefined) return true;
   return Array.isArray(value) && value.every((id) => DIRECTORY_ID.test(String(id)));

@@ -15,45 +15,47 @@ import { metadataPages } from "../replica/metadata-pages.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { rangeOf } from "./scan-server.ts";
 
-/** How much of this directory is read at a time. */
+/** The page size for reading the local data directory. */
 const OWN_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
 
-/** A record that is damaged here stays in quarantine, and one of a newer version as it is. */
+/** Failures that do not block the copy: a corrupt record stays quarantined, and a newer release's record is kept. */
 const STAYS: ReadonlySet<string> = new Set(["damaged-record", "newer-record"]);
 
 export interface MissedKeysModules {
   readonly document: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "maintain">;
-  /** No record with a higher stamp was ever forgotten. */
+  /** No record with a higher timestamp has ever been garbage-collected. */
   readonly highestFence: () => HlcTimestamp;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
 }
 
-/** What a source holds of a partition, or of one bucket in it, between two of its keys. */
+/** A source's records in one key range of a partition, or of one bucket in it. */
 interface Page {
   readonly partition: number;
   readonly bucket: BucketName | undefined;
   readonly after: RecordKey | undefined;
-  /** undefined: the partition has no more. */
+  /** undefined if this is the last page. */
   readonly through: RecordKey | undefined;
   readonly entries: ScanPage["entries"];
 }
 
 interface Source {
   readonly peer: NodeId;
-  /** undefined: the peer lacks something itself. */
+  /** The peer's local GC watermark; undefined if the peer is itself out of sync. */
   readonly floor: HlcTimestamp | undefined;
 }
 
-/** A key that this directory holds, and the sources in `by` do not. */
+/** A key that is stored locally, but not on the sources in `by`. */
 interface Missed {
   readonly key: RecordKey;
   readonly by: Set<NodeId>;
-  /** The highest floor of those sources. */
+  /** The highest GC watermark of those sources. */
   floor: HlcTimestamp;
 }
 
-/** Whether this directory may hold what others have forgotten: not if nothing was forgotten, or nothing is here. */
+/**
+ * Whether the partition may have keys that others have garbage-collected. False if it is empty, or GC has never run.
+ */
 export async function mayHoldCollected(
   partition: number,
   { highestFence, storage }: MissedKeysModules,
@@ -65,8 +67,8 @@ export async function mayHoldCollected(
 }
 
 /**
- * The keys of a partition that this directory holds and the sources of its copy do not. A directory that was rolled
- * back would otherwise revive keys whose deletes the others have forgotten.
+ * Tracks the keys of a partition that are stored locally but not on the sources of its copy. Without this, a data
+ * directory that was rolled back would resurrect keys whose tombstones the other replicas have garbage-collected.
  */
 export class MissedKeys {
   readonly #self: NodeId;
@@ -80,7 +82,7 @@ export class MissedKeys {
     this.#copy = copy;
   }
 
-  /** @returns false when the page lacks a key, and the source may merely have lost it. */
+  /** @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key. */
   async note(page: Page, { peer, floor }: Source): Promise<boolean> {
     for await (const key of this.#notIn(page)) {
       const document = this.#modules.document();
@@ -97,9 +99,9 @@ export class MissedKeys {
   }
 
   /**
-   * Drops what this directory still holds and no source does. If its stamp is not above the sources' floors, it was
-   * deleted, and the delete has been forgotten.
-   * @returns false when the disk did not take a change.
+   * Purges the local records that no source has, if their timestamp is not above the sources' GC watermarks. Such a key
+   * was deleted, and its tombstone has been garbage-collected.
+   * @returns false if a purge failed.
    */
   async forget(copied: ReadonlySet<NodeId>): Promise<boolean> {
     const { commits, document } = this.#modules;
@@ -113,7 +115,7 @@ export class MissedKeys {
     return true;
   }
 
-  /** Keys that this directory holds within a page's range, that the page lacks, and that may have been forgotten. */
+  /** The local keys in the page's range that the page lacks, and that are old enough to have been garbage-collected. */
   async *#notIn({ partition, bucket, after, through, entries }: Page): AsyncIterable<RecordKey> {
     const { highestFence, storage } = this.#modules;
     const held = new Set(entries.map(({ key }) => latin1Text(key)));

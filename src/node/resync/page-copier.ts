@@ -16,11 +16,11 @@ import type { SourcePage, StoredPages } from "./stored-pages.ts";
 
 /** A page must arrive and be stored within this time. */
 const PAGE_MS_MAX = 10_000;
-/** How often a page is requested when a busy node refuses it. The pause between the attempts doubles each time. */
+/** The attempts per page when a busy node rejects the request. The pause between attempts doubles each time. */
 const PAGE_ATTEMPTS_MAX = 4;
 const PAGE_PAUSE_MS = 100;
 
-/** After these failures, asking the same peer for the same page again would bring the same answer. */
+/** Failures for which retrying the same page from the same peer would give the same result. */
 const FINAL: ReadonlySet<string> = new Set([
   "not-sent",
   "connection-lost",
@@ -41,7 +41,7 @@ export interface PageCopierModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "copy" | "write">;
-  /** @param stored decodes the page, unless the same one is stored already */
+  /** @param stored decodes the page, unless an identical one is already stored */
   readonly scan: (
     peer: NodeId,
     scan: ScanRequest,
@@ -52,25 +52,25 @@ export interface PageCopierModules {
 }
 
 /**
- * Fetches pages from other replicas and merges them into this directory. Only one page of one source is on its way at a
- * time, so that clients always find the other nodes free.
+ * Fetches pages from other replicas and merges them into the local storage. Only one page is in flight at a time, so
+ * that the copy does not slow down clients on the other nodes.
  */
 export class PageCopier {
   readonly #options: PageCopierOptions;
   readonly #modules: PageCopierModules;
   readonly #pauses: Pauses;
   readonly #fetching = new SerialQueue();
-  /** No page is fetched before, which keeps the copy to `resyncBytesPerSecond`. */
+  /** The earliest time for the next fetch. This throttles the copy to `resyncBytesPerSecond`. */
   #dueAt: Instant = Number.NEGATIVE_INFINITY;
 
-  /** @param pauses those of the copy: when they end, no more is fetched */
+  /** @param pauses shared with the copier; fetching stops when they end */
   constructor(options: PageCopierOptions, modules: PageCopierModules, pauses: Pauses) {
     this.#options = options;
     this.#modules = modules;
     this.#pauses = pauses;
   }
 
-  /** Fetches and stores one page. If it is refused for lack of resources, it is requested again a few times. */
+  /** Fetches and stores one page. Retries a few times after a transient failure. */
   async copy(
     peer: NodeId,
     scan: ScanRequest,
@@ -99,7 +99,7 @@ export class PageCopier {
     const { commitQueueMax } = this.#options;
     const after = request.after ?? rangeOf(request.partition, request.bucket).after;
     const isStored = entries.length === 0 || (await commits.copy({ after, entries }));
-    // Never stores more at once than the queue can hold: the rest of every page would be refused for ever.
+    // Never submit more than the commit queue can hold, or the rest of every page would be rejected forever.
     for (let at = isStored ? entries.length : 0; at < entries.length;) {
       const some = entries.slice(at, at + commitQueueMax);
       const failure = await this.#storeAll(some, deadline);
@@ -131,7 +131,9 @@ export class PageCopier {
     return { answer, deadline };
   }
 
-  /** The entries of which both this node and the peer are replicas. Most neighbours are in one bucket. */
+  /**
+   * The entries for which both this node and the peer are replicas. Adjacent entries are usually in the same bucket.
+   */
   #entriesOfBoth({ entries }: SourcePage, peer: NodeId): SourcePage["entries"] {
     const document = this.#modules.document();
     let last: BucketName | undefined;
@@ -154,7 +156,7 @@ export class PageCopier {
     deadline: Instant,
   ): Promise<Failure | undefined> {
     const { commits } = this.#modules;
-    // The record may be kept for long, and must not keep the page.
+    // Copy the bytes: the record may be cached for long, and must not keep the whole page in memory.
     const own = recordOf(key, copyBytes(record.bytes));
     return new Promise((resolve) => {
       const write = {

@@ -11,33 +11,33 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { isDirectoryState } from "./directory-state.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
 
-/** How often the growing position of a peer is written down; a new directory or start epoch is written at once. */
+/** How often a peer's advancing commit position is stored. A new directory id or start epoch is stored immediately. */
 const PERSIST_EVERY_MS = 5_000;
 
 interface PeerMemoryModules {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  /** Stores an entry, synced. */
+  /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
 }
 
 interface Known {
   readonly state: RememberedDirectory;
-  /** The part of it that is on the disk, and when that was last written. */
+  /** The state that is on disk, and when it was last written. */
   readonly persisted: RememberedDirectory;
   readonly persistedAt: Instant;
 }
 
 /**
- * The greatest directory state that each peer ever announced, kept across restarts: a node cannot
- * know what it has forgotten, so its peers remember it.
+ * The directory history: the newest directory state that each peer has ever reported, kept across restarts. A node
+ * cannot detect its own data loss, so its peers remember how far it had got.
  */
 export class PeerDirectories {
   readonly #modules: PeerMemoryModules;
   readonly #known: Map<NodeId, Known>;
-  /** Peers whose state is on its way to the disk. */
+  /** Peers whose state is being written to disk. */
   readonly #persisting = new Set<NodeId>();
-  /** Peers whose state could not be stored last time. */
+  /** Peers for which the last write failed. */
   readonly #unstored = new Set<NodeId>();
 
   private constructor(modules: PeerMemoryModules, known: Map<NodeId, Known>) {
@@ -72,11 +72,11 @@ export class PeerDirectories {
     const known = this.#known.get(peer);
     const state = remember(known?.state, answer);
     if (known === undefined || isOtherRun(known.state, state)) {
-      // The peer is not told this state before it is on the disk, because it relies on its being kept.
+      // The peer relies on this state being durable, so it is not reported back until it is on disk.
       void this.#persist(peer, state, now);
       return;
     }
-    // Due even if the peer has not moved on since: it may never do so again.
+    // Due even if the position has not advanced in this heartbeat, because it may never advance again.
     const isDue = state !== known.persisted && now - known.persistedAt >= PERSIST_EVERY_MS;
     this.#known.set(peer, { ...known, state, persistedAt: isDue ? now : known.persistedAt });
     if (isDue) void this.#persist(peer, state, now);
@@ -89,7 +89,7 @@ export class PeerDirectories {
     try {
       await this.#modules.put({ key, value: encodeMeta(key, state) });
       const known = this.#known.get(peer);
-      // The peer may have moved on meanwhile.
+      // The peer's position may have advanced meanwhile.
       const isSame = known !== undefined && !isOtherRun(known.state, state);
       const latest = isSame ? known.state : state;
       this.#known.set(peer, { state: latest, persisted: state, persistedAt: at });

@@ -3,20 +3,20 @@ import type { StorageWrite } from "../../ports/storage.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
 
 /**
- * Why partitions are missing. `new`: the directory was just made, and it is not known yet whether the node ever had
- * another one. `lost`: a peer remembers more of the node than the directory has.
+ * Why partitions are missing. `new`: the data directory was just created, and it is not yet known whether the node had
+ * an earlier one. `lost`: a peer remembers a later state of this node than the data directory has.
  */
 export type ResyncCause = "new" | "lost";
 
-/** What a directory knows of its own gaps, stored in it. */
+/** The resync state that is stored in the data directory. */
 export interface ResyncEntry {
   readonly cause: ResyncCause | undefined;
   readonly missing: readonly number[];
-  /** Ids of the directories that this one succeeds. Peers may go on remembering them for a long time. */
+  /** The ids of the data directories that this one replaces. Peers may remember them for a long time. */
   readonly predecessors: readonly string[];
 }
 
-/** The same as it is stored. */
+/** The on-disk form of `ResyncEntry`. */
 interface StoredEntry extends Omit<ResyncEntry, "predecessors"> {
   readonly settled: ResyncEntry["predecessors"];
 }
@@ -31,7 +31,7 @@ export function resyncWrite({ cause, missing, predecessors }: ResyncEntry): Stor
   return { key: RESYNC_KEY, value: encodeMeta(RESYNC_KEY, stored) };
 }
 
-/** @throws KvError `directory-damaged`, because forgotten gaps would pass for absence. */
+/** @throws KvError `directory-damaged`, because without the entry, missing data would be mistaken for absent keys. */
 export function parseResyncEntry(bytes: Uint8Array): ResyncEntry {
   const value = decodeMeta(RESYNC_KEY, bytes);
   if (!isStoredEntry(value)) {

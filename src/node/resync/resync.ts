@@ -20,26 +20,26 @@ import { ScanServer } from "./scan-server.ts";
 import { ResyncState } from "./resync-state.ts";
 import type { ResyncStateOptions } from "./resync-state.ts";
 
-/** A peer that has not said by then what it remembers of this node is taken to be away. */
+/** A peer that has not reported what it remembers of this node within this time is assumed to be down. */
 export const FIRST_WORDS_MS = 2_000;
 
 interface ResyncModules {
   readonly clock: Clock;
   readonly directory: Directory;
   readonly document: () => ClusterConfig;
-  /** There is a newer document, perhaps with buckets that this one does not have. */
+  /** A newer cluster configuration exists, which may have more buckets. */
   readonly isBehind: () => boolean;
-  /** A stored record turned out to be damaged. */
+  /** Called when a stored record is found to be corrupt. */
   readonly onDamaged: (key: RecordKey, reason: DamagedRecord["reason"]) => void;
-  /** Stores entries, synced, all of them or none. */
+  /** Writes metadata atomically, with fsync. */
   readonly put: (...writes: readonly StorageWrite[]) => Promise<void>;
   readonly storage: MetadataStorage;
   readonly telemetry: Telemetry;
 }
 
 /**
- * Finds out whether this node's directory lacks what the node once acknowledged, and keeps it from answering questions
- * while it does.
+ * Detects whether this node's data directory is missing acknowledged writes, and keeps the replica from serving reads
+ * while it is.
  */
 export class Resync {
   readonly #modules: ResyncModules;
@@ -69,39 +69,39 @@ export class Resync {
     return new Resync(modules, { memory, resyncState });
   }
 
-  /** Calls back whenever there may be more to copy than before. */
+  /** Calls `onLacking` whenever there may be more to copy. */
   watch(onLacking: () => void): void {
     this.#onLacking = onLacking;
   }
 
-  /** What is to be copied, partition by partition. */
+  /** The partitions that need a resync. */
   get lacking(): Lacking {
     return this.#resyncState;
   }
 
-  /** No partition counts as whole until every peer has had the time to say that it remembers more of this node. */
+  /** No partition counts as in sync until every peer has had time to report a data loss on this node. */
   isInSync(partition: number): boolean {
     return this.#resyncState.isInSync(partition) && this.hasListened;
   }
 
-  /** Every peer has had the time to say that it remembers more of this node. */
+  /** Every peer has had time to report a data loss on this node. */
   get hasListened(): boolean {
     return (
       this.#resyncState.isJudged || this.#modules.clock.now() - this.#openedAt >= FIRST_WORDS_MS
     );
   }
 
-  /** Every peer has said what it remembers of this node. */
+  /** Every peer has reported what it remembers of this node. */
   get hasHeardAll(): boolean {
     return this.#resyncState.hasHeardAll;
   }
 
-  /** A majority of the members, this node included, knows whether it has lost something. */
+  /** A majority of the members, including this node, has checked this node for data loss. */
   get isVouchedFor(): boolean {
     return this.#resyncState.isVouchedFor;
   }
 
-  /** Changes when everything turns out to be missing. */
+  /** Changes whenever finished copies become invalid. */
   get generation(): number {
     return this.#resyncState.generation;
   }
@@ -110,7 +110,7 @@ export class Resync {
     return this.#resyncState.isFullyInSync;
   }
 
-  /** Resolves when every peer was heard and it is known whether there is anything to copy. */
+  /** Resolves when every peer has reported, and it is known whether there is anything to copy. */
   judged(): Promise<void> {
     if (this.#resyncState.isJudged) return Promise.resolve();
     return new Promise((resolve) => {
@@ -118,7 +118,7 @@ export class Resync {
     });
   }
 
-  /** Why this directory lacks something, and whose word on that is missing; undefined: it is whole. */
+  /** Why partitions are missing, and which peers have yet to report; undefined if the data directory is in sync. */
   get view(): ResyncView | undefined {
     const { cause, missing, yetToConfirm } = this.#resyncState;
     if (cause === undefined) return undefined;
@@ -141,7 +141,7 @@ export class Resync {
     this.#resyncState.onAsked(heartbeat);
   }
 
-  /** Called when the cluster document has changed. */
+  /** Called when the cluster configuration has changed. */
   onConfig(): void {
     this.#resyncState.onConfig();
   }

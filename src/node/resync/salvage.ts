@@ -22,9 +22,9 @@ const RECORDS = { after: utf8("r"), before: recordKeyPrefix(PARTITION_COUNT) };
 
 export interface SalvageCount {
   kept: number;
-  /** Entries whose own checksum or format is wrong. */
+  /** Entries with a bad checksum or format. */
   damaged: number;
-  /** Pages in which LevelDB passed over something: nobody knows how much. */
+  /** Pages in which LevelDB skipped an unknown amount of data. */
   gaps: number;
 }
 
@@ -33,15 +33,15 @@ type Entries = StoragePage["entries"];
 interface Rescue {
   readonly from: Storage;
   readonly to: Storage;
-  /** `from` is only a part of a database: what belongs together may be in another part, or lost. */
+  /** `from` is only part of a database, so related entries may be in another part, or lost. */
   readonly isPart?: boolean;
 }
 
 /**
- * Copies what is sound of a damaged database into a new one, page by page, synced: the records, what is remembered
- * of peers, the cluster document and the clock's lease. The identity, the position and the progress of copies are
- * left behind on purpose. So the next start makes a new directory with a new actor, which has to be resynchronised
- * like any other that may lack what its node acknowledged.
+ * Copies the intact content of a corrupt database into a new one, page by page with fsync: the records, the peers'
+ * directory history, the cluster configuration and the timestamp lease. The identity, the commit position and the
+ * progress of copies are deliberately left out. The next start therefore creates a new directory id and actor, and
+ * resyncs like any other node that may be missing acknowledged writes.
  */
 export async function salvageDatabase({ from, to, isPart = false }: Rescue): Promise<SalvageCount> {
   const count = { kept: 0, damaged: 0, gaps: 0 };
@@ -52,7 +52,7 @@ export async function salvageDatabase({ from, to, isPart = false }: Rescue): Pro
     ...(lease === NO_TIMESTAMP ? [] : [Directory.leaseWrite(lease)]),
     ...(document === undefined ? [] : [document.write]),
   ];
-  // Synced, because a new database may not open again if it loses power before its first synced write.
+  // Uses fsync, because a new database may fail to open if it loses power before its first synced write.
   await to.batch(entries, { sync: true });
   await copySound(
     { from, to, range: PEERS, isSound: isPeerEntry },
@@ -60,14 +60,14 @@ export async function salvageDatabase({ from, to, isPart = false }: Rescue): Pro
   );
   const records = { from, to, isSound: isRecord };
   await copySound({ ...records, range: RECORDS, read: withoutMetadata }, count);
-  // Where something is missing, it may be the outline. One whose key has rotted stands under another one.
+  // In an incomplete database, a value's metadata may have been lost, or may be stored under a corrupted key.
   const isIntact = !isPart && count.gaps === 0 && count.damaged === 0;
   const read = (entries: Entries) => separatedRecords(entries, isIntact ? from : undefined);
   await copySound({ ...records, range: VALUE_RANGE, read }, count);
   return count;
 }
 
-/** No document that is not final can come after one that is, whatever its version. */
+/** A finalised configuration is newer than one that is not, regardless of version. */
 function newer(a: SalvagedConfig | undefined, b: SalvagedConfig | undefined) {
   if (a === undefined || b === undefined) return a ?? b;
   if (a.isFinal !== b.isFinal) return a.isFinal ? a : b;
@@ -79,7 +79,7 @@ interface Copy {
   readonly to: Storage;
   readonly range: ScanRange;
   readonly isSound: (key: Uint8Array, value: Uint8Array) => boolean;
-  /** What the entries of a page stand for; they themselves unless given. */
+  /** Transforms the entries of a page. Defaults to no change. */
   readonly read?: (entries: Entries) => Entries | Promise<Entries>;
 }
 
@@ -88,7 +88,7 @@ async function copySound(
   count: SalvageCount,
 ): Promise<void> {
   let { after } = range;
-  // The loop ends, because keys only grow, and a page without entries is the last.
+  // Terminates because keys only increase, and an empty page is the last.
   for (;;) {
     const page: StoragePage = await from.scan({ after, before: range.before }, PAGE);
     const entries = await read(page.entries);
@@ -104,7 +104,7 @@ async function copySound(
   }
 }
 
-/** An outline says nothing that its record does not, and never passes for it. */
+/** Drops intact record metadata. It can be derived from the full record, and must never be mistaken for it. */
 function withoutMetadata(entries: Entries): Entries {
   return entries.filter(({ key, value }) => {
     const address = isMetadataEntry(value) ? parseRecordKey(key) : undefined;
@@ -113,10 +113,10 @@ function withoutMetadata(entries: Entries): Entries {
 }
 
 /**
- * The records that stand apart are whole, so each is enough to restore its key. The new database has them under their
- * keys, as every release stores them.
+ * A separately stored value is a full record, so it is enough to restore its key. The new database stores it directly
+ * under that key, which every release can read.
  *
- * @param whole the database, if nothing of it is missing: then a record without an outline was removed
+ * @param whole the database, if it is intact; a value without metadata then belongs to a removed record
  */
 async function separatedRecords(entries: Entries, whole: Storage | undefined): Promise<Entries> {
   const records = entries.map(({ key, value }) => ({ key: key.subarray(1), value }));
@@ -127,7 +127,7 @@ async function separatedRecords(entries: Entries, whole: Storage | undefined): P
   return records.filter((_, i) => outlines === undefined || outlines[i] !== undefined);
 }
 
-/** @returns undefined if damage keeps it from being told. */
+/** @returns undefined if corruption prevents the read. */
 async function readable(
   storage: Storage | undefined,
   keys: readonly Uint8Array[],
@@ -141,9 +141,8 @@ async function readable(
 }
 
 /**
- * Merges the records with those that are there already, because a database that is salvaged in parts brings some
- * keys more than once. Whether a record was unconfirmed no longer matters: the whole directory has to be
- * resynchronised.
+ * Merges the records with those already in the new database, because salvaging in parts yields some keys more than
+ * once. The unconfirmed flag is dropped, since the whole data directory will be resynced anyway.
  */
 async function mergedWith(
   to: Storage,
@@ -155,7 +154,7 @@ async function mergedWith(
     const record = address && recordOf(decodeStored(address, value));
     if (address === undefined || record === undefined) return { key, value };
     const before = there[i] && decodeStored(address, there[i]);
-    // What a newer version wrote cannot be merged, and is not overwritten.
+    // A record written by a newer release cannot be merged, and is not overwritten.
     if (before?.kind === "newer") return { key, value: there[i] };
     return { key, value: merge(address, before && recordOf(before), record).bytes };
   });

@@ -11,10 +11,10 @@ import type { Storage, StoragePage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { NEWER } from "../store/stored-records.ts";
 
-/** A page is as large as foreground work can bear at a time; a larger record is a page of its own. */
+/** Pages are small enough not to delay client requests. A larger record gets a page of its own. */
 const SCAN_BYTES_MAX = 256 * 1024;
 const SCAN_ENTRIES_MAX = 1_000;
-/** Pages read at a time, for all peers together. */
+/** The concurrency limit for scans, across all peers. */
 const SCANS_MAX = 4;
 
 interface ScanServerModules {
@@ -22,13 +22,13 @@ interface ScanServerModules {
   readonly storage: Storage;
   readonly telemetry: Telemetry;
   readonly isInSync: (partition: number) => boolean;
-  /** A stored record turned out to be damaged. */
+  /** Called when a stored record is found to be corrupt. */
   readonly onDamaged: (key: RecordKey, reason: DamagedRecord["reason"]) => void;
 }
 
 /**
- * Hands out this node's partitions, page by page, to peers that copy them. A gap must not pass for
- * absence: a partition that is not whole is refused, and so is a page with anything damaged in it.
+ * Serves this node's partitions, page by page, to peers that copy them. It rejects a partition that is out of sync and
+ * a page that contains anything corrupt, so that a gap is never mistaken for an absent key.
  */
 export class ScanServer {
   readonly #modules: ScanServerModules;
@@ -71,7 +71,7 @@ export class ScanServer {
     for (const { key, value } of stored) {
       bytes += scanEntryBytes(key, value);
       if (bytes > SCAN_BYTES_MAX && entries.length > 0) break;
-      // The checksum covers the key, so it is right if the record is.
+      // The record's checksum covers the key, so a valid record has a valid key.
       const record = decodeRecord(key as RecordKey, value);
       if (record.kind === "newer") return NEWER;
       if (record.kind === "damaged") {
@@ -86,7 +86,7 @@ export class ScanServer {
   }
 }
 
-/** Where the partition's records lie, or those of one bucket in it. */
+/** The storage key range of a partition, or of one bucket in it. */
 export function rangeOf(
   partition: number,
   bucket: BucketName | undefined,

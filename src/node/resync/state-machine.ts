@@ -2,7 +2,7 @@ import { withId } from "../../core/resync/directory-history.ts";
 import type { ResyncEntry } from "./resync-entry.ts";
 
 /**
- * The state machine that decides whether a data directory may serve reads. It is pure: `Wholeness` feeds it events and
+ * The state machine that decides whether a data directory may serve reads. It is pure: `ResyncState` feeds it events and
  * does the I/O.
  *
  * ```

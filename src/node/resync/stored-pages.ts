@@ -6,12 +6,12 @@ import { scanEntryBytes } from "../../core/messages/scan.ts";
 import type { ScanPage } from "../../core/messages/scan.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 
-/** More than a partition of a gigabyte has. */
+/** More pages than a partition of 1 GB has. */
 const PAGES_MAX = 10_000;
 
-/** What a source holds of a partition, up to some key. */
+/** One page of a partition, as returned by a source. */
 export interface SourcePage extends ScanPage {
-  /** undefined: up to the end. */
+  /** The page's last key; undefined if this is the last page. */
   readonly through: RecordKey | undefined;
   readonly records: number;
   readonly bytes: number;
@@ -19,24 +19,27 @@ export interface SourcePage extends ScanPage {
 }
 
 /**
- * Remembers which pages of a partition were merged into this directory. The sources of a partition mostly hold the same,
- * and to merge a page once more changes nothing, so it is not even decoded.
+ * Remembers which pages of a partition have been merged into the local storage. A partition's sources mostly return
+ * identical pages, and merging a page again changes nothing, so a repeated page is not even decoded.
  */
 export class StoredPages {
   readonly #pages = new Map<string, SourcePage>();
 
-  /** A page that is stored already comes without its entries. @throws DecodeError */
+  /**
+   * A page that is already stored is returned without its entries.
+   * @throws DecodeError
+   */
   decode(payload: Uint8Array): ReplicaResponse<SourcePage> {
-    // A CRC would not do: each record ends in its own, so that of the page would be the same for other values.
+    // Not a CRC: each record ends in its own CRC, so the CRC of the page would not depend on the values.
     const digest = digestOfBytes(payload);
     const stored = this.#pages.get(digest);
     if (stored !== undefined) return { kind: "ok", value: stored };
-    // One copy for all its records: the payload may lie in a larger chunk.
+    // Copy once for all records, because the payload may be a view into a larger buffer.
     const answer = decodeScanResponse(copyUnpooled(payload));
     return answer.kind === "ok" ? { kind: "ok", value: pageOf(answer.value, digest) } : answer;
   }
 
-  /** Everything that the page holds is merged into what this directory holds. */
+  /** Call this once all records of the page have been merged. */
   add(page: SourcePage): void {
     if (this.#pages.size < PAGES_MAX) this.#pages.set(page.digest, { ...page, entries: [] });
   }

@@ -29,38 +29,38 @@ import type { KeyCommit } from "./key-commit.ts";
 import { decodeMeta, encodeMeta, metaKey } from "./meta.ts";
 
 const STATE_KEY = metaKey("changes");
-/** Entries that may be numbered before the next number is put on the disk. */
+/** How many entry numbers are reserved by one write of the state. */
 const LEASE = 1_000_000;
-/** Clocks of other nodes may be so far ahead of this one's. */
+/** The assumed maximum by which other nodes' clocks are ahead of this one. */
 const CLOCK_SKEW_MS = 60_000;
 
-/** Since when a bucket is logged in this directory. */
+/** The logging state of one bucket in this data directory. */
 export interface Logged {
-  /** The version of the cluster document since which the bucket can be followed. */
+  /** The configuration version in which the bucket's change feed was enabled. */
   readonly since: number;
-  /** The first entry, or where the log was cut. */
+  /** The number of the first entry that is still kept. */
   readonly from: number;
-  /** What this directory held before has no greater stamp. */
+  /** No change before that entry has a higher timestamp. */
   readonly stamp: HlcTimestamp;
-  /** All values that will expire are in the index of expiries. */
+  /** The expiry index covers all of the bucket's values that will expire. */
   readonly knowsExpiries: boolean;
 }
 
 interface State {
-  /** No entry has a number above it. */
+  /** The highest reserved entry number. No entry has a higher one. */
   readonly lease: number;
   readonly buckets: Readonly<Record<string, Logged>>;
-  /** Records up to this stamp may have been copied into this directory without an entry. */
+  /** Records up to this timestamp may have been copied into this data directory without a log entry. */
   readonly skipped: HlcTimestamp;
-  /** The same by partition, where the copy has ended. */
+  /** The same for each partition whose copy has finished. */
   readonly copied: Readonly<Record<string, HlcTimestamp>>;
   readonly marks: readonly LogMark[];
 }
 
-/** What a batch stores besides its records. */
+/** What the change log adds to a batch. */
 interface Announced {
   readonly writes: readonly StorageWrite[];
-  /** The batch has to be synced, or a number could be used twice. */
+  /** The batch needs an fsync, or an entry number could be used twice. */
   readonly sync: boolean;
 }
 
@@ -74,28 +74,25 @@ interface ChangeLogModules {
   readonly storage: Storage;
 }
 
-/**
- * Remembers the names of the keys that change in buckets that can be followed. docs/design/009-changes.md has the
- * reasons.
- */
+/** Logs which keys change in the buckets that have a change feed. See docs/design/009-changes.md for the design. */
 export class ChangeLog {
   readonly #modules: ChangeLogModules;
   readonly #logged: Map<BucketName, Logged>;
   readonly #copied: Map<number, HlcTimestamp>;
   readonly #marks: LogMarks;
-  /** Buckets of which every record that is written by now has an entry. */
+  /** Buckets for which every record written from now on gets a log entry. */
   readonly #ready: Set<BucketName>;
   #skipped: HlcTimestamp;
-  /** The first number of this run. */
+  /** The entry number from which this run started. */
   readonly #begun: number;
   #lease: number;
-  /** Numbered, and perhaps not stored yet. */
+  /** The last number assigned. Its entry may not be stored yet. */
   #last: number;
   #end: number;
   #lastBucket: BucketName | undefined;
-  /** Up to this stamp all other replicas hold the same. */
+  /** Returns the timestamp up to which all other replicas store the same. */
   #alike: () => HlcTimestamp = () => NO_TIMESTAMP;
-  /** Entries behind this one were lost with the power, if there were any. */
+  /** The last entry found at startup. Any later entries of the previous run were lost in a power failure. */
   readonly #found: number;
 
   private constructor(modules: ChangeLogModules, state: State, found: number) {
@@ -115,7 +112,8 @@ export class ChangeLog {
   /** @throws KvError `directory-damaged` */
   static async open(modules: ChangeLogModules): Promise<ChangeLog> {
     const [bytes] = await modules.storage.getMany([STATE_KEY]);
-    // The first entries may be stored just before the first state, so their numbers must not begin alike each time.
+    // The first entries may be stored just before the first state, so numbering must not always start at the same
+    // value.
     const lease = modules.clock.wallMs();
     const nothing = { lease, buckets: {}, skipped: NO_TIMESTAMP, copied: {}, marks: [] };
     const state = bytes === undefined ? nothing : parseState(bytes);
@@ -126,12 +124,12 @@ export class ChangeLog {
     return new ChangeLog(modules, state, found);
   }
 
-  /** The number of the last entry that is stored. */
+  /** The number of the last stored entry. */
   get end(): number {
     return this.#end;
   }
 
-  /** Where somebody stands who needs to hear of nothing that was logged so far. */
+  /** The position of a subscriber that skips everything logged so far. */
   endOf({ from }: Logged): number {
     return Math.max(from - 1, this.#end);
   }
@@ -140,12 +138,12 @@ export class ChangeLog {
     return this.#logged;
   }
 
-  /** Whether the log tells all that was written to the bucket since it began. */
+  /** Whether the log covers every write to the bucket since its logging began. */
   isReady(name: BucketName): boolean {
     return this.#ready.has(name);
   }
 
-  /** Called when the state that names these buckets is stored, and so are all batches before it. */
+  /** Called once the state that lists these buckets is stored, and therefore all earlier batches are too. */
   onReady(names: readonly BucketName[]): void {
     for (const name of names) if (this.#logged.has(name)) this.#ready.add(name);
   }
@@ -154,27 +152,30 @@ export class ChangeLog {
     this.#alike = alike;
   }
 
-  /** Whether somebody who was told the log up to this entry can go on there. */
+  /** Whether a subscriber that has read the log up to this entry can resume from it. */
   isKnown(logged: Logged, number: number): boolean {
     const isLost = number > this.#found && number < this.#begun;
     return number >= logged.from - 1 && number <= this.endOf(logged) && !isLost;
   }
 
-  /** Up to which stamp records of the partition were copied into this directory without an entry. */
+  /** The timestamp up to which records of the partition were copied here without a log entry. */
   copiedTo(partition: number): HlcTimestamp {
     return this.#copied.get(partition) ?? NO_TIMESTAMP;
   }
 
   /**
-   * Where somebody has to begin who was told everything up to the fence: behind this entry.
-   * @returns undefined: the log does not go back that far.
+   * The entry after which to resume for a subscriber that has received everything up to the timestamp `fence`.
+   * @returns undefined if the log does not go back that far.
    */
   beginning({ from, stamp }: Logged, fence: HlcTimestamp): number | undefined {
     if (stamp > fence) return undefined;
     return Math.max(from - 1, this.#marks.before(fence) ?? 0);
   }
 
-  /** Begins to log the buckets that the document says can be followed. @returns what to store; undefined: no news */
+  /**
+   * Logs exactly the buckets that have a change feed.
+   * @returns the state to store; undefined if nothing changed
+   */
   onConfig({ buckets }: Pick<ClusterConfig, "buckets">): StorageWrite | undefined {
     let isNews = false;
     for (const name of this.#logged.keys()) {
@@ -192,7 +193,10 @@ export class ChangeLog {
     return isNews ? this.#stateWrite() : undefined;
   }
 
-  /** Something was found out about a bucket that is logged. @returns what to store */
+  /**
+   * Updates the logging state of a bucket.
+   * @returns the state to store
+   */
   learn(name: BucketName, known: Partial<Logged>): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined) return undefined;
@@ -200,7 +204,10 @@ export class ChangeLog {
     return this.#stateWrite();
   }
 
-  /** No entry up to this one is kept. @returns what to store before they are removed */
+  /**
+   * Truncates the log up to and including this entry.
+   * @returns the state to store before deleting the entries
+   */
   cut(name: BucketName, number: number): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined || logged.from > number) return undefined;
@@ -208,7 +215,10 @@ export class ChangeLog {
     return this.learn(name, { from: number + 1, stamp });
   }
 
-  /** The partition was copied from others. @returns what to store before it counts; undefined: nobody follows */
+  /**
+   * Records a copied partition.
+   * @returns the state to store before the copy is used; undefined without change feeds
+   */
   onCopied(partition: number): StorageWrite | undefined {
     if (this.#logged.size === 0) return undefined;
     this.#copied.set(partition, this.#skipped);
@@ -216,7 +226,7 @@ export class ChangeLog {
   }
 
   /**
-   * The entries for a batch of records.
+   * The log entries for a batch of records.
    * @param expired keys with a value that has expired since the last batch
    */
   announce(commits: readonly Change[], expired: readonly RecordKey[]): Announced {
@@ -230,7 +240,7 @@ export class ChangeLog {
       const bucket = this.#bucketOf(key);
       if (!this.#logged.has(bucket)) continue;
       writes.push(...expiriesOf(key, merged));
-      // Only in an lww bucket does every change bring a later stamp.
+      // Only in an `lww` bucket does every change increase the record's timestamp.
       const isLww = merged.mode === "lww";
       if (isCopy && isLww && merged.stamp <= alike) skipped = alike;
       else writes.push(this.#entry(bucket, key, isLww ? merged.stamp : now));
@@ -245,12 +255,12 @@ export class ChangeLog {
     return { writes: [...writes, this.#stateWrite()], sync: true };
   }
 
-  /** To be called when a batch with {@link announce} is stored. */
+  /** Call this when the batch with the entries from {@link announce} has been stored. */
   stored(): void {
     this.#end = this.#last;
   }
 
-  /** Most writes in a row are to one bucket. */
+  /** Caches the last bucket, because consecutive writes usually go to the same one. */
   #bucketOf(key: RecordKey): BucketName {
     const last = this.#lastBucket;
     if (last !== undefined && isInBucket(key, last)) return last;
@@ -264,7 +274,7 @@ export class ChangeLog {
     return { key: name, value: changeValue(name, keyOfRecordKey(key)), replacedBytes: 0 };
   }
 
-  /** Above every stamp that was minted by now. */
+  /** An upper bound on all timestamps assigned so far, on any node. */
   #latest(): HlcTimestamp {
     return timestampOfMs(this.#modules.clock.wallMs() + CLOCK_SKEW_MS);
   }
@@ -301,7 +311,7 @@ async function lastEntry(
   lease: number,
 ): Promise<number> {
   let [last, beyond] = [0, lease + 1];
-  // The loop ends, because each turn halves what lies between the two.
+  // Binary search: each iteration halves the interval.
   while (last + 1 < beyond) {
     const middle = Math.floor((last + beyond) / 2);
     const range = { after: changeKey(bucket, middle - 1), before: changesEnd(bucket) };
@@ -313,7 +323,7 @@ async function lastEntry(
   return last;
 }
 
-/** Whether the bucket has no record in this directory but those that are known. */
+/** Whether every record of the bucket in this data directory has one of the `known` keys. */
 export async function holdsOnly(
   storage: Pick<Storage, "scanKeys">,
   bucket: BucketName,

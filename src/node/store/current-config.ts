@@ -1,6 +1,6 @@
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 
-/** The cluster document that this node goes by. It is made first, because almost every part of a node asks for it. */
+/** Holds the cluster configuration that this node uses. It is created first, because almost every part reads it. */
 export class CurrentConfig {
   #document: ClusterConfig;
 
@@ -10,7 +10,7 @@ export class CurrentConfig {
 
   readonly get = (): ClusterConfig => this.#document;
 
-  /** Only for what is on this node's disk. */
+  /** Call this only with a configuration that is on this node's disk. */
   set(document: ClusterConfig): void {
     this.#document = document;
   }

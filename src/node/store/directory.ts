@@ -18,41 +18,41 @@ import { SerialQueue } from "../serial-queue.ts";
 import { META_RANGE, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 
 const FORMAT = 1;
-/** Of the directories of a final cluster: release 0.1.0 refuses them, instead of taking for damage what it cannot read. */
+/** The format after finalisation. Release 0.1.0 rejects it, instead of treating unreadable records as corrupt. */
 const FINAL_FORMAT = 2;
 const DIRECTORY_ID_BYTES = 8;
 /**
- * Epochs grow by up to this much at random. A directory that was rolled back begins where its lost run began, and must
- * not go on under that one's numbers.
+ * Epochs increase by a random step of up to this much. A data directory that was rolled back restarts from the same
+ * state as its lost run, and must not reuse that run's epochs.
  */
 const EPOCH_STEP_MAX = 4_096;
-/** Runs whose end is remembered. A peer that was away for more of them is believed less exactly. */
+/** How many past runs are remembered. Rollback detection is less precise for a peer that was down for more of them. */
 const RUNS_MAX = 64;
 const IDENTITY_KEY = metaKey("identity");
 const LEASE_KEY = metaKey("lease");
 const POSITION_KEY = metaKey("position");
-/** Far more than a node keeps about itself: a dozen, and one for each peer. */
+/** Far more than a node's metadata entries: about a dozen, plus one for each peer. */
 const ENTRIES_MAX = { entriesMax: 10_000, bytesMax: 64 * 1024 * 1024 };
 
 interface Identity {
   readonly format: number;
   readonly clusterId: string;
   readonly nodeId: string;
-  /** Random, made with the directory: 16 hex digits. */
+  /** 16 random hex digits, generated when the data directory is created. */
   readonly directoryId: string;
-  /** Greater with every start. */
+  /** Increases with every start. */
   readonly startEpoch: number;
-  /** Part of the actor's name. Absent if an earlier version wrote the entry: it was the start epoch. */
+  /** Part of the actor id. Absent if an earlier release wrote the entry; it then equals the start epoch. */
   readonly actorEpoch?: number;
-  /** The runs before this one, the last at the end. */
+  /** The previous runs, oldest first. */
   readonly runs?: readonly EndedRun[];
-  /** The last run ended by {@link Directory.close}, so the directory knows of everything that it minted. */
+  /** The last run ended with {@link Directory.close}, so every version that it created is on disk. */
   readonly clean: boolean;
-  /** The layout that placed its keys. Absent if an earlier version made the directory. */
+  /** The layout by which its keys were placed. Absent if an earlier release created the data directory. */
   readonly placement?: Placement;
-  /** The release that uses it, without its patches. Release 0.1.0 drops this and `since` at each start. */
+  /** The release that uses it, without the patch level. Release 0.1.0 drops this and `since` at each start. */
   readonly release?: string;
-  /** Since when no other release has used it, in milliseconds since 1970; 0 if none ever did. */
+  /** Since when only this release has used it, in milliseconds since 1970; 0 if no other release ever did. */
   readonly since?: number;
   /** See {@link Directory.claims}. */
   readonly claims?: boolean | undefined;
@@ -61,11 +61,11 @@ interface Identity {
 interface Placement {
   /** The hash of the layout's epoch. */
   readonly hash: number;
-  /** The members' ids with their zones, for people to read. */
+  /** The members' ids and zones, for error messages. */
   readonly members: string;
 }
 
-/** Resolves when all writes are on the disk. After a rejection they may be there or not. */
+/** Resolves when all writes are on disk. After a rejection, their outcome is unknown. */
 type Store = (writes: readonly StorageWrite[]) => Promise<void>;
 
 interface DirectoryModules {
@@ -73,29 +73,29 @@ interface DirectoryModules {
   readonly storage: Storage;
   readonly rng: Rng;
   readonly layout: Layout;
-  /** The directory has the document of a final cluster. */
+  /** The data directory holds the configuration of a finalised cluster. */
   readonly isFinal?: boolean;
-  /** Goes on with the directory under another layout, although some keys may not be found any more. */
+  /** Opens the data directory even if the layout differs, although some keys may then not be found. */
   readonly acceptLayout?: boolean;
-  /** Stored together with the identity of a directory that is made by this start. */
+  /** Stored together with the identity if this start creates the data directory. */
   readonly firstEntries?: readonly StorageWrite[];
 }
 
 /**
- * What a data directory says of itself. Its actor is (random directory id, epoch). Each start that cannot prove a
- * clean stop before it gives the actor a new epoch by a synced write. So a node that may have forgotten something
- * that it minted goes on under a new actor.
+ * The identity and history of a data directory. Its actor id is (random directory id, epoch). Every start that does not
+ * follow a clean shutdown stores a new epoch with fsync. So a node that may have lost versions that it created
+ * continues with a new actor.
  */
 export class Directory {
-  /** Stamps up to this one may have been minted by an earlier run. */
+  /** An earlier run may have assigned timestamps up to this one. */
   readonly lease: HlcTimestamp;
-  /** No identity was found: this start made the directory. */
+  /** This start created the data directory. */
   readonly isNew: boolean;
   readonly #modules: DirectoryModules;
-  /** For use while nobody else writes to the storage. */
+  /** Writes directly to the storage. Use only while nothing else writes to it. */
   readonly #storeAlone: Store = (writes) => this.#modules.storage.batch(writes, { sync: true });
   #identity: Identity;
-  /** That of the identity. Every write asks for it. */
+  /** Cached from the identity, because every write needs it. */
   #actor: ActorId;
   #format: number;
   #position: number;
@@ -131,14 +131,14 @@ export class Directory {
     if (found !== undefined) checkOwner(found, { clusterId, nodeId });
     const placement = placementOf(layout);
     const isMoved = (found?.placement?.hash ?? placement.hash) !== placement.hash && !acceptLayout;
-    // A peer list that was wrong at first can be corrected: a directory that holds no key is made anew.
+    // A wrong initial peer list can be corrected: a data directory without records is reinitialised.
     const isEmpty = (isMoved || found === undefined) && !(await holdsRecords(storage));
     const before = isMoved && isEmpty ? undefined : found;
     if (before?.placement !== undefined && isMoved) refusePlaced(before.placement, placement);
     const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);
     const isNew = before === undefined;
     const position = isNew || positionBytes === undefined ? 0 : parsePosition(positionBytes);
-    // What a directory that is made anew knew of its former cluster is forgotten below.
+    // A reinitialised data directory loses the metadata of its previous cluster below, including finalisation.
     const isFinal = modules.isFinal === true && (found === undefined || !isNew);
     const identity: Identity = {
       format: isFinal ? FINAL_FORMAT : (before?.format ?? FORMAT),
@@ -150,18 +150,18 @@ export class Directory {
       placement,
       claims: before?.claims,
       release: FINAL_RELEASE,
-      // A salvaged directory has no identity, but holds what another release may have written.
+      // A salvaged data directory has no identity, but has records that another release may have written.
       since: isEmpty ? 0 : sinceOf(found, nowMs),
     };
     const forgotten = isNew && found !== undefined ? await removals(storage) : [];
-    // Synced, because a new database does not open again if it loses power before its first synced write.
+    // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     const writes = [...forgotten, identityWrite(identity), ...(isNew ? firstEntries : [])];
     await storage.batch(writes, { sync: true });
     return new Directory(modules, { identity, lease, position, isNew });
   }
 
   /**
-   * Whether a database is this node's, as far as its identity can be read.
+   * Whether a database belongs to this node; `unknown` if its identity cannot be read.
    * @throws KvError `directory-refused`
    */
   static async ownership(
@@ -179,7 +179,7 @@ export class Directory {
     }
   }
 
-  /** The stored lease, above which a later directory of this node has to mint; undefined when it cannot be read. */
+  /** The stored timestamp lease, which a replacement data directory must stay above; undefined if it cannot be read. */
   static async leaseOf(storage: Storage): Promise<HlcTimestamp | undefined> {
     try {
       const [bytes] = await storage.getMany([LEASE_KEY]);
@@ -197,36 +197,38 @@ export class Directory {
     return this.#actor;
   }
 
-  /** What this node announces. Its peers remember it, and so find out when a later directory of this node has less. */
+  /** The state reported in heartbeats. Peers remember it, and so can detect when this node later has less data. */
   get state(): DirectoryState {
     const { directoryId, startEpoch } = this.#identity;
     return { directoryId, startEpoch, position: this.#position };
   }
 
-  /** Since when no earlier release has used it, in milliseconds since 1970; 0 if none ever did. */
+  /** Since when only this release has used it, in milliseconds since 1970; 0 if no other release ever did. */
   get since(): number {
     return this.#identity.since ?? 0;
   }
 
-  /** The runs before this one, the last at the end. */
+  /** The previous runs, oldest first. */
   get runs(): readonly EndedRun[] {
     return this.#identity.runs ?? [];
   }
 
-  /** Part of each synced batch of records: the number of such batches, this one included. */
+  /**
+   * The write that every tracked batch includes: the commit position, which counts those batches including this one.
+   */
   positionWrite(): { readonly key: Uint8Array; readonly value: Uint8Array } {
     return { key: POSITION_KEY, value: encodeMeta(POSITION_KEY, this.#position + 1) };
   }
 
-  /** To be called when the batch with {@link positionWrite} is on the disk. */
+  /** Call this when the batch with {@link positionWrite} is on disk. */
   advance(): void {
     this.#position += 1;
   }
 
   /**
-   * Gives the node a new actor: as after a crash, it may have forgotten something that a failed write left in doubt.
+   * Switches to a new actor. As after a crash, the node may have lost versions from a write whose outcome is unknown.
    *
-   * @param store the commit queue once the node commits, because the queue must hear of a batch that fails.
+   * @param store must be the commit queue once that is running, because the queue has to see every failed batch.
    */
   async renew(store: Store = this.#storeAlone): Promise<void> {
     const { rng } = this.#modules;
@@ -234,8 +236,8 @@ export class Directory {
   }
 
   /**
-   * Gives the directory a new id, because it lacks what its node once acknowledged, and nobody knows which epochs
-   * it has forgotten. `entries` are stored with the new identity or not at all.
+   * Gives the data directory a new id, because it is missing acknowledged writes and it is unknown which epochs it has
+   * used. `entries` are stored atomically with the new identity.
    *
    * @param store as for {@link renew}
    */
@@ -251,37 +253,37 @@ export class Directory {
     this.#isForsaken = false;
   }
 
-  /** By what the node votes on the cluster document. */
+  /** The identity with which this node votes on the cluster configuration. */
   get voter(): Voter {
     const { claims = false, directoryId } = this.#identity;
     return { directory: this.#isForsaken ? undefined : directoryId, claims };
   }
 
-  /** It votes in place of the node's former directory, because an operator has accepted that data is lost. */
+  /** It takes over the vote of the node's previous data directory, because an operator has accepted the data loss. */
   get claims(): boolean {
     return this.#identity.claims === true;
   }
 
-  /** The cluster document names this directory by now, so that no other one is replaced by it. */
+  /** Drops the claim once the cluster configuration lists this data directory, so that it replaces no later one. */
   async admitted(store: Store): Promise<void> {
     await this.#become((now) => ({ ...now, claims: undefined }), { store });
   }
 
-  /** It lacks something, and still has the id by which others rely on it. */
+  /** It is known to be missing data, but its new id is not stored yet, so peers still trust the old one. */
   get isForsaken(): boolean {
     return this.#isForsaken;
   }
 
   /**
-   * Stores the document of a final cluster, and shuts release 0.1.0 out by the same batch. If the batch fails, the
-   * document may be on the disk, so the next entry shuts it out in any case.
+   * Stores the configuration of a finalised cluster, and locks out release 0.1.0 in the same batch. If the batch fails,
+   * the configuration may still be on disk, so the next identity write has the new format regardless.
    */
   async finalise(entries: readonly StorageWrite[], store: Store): Promise<void> {
     this.#format = FINAL_FORMAT;
     await this.#become((now) => now, { entries, store });
   }
 
-  /** Changes the identity. Changes are made one after the other, so none undoes what another has just stored. */
+  /** Changes the identity. Changes run serially, so that none overwrites another. */
   #become(
     next: (now: Identity) => Identity,
     { entries = [], store }: { readonly entries?: readonly StorageWrite[]; readonly store: Store },
@@ -295,11 +297,11 @@ export class Directory {
     return this.#becoming.run(become);
   }
 
-  /** Proves to the next start that nothing was forgotten. Call it after the last commit. */
+  /** Records a clean shutdown, so that the next start keeps the actor. Call this after the last commit. */
   async close(lastAssigned: HlcTimestamp, { hasCapacity = true } = {}): Promise<void> {
     const clean = identityWrite({ ...this.#identity, format: this.#format, clean: true });
     const { storage } = this.#modules;
-    // LevelDB passes over what has rotted in its log, and does not say so. What is in a table is found damaged.
+    // LevelDB silently skips corruption in its log, but reports corruption in a table. So flush the log to tables.
     if (hasCapacity) await storage.flush();
     await storage.batch([clean, Directory.leaseWrite(lastAssigned)], { sync: true });
   }
@@ -309,7 +311,7 @@ type Epochs = Pick<Identity, "startEpoch" | "actorEpoch" | "runs">;
 
 const FIRST_EPOCHS: Epochs = { startEpoch: 1, actorEpoch: 1, runs: [] };
 
-/** @param position what the directory holds, now that the run before has ended */
+/** @param position the commit position at the end of the previous run */
 function epochsAfter(before: Identity, position: number, rng: Rng): Epochs {
   const startEpoch = nextEpoch(before, rng);
   return {
@@ -321,7 +323,7 @@ function epochsAfter(before: Identity, position: number, rng: Rng): Epochs {
 
 function sinceOf(found: Identity | undefined, nowMs: number): number {
   const isSame = found?.release === FINAL_RELEASE;
-  // If it lies ahead, the clock was wrong at the time.
+  // A time in the future means that the clock was wrong when it was stored.
   return Math.min(isSame ? (found.since ?? nowMs) : nowMs, nowMs);
 }
 
@@ -434,8 +436,9 @@ function placementOf({ epoch, members }: Layout): Placement {
 }
 
 /**
- * A directory that is made anew forgets what it knew of its former cluster, above all the document: with a later version
- * than the members', that one would replace theirs. It keeps its lease, because stamps must go on rising.
+ * Deletes the metadata of the previous cluster when a data directory is reinitialised. Above all, an old configuration
+ * with a higher version would replace the members' own. The timestamp lease is kept, because timestamps must keep
+ * increasing.
  */
 async function removals(storage: Storage): Promise<readonly StorageWrite[]> {
   const { entries } = await storage.scan(META_RANGE, ENTRIES_MAX);
@@ -450,7 +453,7 @@ async function holdsRecords(storage: Storage): Promise<boolean> {
   return entries.length > 0 || !ended;
 }
 
-/** Under another layout, reads would look for acknowledged writes on nodes that never had them. */
+/** With a different layout, reads would look for acknowledged writes on nodes that never had them. */
 function refusePlaced(before: Placement, now: Placement): never {
   const other =
     before.members === now.members

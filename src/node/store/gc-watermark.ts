@@ -7,9 +7,9 @@ import { metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 const FLOOR_KEY = metaKey("floor");
 
 /**
- * Two stamps that let this replica forget deletes. It takes no writes of clients that are stamped up to the fence.
- * Up to the floor, it has on its disk whatever any replica holds, or what supersedes it.
- * docs/design/005-forgetting.md has the whole rule.
+ * The two timestamps that make tombstone GC safe on this replica. The write fence (`fence`): client writes at or below
+ * it are rejected. The local GC watermark (`floor`): up to it, this replica has on disk everything that any replica
+ * has, or a newer version. See docs/design/005-forgetting.md.
  */
 export class GcWatermark {
   #fence: HlcTimestamp;
@@ -26,7 +26,7 @@ export class GcWatermark {
     return new GcWatermark(bytes === undefined ? NOTHING : parse(bytes));
   }
 
-  /** Every new write has to be stamped above it. */
+  /** Every new write must have a higher timestamp. */
   get fence(): HlcTimestamp {
     return this.#fence;
   }
@@ -35,7 +35,7 @@ export class GcWatermark {
     return this.#floor;
   }
 
-  /** Takes effect at once, and for later runs when the returned write is on the disk. */
+  /** Takes effect immediately. It survives a restart once the returned write is on disk. */
   raise({
     fence = this.#fence,
     floor = this.#floor,

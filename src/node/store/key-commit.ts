@@ -12,26 +12,23 @@ import type { Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { StoredMetadata } from "./stored-records.ts";
 
-/** A record on its way to the disk. */
+/** A write that is waiting in the commit queue. */
 export interface QueuedWrite {
   readonly key: RecordKey;
-  /** undefined: enough peers hold nothing, or `next` alone decides. */
+  /** undefined if enough peers store nothing for the key, or if `next` alone determines the result. */
   readonly record: KvRecord | undefined;
-  /** Replaces merging, for registers and for forgetting: what the stored record becomes by this write. */
+  /** Computes the new record from the stored one instead of merging. Used for registers and for garbage collection. */
   readonly next?: ((stored: KvRecord | undefined) => KvRecord | undefined) | undefined;
-  /** The record is written again even if it stays as it is. */
+  /** Writes the record even if it is unchanged. */
   readonly rewrites?: boolean;
   readonly durability: Durability;
-  /** A client's write, not a copy of what other replicas hold. */
+  /** A client write, as opposed to a repair or a copy from other replicas. */
   readonly isClients?: boolean;
   /** As in `ReplicaWrite`. */
   readonly above?: HlcTimestamp | undefined;
   /** As in `ReplicaWrite`. */
   readonly isCopy?: boolean | undefined;
-  /**
-   * `record` covers whatever this replica may have acknowledged, because enough peers gave it: it ends a
-   * quarantine.
-   */
+  /** `record` was merged from enough peers to cover all that this replica acknowledged, so it ends a quarantine. */
   readonly proven: boolean;
   readonly queuedAt: Instant;
   readonly deadline: Instant;
@@ -42,7 +39,7 @@ const APPLIED: ReplicaResponse<"applied"> = { kind: "ok", value: "applied" };
 const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
 const TOO_LATE: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
-/** What was stored, as far as a write can be merged with it. */
+/** A stored state that a write can be merged with. */
 type Judged = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
 /** All writes of one batch to one key, and their result. */
@@ -51,19 +48,16 @@ export class KeyCommit {
   /** The key as text, for use in Maps. */
   readonly id: string;
   readonly writers: QueuedWrite[] = [];
-  /** Writes that are refused because what superseded them may be forgotten; hardly ever any. */
+  /** Writes rejected because a tombstone that superseded them may have been garbage-collected. Very rare. */
   #late: Set<QueuedWrite> | undefined;
   merged: KvRecord | undefined;
-  /** Readers may find something else than before. A new promise of a register alone makes no difference to them. */
+  /** Readers may see a different result than before. A register's new promise alone is invisible to them. */
   isNews = false;
   changes = false;
   #before: "whole" | "quarantined" = "whole";
-  /** Size of the stored record; undefined if it is damaged. */
+  /** The size of the stored record; undefined if it is corrupt. */
   #replacedBytes: number | undefined;
-  /**
-   * The result may have values of the stored record, of which only the outline was merged: it must be merged again, with
-   * the whole one.
-   */
+  /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
   needsValues = false;
 
   private constructor(key: RecordKey, id: string) {
@@ -83,8 +77,8 @@ export class KeyCommit {
   }
 
   /**
-   * The record of a quarantined key is merged like any other, but stays in doubt. What was stored is not kept: a batch
-   * of small writes may replace many large values.
+   * Merges the writes into the stored record. A quarantined key is merged like any other, but stays unconfirmed. The
+   * stored record is not retained, because a batch of small writes may replace many large values.
    */
   merge(stored: Judged, fence: HlcTimestamp): void {
     const before = stored.kind === "outlined" ? stored.outline.record : stored.record;
@@ -106,7 +100,7 @@ export class KeyCommit {
       }
       this.merged = merge(this.key, this.merged, record);
     }
-    // What is damaged stays on the disk until it is proven: once removed, it would pass for absence after a restart.
+    // Corrupt bytes stay on disk until the repair. If they were removed, the key would look absent after a restart.
     const isRewritten =
       stored.kind !== "quarantined" && this.writers.some(({ rewrites }) => rewrites === true);
     if (isRewritten) this.#replacedBytes = undefined;
@@ -118,16 +112,18 @@ export class KeyCommit {
         : stored.kind === "quarantined" && stored.isUnread === true;
   }
 
-  /** Whether the write would supersede what is stored, although what superseded it may be forgotten here. */
+  /**
+   * Whether the write would replace the stored record although a newer tombstone may have been garbage-collected here.
+   */
   #isLate({ above, isClients }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
     const last = isClients === true ? fence : above;
     if (last === undefined || record.stamp > last || record.mode !== "lww") return false;
     if (record.stamp <= (this.merged?.stamp ?? NO_TIMESTAMP)) return false;
-    // Others may still hold what this replica has forgotten, and a reader brings it back.
+    // Other replicas may still have a tombstone that this one has collected, and read repair may write it back.
     return isClients === true || !isCollectable(record, last);
   }
 
-  /** Nobody has written the key but who copies its partition. */
+  /** All writes to the key in this batch come from the copy of its partition. */
   get isCopy(): boolean {
     return this.writers.every((writer) => writer.isCopy === true);
   }
@@ -136,18 +132,18 @@ export class KeyCommit {
     return this.#before === "quarantined" && this.writers.some(({ proven }) => proven);
   }
 
-  /** After this commit the replica can vouch for the record. */
+  /** The record is not quarantined after this commit. */
   get isConfirmed(): boolean {
     return this.#before === "whole" || this.lifts;
   }
 
-  /** A register whose bytes are damaged cannot move, because nobody knows what it may have promised. */
+  /** A corrupt register rejects promises and accepts, because its earlier promises are unknown. */
   responseTo(writer: QueuedWrite): ReplicaResponse<"applied"> {
     if (this.#late?.has(writer) === true) return TOO_LATE;
     return writer.next === undefined || this.#before === "whole" ? APPLIED : DAMAGED;
   }
 
-  /** The write that brings `merged` to the disk. A proof that nothing is there removes the damaged bytes. */
+  /** The storage write for `merged`. If a repair found that the key is absent, this removes the corrupt bytes. */
   get write(): StorageWrite | undefined {
     const { key, merged } = this;
     const replacedBytes = this.#replacedBytes;
@@ -167,7 +163,7 @@ function sizeOf(stored: Judged): number | undefined {
   return stored.kind === "whole" ? (stored.record?.bytes.length ?? 0) : undefined;
 }
 
-/** Whether nothing but the recent writes of `before` is left. */
+/** Whether `merged` keeps nothing of `before` except its list of recent writes. */
 function replaces(merged: KvRecord | undefined, before: KvRecord): boolean {
   return merged === undefined || (merged.mode === "lww" && merged.stamp > before.stamp);
 }

@@ -4,15 +4,15 @@ import { ByteWriter } from "../../core/encoding/codec.ts";
 
 const KIND_META = "m";
 
-/** All entries that a node keeps about itself. */
+/** The key range of the node's metadata entries. */
 export const META_RANGE = { after: utf8(KIND_META), before: utf8("n") };
 
-/** The storage key of one of the node's own entries. No record key begins like it. */
+/** The storage key of a metadata entry. No record key has this prefix. */
 export function metaKey(name: string): Uint8Array {
   return utf8(`${KIND_META}${name}`);
 }
 
-/** JSON with a checksum over key and text, for the few entries that a node keeps about itself. */
+/** Encodes a metadata entry as JSON, with a checksum over the key and the text. */
 export function encodeMeta(key: Uint8Array, value: unknown): Uint8Array {
   const text = utf8(JSON.stringify(value));
   const writer = new ByteWriter(text.length + CHECKSUM_BYTES);

@@ -7,10 +7,10 @@ import type { UnconfirmedRecord } from "../../core/version/unconfirmed.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { RecordCache } from "./record-cache.ts";
 
-/** Damaged records known at a time. Any more stay on the disk until they are read again. */
+/** The limit on quarantined keys. Further corrupt records stay on disk, and are detected when they are read again. */
 const QUARANTINE_MAX = 65_536;
 
-/** The record's checksum or format is wrong; LevelDB cannot read its block; or it was written after such damage. */
+/** A bad checksum or format, an unreadable LevelDB block, or a record written after such corruption. */
 type QuarantineReason = DamagedRecord["reason"] | "block" | UnconfirmedRecord["kind"];
 
 interface QuarantineModules {
@@ -19,9 +19,9 @@ interface QuarantineModules {
 }
 
 /**
- * The keys whose stored record this replica cannot vouch for: it answers no question about them and
- * mints nothing from them. What is written to them is stored as unconfirmed. A key leaves only when
- * its record was merged from enough peers to know whatever this replica may have acknowledged.
+ * The keys whose stored record cannot be trusted. This replica serves no reads for them and creates no versions from
+ * them. Writes to them are stored as unconfirmed. A key leaves the quarantine only when its record has been merged from
+ * enough peers to cover everything that this replica may have acknowledged.
  */
 export class Quarantine {
   readonly #modules: QuarantineModules;
@@ -42,7 +42,7 @@ export class Quarantine {
     return this.#keys.size === 0;
   }
 
-  /** Those of the quarantined keys that satisfy the condition. */
+  /** The quarantined keys that satisfy the predicate. */
   filter(isOneOf: (key: RecordKey) => boolean): readonly RecordKey[] {
     return this.#keys.size === 0 ? [] : [...this.#keys.values()].filter(isOneOf);
   }
@@ -76,7 +76,9 @@ export class Quarantine {
     this.#onAdded(key);
   }
 
-  /** How many keys were repaired so far. What was read before this number rose may be the damage that was repaired. */
+  /**
+   * The number of keys repaired so far. A read that started before it increased may return already repaired corruption.
+   */
   get lifted(): number {
     return this.#lifted;
   }

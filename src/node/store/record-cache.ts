@@ -8,19 +8,19 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { MetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
-/** What an entry costs beside its key and its record's bytes, above all the bookkeeping of a Map. */
+/** The memory that an entry uses in addition to its key and record, mostly for the Map. */
 const ENTRY_OVERHEAD_BYTES = 400;
 const SLOT_COUNT = 4096;
-/** Longer bytes never share their memory. */
+/** Longer byte arrays never share a pooled buffer. */
 const POOLED_BYTES_MAX = 4096;
 
-/** The record that is stored, or proof that none is. */
+/** The stored record with its values; `record` is undefined if the key is known to be absent. */
 export interface FullRecord {
   readonly kind: "whole";
   readonly record: KvRecord | undefined;
 }
 
-/** What is known of a stored record: itself, or what can be said of it without its values. */
+/** A stored record, either in full or as metadata only. */
 export type KnownRecord =
   | FullRecord
   | { readonly kind: "outlined"; readonly outline: MetadataRecord };
@@ -29,26 +29,26 @@ interface Kept {
   readonly known: KnownRecord;
   /** Looked up since it was last considered for eviction. */
   used: boolean;
-  /** Its bytes share their memory with no other record. */
+  /** Its bytes do not share a buffer with other records. */
   readonly isApart: boolean;
 }
 
-/** Tells whether a commit came between the start of a storage read and its result. */
+/** Detects a commit between the start of a storage read and its result. */
 export type ReadTicket = number;
 
 /**
- * Records used lately, as committed, bounded in bytes; eviction gives a second chance to what was
- * used since it was last considered (the CLOCK algorithm). A commit enters its result here after the
- * batch succeeded; a storage read enters its own only if no commit to the same slot of keys came
- * between, so an entry is never older than the storage.
+ * A cache of recently used, committed records, limited in bytes. Eviction gives a second chance to entries used since
+ * they were last considered (the CLOCK algorithm). A commit adds its result after the batch has succeeded. A storage
+ * read adds its result only if no commit to the same slot of keys happened meanwhile, so an entry is never older than
+ * the storage.
  */
 export class RecordCache {
   readonly #bytesMax: number;
-  /** In the order in which eviction looks at them. */
+  /** In eviction order. */
   readonly #entries = new Map<string, Kept>();
   /**
-   * The hand of the clock, which stands before the first entry. It is kept, because a new iterator has to pass over
-   * all that was removed there since the Map last grew: tens of thousands of entries.
+   * The clock hand, positioned before the first entry. It is reused because a new iterator must skip all entries
+   * deleted since the Map last grew, which can be tens of thousands.
    */
   #hand: MapIterator<[string, Kept]> | undefined;
   readonly #commits = new Uint32Array(SLOT_COUNT);
@@ -68,7 +68,7 @@ export class RecordCache {
     this.#misses = cacheLookups.with("miss");
   }
 
-  /** An estimate of the memory that all entries take. */
+  /** An estimate of the memory used by all entries. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -97,7 +97,7 @@ export class RecordCache {
     return entry.known;
   }
 
-  /** Taken before a storage read of `key` begins, handed back with what it found. */
+  /** Take this before a storage read of `key`, and pass it to `enterRead` with the result. */
   ticket(key: RecordKey): ReadTicket {
     return this.#commits[slotOf(key)] ?? 0;
   }
@@ -110,7 +110,7 @@ export class RecordCache {
   enterRead(key: RecordKey, known: KnownRecord, ticket: ReadTicket): void {
     if (this.ticket(key) !== ticket) return;
     const id = latin1Text(key);
-    // What is there says as much as the outline, or more.
+    // An existing entry has at least as much information as the metadata.
     if (known.kind === "whole" || !this.#entries.has(id)) this.#enter(id, known);
   }
 
@@ -119,7 +119,7 @@ export class RecordCache {
     this.#enter(id, { kind: "whole", record });
   }
 
-  /** Removes the key, and keeps out what a storage read that is under way finds for it. */
+  /** Removes the key, and keeps the results of reads in progress from being cached. */
   drop(key: RecordKey): void {
     this.#outdateTickets(key);
     const id = latin1Text(key);
@@ -154,7 +154,7 @@ export class RecordCache {
     if (this.#bytes > this.#bytesMax) this.#evict();
   }
 
-  /** The loop ends, because each turn either frees an entry or takes its second chance away. */
+  /** Terminates because each iteration either frees an entry or uses up its second chance. */
   #evict(): void {
     while (this.#bytes > this.#bytesMax) {
       this.#hand ??= this.#entries.entries();
@@ -172,9 +172,11 @@ export class RecordCache {
   }
 }
 
-/** The neighbours of its bytes leave the cache about now, and it must not keep their memory. */
+/**
+ * Copies a record out of its pooled buffer. Its neighbours are being evicted, and it must not keep their memory alive.
+ */
 function apart(id: string, known: KnownRecord): KnownRecord {
-  // An outline comes from the storage, which gives it memory of its own.
+  // Metadata comes from the storage, which allocates it a buffer of its own.
   const bytes = known.kind === "whole" ? known.record?.bytes : undefined;
   if (bytes === undefined || bytes.length > POOLED_BYTES_MAX) return known;
   return { kind: "whole", record: recordOf(latin1(id) as RecordKey, copyUnpooled(bytes)) };
@@ -185,7 +187,7 @@ function sizeOf(id: string, known: KnownRecord): number {
   return ENTRY_OVERHEAD_BYTES + id.length + (record?.bytes.length ?? 0);
 }
 
-/** Any spread will do: two keys that share a slot may cost a cache entry, but never make one wrong. */
+/** Any hash will do: a collision may prevent a record from being cached, but never makes an entry wrong. */
 function slotOf(key: RecordKey): number {
   const n = key.length;
   const tail = (key[n - 1] ?? 0) + 31 * (key[n - 2] ?? 0) + 961 * (key[n - 3] ?? 0);

@@ -14,14 +14,14 @@ interface SpaceWatchModules {
   readonly clock: Clock;
   readonly storage: Storage;
   readonly telemetry: Telemetry;
-  /** Reopens the storage and renews what depends on it. Tried again when it is rejected for lack of space. */
+  /** Reopens the storage and resets what depends on it. Retried if it fails for lack of space. */
   readonly recover: () => Promise<void>;
   readonly onStorageError: (error: unknown) => void;
 }
 
 /**
- * Knows whether this node's disk takes writes. It measures the free space every `diskPollMs`. After a batch has
- * failed for lack of space, it waits until there is room and then has the storage reopened.
+ * Decides whether this node's disk can accept writes. It measures the free space every `diskPollMs`. After a batch has
+ * failed for lack of space, it waits until space is free and then reopens the storage.
  */
 export class SpaceWatch {
   readonly #pollMs: number;
@@ -40,14 +40,14 @@ export class SpaceWatch {
     this.#space = new FreeSpace(opts);
   }
 
-  /** Measures before it returns, so that a node on a full disk takes no write at all. */
+  /** Measures once before returning, so that a node on a full disk accepts no write at all. */
   static async open(opts: SpaceWatchOptions, modules: SpaceWatchModules): Promise<SpaceWatch> {
     const watch = new SpaceWatch(opts, modules);
     await watch.#measure();
     return watch;
   }
 
-  /** Measures again and again until it is stopped. */
+  /** Measures periodically until `stop`. */
   start(): void {
     if (this.#stopped) return;
     this.#timer = this.#modules.clock.after(this.#pollMs, () => {
@@ -59,7 +59,7 @@ export class SpaceWatch {
     return this.#full || this.#space.readOnly;
   }
 
-  /** What the disk has too little of; undefined: it takes writes. */
+  /** The resource that the disk is short of; undefined if it accepts writes. */
   get lacks(): DiskLack | undefined {
     return this.readOnly ? this.#space.scarcest : undefined;
   }
@@ -78,14 +78,14 @@ export class SpaceWatch {
     this.#show();
   }
 
-  /** Called when a batch failed for lack of space: no write is taken until the storage has been reopened. */
+  /** Called when a batch has failed for lack of space. No write is accepted until the storage has been reopened. */
   filled(error: unknown): void {
     this.#full = true;
     this.#modules.telemetry.log.error({ err: error }, "the disk is full");
     this.#show();
   }
 
-  /** Waits for the measurement or recovery under way. */
+  /** Waits for a measurement or recovery in progress. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();

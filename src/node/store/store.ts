@@ -26,23 +26,25 @@ export interface StoreOptions extends CommitQueueOptions, SpaceWatchOptions {
   readonly id: NodeId;
   readonly clusterId: ClusterId;
   readonly recordCacheBytes: number;
-  /** Goes on with a directory although some of its keys may not be found any more. */
+  /** Opens the data directory even if some of its keys may no longer be found. */
   readonly acceptDataLoss: boolean;
 }
 
 export interface StoreModules {
   readonly clock: Clock;
   readonly rng: Rng;
-  /** The caller keeps it, and closes it after the store. */
+  /** The caller owns the storage, and closes it after the store. */
   readonly storage: Storage;
-  /** From which size on records stand apart from their outlines. Simulations, whose values are small, lower it. */
+  /** The record size at which key-value separation starts. Simulations lower it, because their values are small. */
   readonly apartBytesMin?: number | undefined;
   readonly telemetry: Telemetry;
-  /** The first document, in place of which the one on the disk is put. */
+  /** Holds the initial cluster configuration. `open` replaces it with the one on disk. */
   readonly current: CurrentConfig;
-  /** Entries that a directory begins with if it is made by this start. */
+  /** The metadata to write if this start creates the data directory. */
   readonly firstEntries: (document: ClusterConfig) => readonly StorageWrite[];
-  /** The storage failed for good: what was being written is in doubt, and the node must stop. */
+  /**
+   * Called when the storage has failed permanently. The outcome of the last batch is unknown, and the node must stop.
+   */
   readonly onStorageError: (error: unknown) => void;
 }
 
@@ -56,7 +58,7 @@ interface StoreParts {
   readonly floor: GcWatermark;
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
-  /** The cluster document was found on the disk, so nothing that this node confirmed is missing. */
+  /** The cluster configuration was found on disk, so no change that this node acknowledged is missing. */
   readonly hadConfig: boolean;
 }
 
@@ -65,7 +67,7 @@ export type StoreRecords = Pick<
   "cache" | "changeLog" | "commits" | "quarantine" | "storage" | "stored"
 >;
 
-/** The node's data directory, and everything through which it is read and written. */
+/** The node's data directory, and all the parts that read and write it. */
 export class Store implements StoreParts {
   readonly storage: ValueSeparatingStorage;
   readonly directory: Directory;
@@ -120,44 +122,44 @@ export class Store implements StoreParts {
     return new Store({ ...parts, hadConfig });
   }
 
-  /** Everything that reads and writes records. */
+  /** The parts that read and write records. */
   get records(): StoreRecords {
     const { cache, changeLog, commits, quarantine, storage, stored } = this;
     return { cache, changeLog, commits, quarantine, storage, stored };
   }
 
-  /** Begins to watch the free space. */
+  /** Starts monitoring the free space. */
   start(): void {
     this.space.start();
   }
 
-  /** Stores entries of the node's own, synced, all of them or none. */
+  /** Writes local metadata atomically, with fsync. */
   put(...writes: readonly StorageWrite[]): Promise<void> {
     return this.commits.put({ kind: "local", writes });
   }
 
-  /** The same for what other members rely on: a directory that loses it does not count any more. */
+  /** Like `put`, for metadata that other members depend on. Peers detect its loss, and the node must then resync. */
   pledge(...writes: readonly StorageWrite[]): Promise<void> {
     return this.commits.put({ kind: "pledged", writes });
   }
 
-  /** Stores the document's entry. With a final one, the directory becomes final as well. */
+  /** Stores the cluster configuration. A finalised one also moves the data directory to the finalised format. */
   putDocument(write: StorageWrite, { finality }: ClusterConfig): Promise<void> {
     if (finality === undefined) return this.pledge(write);
     return this.directory.finalise([write], (writes) => this.pledge(...writes));
   }
 
-  /** From then on this node mints under a new actor. */
+  /** Switches this node to a new actor for the versions that it creates. */
   renewActor(): Promise<void> {
     return this.directory.renew((writes) => this.put(...writes));
   }
 
   /**
-   * Commits what is queued. The directory can then prove a clean stop, unless a write failed: in that case nobody
-   * knows what it holds, and the next start mints under a new actor.
+   * Commits the queued writes and records a clean shutdown. If a write has failed, the content of the data directory is
+   * uncertain, so no clean shutdown is recorded and the next start uses a new actor.
    *
-   * @param lastAssigned called after the last commit, because until then more may be minted, or turn out not to be
-   * stored; undefined: some version that this node minted may not be on its disk
+   * @param lastAssigned called after the last commit, because until then more timestamps may be assigned or writes may
+   * fail; returns undefined if a version that this node created may not be on its disk
    */
   async close(lastAssigned: () => HlcTimestamp | undefined): Promise<void> {
     await this.space.stop();
@@ -170,7 +172,7 @@ export class Store implements StoreParts {
   }
 }
 
-/** Opens the directory by the cluster document that it has, which becomes the current one. */
+/** Opens the data directory, and makes the cluster configuration stored in it the current one. */
 async function openDirectory(
   { id, clusterId, acceptDataLoss }: StoreOptions,
   {
@@ -184,7 +186,7 @@ async function openDirectory(
   const first = current.get();
   const known = await findClusterConfig(id, first, storage);
   const { layout, finality } = known.document;
-  // A change of the members moves keys as well, and the directory may still name their former placement.
+  // A rebalance also changes the placement, and the data directory may still record the previous one.
   const isMoved = layout.epoch.number > FIRST_EPOCH_NUMBER;
   const directory = await Directory.open(
     { clusterId, nodeId: id },
@@ -198,7 +200,7 @@ async function openDirectory(
       firstEntries: firstEntries(known.document),
     },
   );
-  // A directory that was made anew has forgotten its document.
+  // A reinitialised data directory has deleted its stored configuration.
   const found = directory.isNew ? await findClusterConfig(id, first, storage) : known;
   current.set(found.document);
   return { directory, hadConfig: found.isStored };

@@ -8,17 +8,17 @@ import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import { decodeMeta, encodeMeta, metaKey } from "./meta.ts";
 
 const DOCUMENT_KEY = metaKey("document");
-/** Found in a damaged database, so the node may have confirmed newer documents. */
+/** A configuration salvaged from a corrupt database. The node may have acknowledged newer ones. */
 const SALVAGED_KEY = metaKey("salvaged-document");
 
-/** What a start found on its disk. */
+/** The cluster configuration found at startup. */
 export interface FoundConfig {
   readonly document: ClusterConfig;
-  /** It was stored here, so nothing that this node confirmed is missing. */
+  /** It was stored normally, not salvaged, so no change that this node acknowledged is missing. */
   readonly isStored: boolean;
 }
 
-/** What a salvage keeps of the document. */
+/** The cluster configuration recovered by a salvage. */
 export interface SalvagedConfig {
   readonly version: number;
   readonly isFinal: boolean;
@@ -26,8 +26,8 @@ export interface SalvagedConfig {
 }
 
 /**
- * @throws KvError `directory-damaged`; `directory-refused` when the document's buckets do not fit the members, or
- * the node is no longer one of them.
+ * @throws KvError `directory-damaged`; `directory-refused` if the stored buckets do not fit the members, or the node is
+ * no longer a member.
  */
 export async function findClusterConfig(
   self: NodeId,
@@ -48,7 +48,7 @@ export async function findClusterConfig(
   throw new KvError("directory-refused", detail);
 }
 
-/** @returns undefined when the database has none that can be read. */
+/** @returns undefined if the database has no readable configuration. */
 export async function salvageClusterConfig(storage: Storage): Promise<SalvagedConfig | undefined> {
   const [stored, salvaged] = await storage.getMany([DOCUMENT_KEY, SALVAGED_KEY]).catch(() => []);
   const json =

@@ -12,35 +12,35 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { KnownRecord, FullRecord } from "./record-cache.ts";
 
-/** Nothing certain. `record` is what was written since the damage was found. */
+/** The record cannot be trusted. `record` is what has been written since the corruption was found. */
 interface QuarantinedRecord {
   readonly kind: "quarantined";
   readonly record: KvRecord | undefined;
-  /** There is a record, but only its outline was read. */
+  /** A record exists, but only its metadata was read. */
   readonly isUnread?: true;
 }
 
-/** What a replica's disk says about a key. */
+/** The state of a key in a replica's storage. */
 export type Stored =
   | FullRecord
   | QuarantinedRecord
-  /** A record that only a newer version can read. It must not be changed. */
+  /** A record that only a newer release can read. It must not be changed. */
   | { readonly kind: "newer" }
   | { readonly kind: "failed"; readonly error: unknown };
 
-/** The same, read without the values that stand apart. */
+/** Like `Stored`, but without separately stored values. */
 export type StoredMetadata = Stored | KnownRecord;
 
 /**
- * How often the same keys are read. A read that began before a repair ended may return the old damage, which would
- * put the repaired key into quarantine again.
+ * The limit on attempts to read the same keys. A read that started before a repair finished may return the old corrupt
+ * bytes, which would quarantine the repaired key again.
  */
 const READS_MAX = 3;
 
-/** The answer to whatever is asked about a key with such a record. */
+/** The response to any request for a key whose record a newer release wrote. */
 export const NEWER: Failure = { kind: "refused", reason: "newer-record" };
 
-/** Keys that may be given to `getMany` at once: values may be large, and all of a call are in memory together. */
+/** The most keys to pass to one `getMany`. Values may be large, and all values of a call are in memory together. */
 export const KEYS_AT_A_TIME = 128;
 
 type Found =
@@ -56,7 +56,7 @@ interface StoredRecordsModules {
   readonly telemetry: Telemetry;
 }
 
-/** Reads records from the storage so that damage to one of them affects no other key. */
+/** Reads records from the storage, so that a corrupt record affects no other key. */
 export class StoredRecords {
   readonly #modules: StoredRecordsModules;
   readonly #newerLines = new LogRateLimiter({ perSecond: 0.1, burst: 1 });
@@ -65,7 +65,7 @@ export class StoredRecords {
     this.#modules = modules;
   }
 
-  /** One answer a key, in the order of `keys`. Never rejects. */
+  /** One result per key, in the order of `keys`. Never rejects. */
   async getMany(keys: readonly RecordKey[]): Promise<readonly Stored[]> {
     const { storage } = this.#modules;
     const found = await this.#read(keys, (some) => storage.getMany(some));
@@ -75,7 +75,7 @@ export class StoredRecords {
     });
   }
 
-  /** As `getMany`, but large records come as their outlines unless their keys are in `whole`. */
+  /** Like `getMany`, but large records are returned as metadata only, unless their keys are in `whole`. */
   getMetadata(
     keys: readonly RecordKey[],
     whole?: ReadonlySet<RecordKey>,
@@ -103,8 +103,8 @@ export class StoredRecords {
   }
 
   /**
-   * One bad block rejects a whole call. Halving it finds the keys that are to blame in at most
-   * 2n − 1 calls, and in about 2 log n when there is one of them.
+   * One bad block fails a whole call. Bisection finds the affected keys in at most 2n − 1 calls, and in about 2 log n
+   * if there is only one.
    */
   async #find(keys: readonly RecordKey[], read: Read): Promise<readonly Found[]> {
     try {
@@ -139,7 +139,7 @@ export class StoredRecords {
       quarantine.add(key, "unconfirmed");
       return { kind: "quarantined", record: stored.record };
     }
-    // Even if the bytes are right again, or gone, something newer may have been lost.
+    // A quarantined key stays so even if its bytes are now valid or gone, because a newer version may have been lost.
     const isQuarantined = quarantine.has(key);
     if (stored?.hasValues === false) {
       if (!isQuarantined) return { kind: "outlined", outline: stored };

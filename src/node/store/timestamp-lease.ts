@@ -11,33 +11,33 @@ import type { Rng } from "../../ports/rng.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { StorageError } from "../../ports/storage.ts";
 
-/** How far ahead of the clock the persisted lease may reach: what a restart has to wait out. */
+/** How far ahead of the clock the stored lease reaches. A restart waits for at most this long. */
 const LEASE_MS = 200;
 const LEASE_TIMESTAMPS = LEASE_MS * TIMESTAMPS_PER_MS;
-/** How long a lease may take to be stored before a version that can do without it is minted at once. */
+/** How long `assignPromptly` waits for a lease to be stored before it proceeds without one. */
 const PATIENCE_MS = 100;
-/** Operations give up when their time is over, but what they began waits until the disk answers. Some 50 MB. */
+/** The limit on waiters, about 50 MB. Operations time out, but their waits last until the disk responds. */
 const WAITING_MAX = 65_536;
 
 interface StampLeaseModules {
   readonly clock: Clock;
   readonly rng: Rng;
-  /** How far ahead another right clock can be. */
+  /** How far ahead another node's clock can be without being considered skewed. */
   readonly clockOffsetMaxMs: number;
   /**
-   * Called before minting: the clock may have jumped since the operation began, and then all later stamps of this
-   * node would lie as far ahead.
+   * Called before assigning a timestamp. The clock may have jumped since the operation began, and all later timestamps
+   * of this node would then be just as far ahead.
    * @throws KvError `clock-unsafe`
    */
   readonly checkClock: () => void;
-  /** Stores the lease, synced. */
+  /** Stores the lease with fsync. */
   readonly persist: (lease: HlcTimestamp) => Promise<void>;
 }
 
 /**
- * The node's HLC under a persisted lease: no stamp at or above the lease is minted before a larger
- * lease is on disk, so a restarted node mints above everything it minted before, whatever its wall
- * clock says by then. Without a lease it mints as an actor of this run alone, for versions that bear it.
+ * The node's HLC, protected by a lease on disk. No timestamp at or above the lease is assigned until a higher lease is
+ * stored. So a restarted node assigns timestamps above all its earlier ones, whatever its wall clock says. If the lease
+ * cannot be stored, `assignPromptly` uses a temporary actor that exists only in this run.
  */
 export class TimestampLease implements Timestamps {
   readonly #directory: { readonly actor: ActorId };
@@ -45,10 +45,10 @@ export class TimestampLease implements Timestamps {
   readonly #hlc: Hlc;
   #lease: HlcTimestamp;
   #renewal: Promise<void> | undefined;
-  /** When the renewal under way began. */
+  /** When the current renewal started. */
   #renewingSince: Instant = 0;
   #waiting = 0;
-  /** As which this run mints without a lease; random, so that nobody else ever mints as it. */
+  /** The temporary actor for versions created without a lease. It is random, so no other run or node uses it. */
   #passingActor: ActorId | undefined;
 
   private constructor(opts: { actor: ActorId; lease: HlcTimestamp }, modules: StampLeaseModules) {
@@ -58,7 +58,7 @@ export class TimestampLease implements Timestamps {
     this.#hlc = new Hlc(opts.lease);
   }
 
-  /** Waits until the wall clock has passed the lease, at most as long as a lease reaches ahead. */
+  /** Waits until the wall clock has passed the stored lease, for at most `LEASE_MS`. */
   static async open(
     opts: { actor: ActorId; lease: HlcTimestamp },
     modules: StampLeaseModules,
@@ -68,7 +68,7 @@ export class TimestampLease implements Timestamps {
     return new TimestampLease(opts, modules);
   }
 
-  /** Changes when the directory renews it. */
+  /** Changes when the data directory renews its actor. */
   get actor(): ActorId {
     return this.#directory.actor;
   }
@@ -94,14 +94,14 @@ export class TimestampLease implements Timestamps {
     if (this.#renewal !== undefined) return;
     if (this.#headroom(this.#modules.clock.wallMs()) < LEASE_TIMESTAMPS / 2) {
       this.#renew().catch(() => {
-        // The commit queue has reported the error, and whoever mints next meets it again.
+        // The commit queue has reported the error, and the next assignment will run into it again.
       });
     }
   }
 
   mint(): HlcTimestamp | Promise<HlcTimestamp> {
     this.#modules.checkClock();
-    // Read once: the process may stand still between two readings, and the second might then lie past the lease.
+    // Read the clock once. The process may stall between two readings, and the second might be past the lease.
     const wallMs = this.#modules.clock.wallMs();
     return this.#headroom(wallMs) > 0 ? this.#hlc.mint(wallMs) : this.#assignLater();
   }
@@ -110,7 +110,7 @@ export class TimestampLease implements Timestamps {
     this.#modules.checkClock();
     const wallMs = this.#modules.clock.wallMs();
     if (this.#headroom(wallMs) > 0) return { stamp: this.#hlc.mint(wallMs), actor: this.actor };
-    // Otherwise every write would leave something behind that waits until the disk answers.
+    // Do not wait for a hanging disk, or every write would leave a waiter behind.
     const isHanging = this.#renewal !== undefined && this.#patienceLeftMs <= 0;
     return isHanging ? this.#assignWithoutLease(wallMs) : this.#assignInTime();
   }
@@ -136,12 +136,12 @@ export class TimestampLease implements Timestamps {
     return { stamp: this.#hlc.mint(wallMs), actor: this.#passingActor };
   }
 
-  /** For the renewal under way. */
+  /** How much longer to wait for the current renewal. */
   get #patienceLeftMs(): number {
     return this.#renewingSince + PATIENCE_MS - this.#modules.clock.now();
   }
 
-  /** The clock may have passed the new lease before that was on the disk. The stamp then lags behind the clock. */
+  /** If the clock has passed the new lease by the time it is stored, the timestamp lags behind the clock. */
   async #assignLater(): Promise<HlcTimestamp> {
     if (this.#waiting >= WAITING_MAX) {
       throw new StorageError(
@@ -161,7 +161,7 @@ export class TimestampLease implements Timestamps {
     return this.#hlc.mint(Math.min(this.#modules.clock.wallMs(), lastMs));
   }
 
-  /** Stamps between the next one and the lease. */
+  /** The number of timestamps left before the lease runs out. */
   #headroom(wallMs: number): number {
     return this.#lease - this.#next(wallMs);
   }

@@ -9,12 +9,12 @@ import type { Storage } from "../../ports/storage.ts";
 
 type Found = readonly (Uint8Array | undefined)[];
 
-/** What stands in the place of a record that is lost or another's: no reader takes it for one. */
+/** The placeholder for a value that is missing or does not match its metadata. It decodes as a corrupt record. */
 const DAMAGED = EMPTY_BYTES;
 
 /**
- * So many reads after one that found a record apart, the next one may. Then its value is asked for along with its
- * outline: to read it afterwards costs twenty times as much as to ask in vain.
+ * After a read has found a separately stored value, this many further reads fetch value and metadata together. A second
+ * read for the value costs twenty times as much as looking up a value that does not exist.
  */
 const READS_EXPECTING = 20;
 
@@ -22,30 +22,30 @@ type Wanted = (key: Uint8Array) => boolean;
 
 const ALL: Wanted = () => true;
 
-/** The outline of a record that stands apart, and where among the keys it was found. */
+/** The metadata of a record with a separately stored value, and its index among the requested keys. */
 interface Outline {
   readonly at: number;
   readonly key: RecordKey;
   readonly outlined: MetadataRecord;
 }
 
-/** Puts whole records in the place of their outlines. */
+/** Replaces record metadata with the full records that are stored separately. */
 export class ValueReader {
   readonly #storage: Pick<Storage, "getMany">;
-  /** Reads that still expect a record apart. */
+  /** How many more reads will fetch value and metadata together. */
   #expecting = 0;
 
   constructor(storage: Pick<Storage, "getMany">) {
     this.#storage = storage;
   }
 
-  /** @param isWanted tells of which keys the whole record is wanted; the others may come as outlines */
+  /** @param isWanted selects the keys whose full record is needed; the others may be returned as metadata */
   async read(keys: readonly Uint8Array[], isWanted = ALL): Promise<Found> {
     if (this.#expecting > 0) {
       try {
         return await this.#readTogether(keys, isWanted);
       } catch (error) {
-        // The block that cannot be read may be one in which a value was looked for in vain.
+        // The unreadable block may have been touched only by the speculative lookup of a value.
         if (storageErrorKind(error) !== "corruption") throw error;
       }
     }
@@ -53,9 +53,9 @@ export class ValueReader {
   }
 
   /**
-   * @param found what was read under these keys just before
-   * @param isWanted outlines of other keys stay as they are
-   * @returns the same with whole records; undefined for those that have been removed since
+   * @param found the entries that were just read for these keys
+   * @param isWanted the metadata of other keys is left as it is
+   * @returns the entries with full records; undefined for those that have been removed since
    */
   async join(keys: readonly Uint8Array[], found: Found, isWanted = ALL): Promise<Found> {
     const outlines = metadataAmong(keys, found).filter(({ key }) => isWanted(key));
@@ -76,7 +76,7 @@ export class ValueReader {
     return joined;
   }
 
-  /** The same, but a block that cannot be read damages only the records in it. */
+  /** Like `join`, but an unreadable block affects only the records in it. */
   async joinSound(keys: readonly Uint8Array[], found: Found): Promise<Found> {
     try {
       return await this.join(keys, found);
@@ -89,7 +89,7 @@ export class ValueReader {
     }
   }
 
-  /** Reads outlines and values in one call, which sees no batch in between. */
+  /** Reads metadata and values in one call, so that no batch can come between them. */
   async #readTogether(keys: readonly Uint8Array[], isWanted = ALL): Promise<Found> {
     const wanted = keys.filter(isRecordKey).filter(isWanted);
     const found = await this.#storage.getMany([...keys, ...wanted.map(valueKey)]);
@@ -106,13 +106,13 @@ export class ValueReader {
   }
 }
 
-/** Size of the record that stands under a key, or that is outlined there. */
+/** The size of the full record, given either that record or its metadata. */
 export function recordBytesAt(key: Uint8Array, value: Uint8Array): number {
   if (!isMetadataEntry(value)) return value.length;
   return metadataAmong([key], [value])[0]?.outlined.recordBytes ?? value.length;
 }
 
-/** A damaged outline is left where it is: it is a damaged record, too. */
+/** Skips corrupt metadata, which the caller then sees as a corrupt record. */
 function metadataAmong(keys: readonly Uint8Array[], found: Found): readonly Outline[] {
   const outlines: Outline[] = [];
   for (const [at, value] of found.entries()) {

@@ -16,23 +16,23 @@ import type {
 import { recordBytesAt, ValueReader } from "./value-reader.ts";
 
 /**
- * Records of this size and more stand apart. From here on that costs reads and writes nothing that could be measured,
- * and whoever looks at keys alone takes less than half of the processor time (`npm run bench -- values`). Records of 4 KiB gain
- * little. It may be lowered at any time. If it is raised, values between the two sizes stay behind until the next
- * `repair/value-check.ts`.
+ * Records of at least this size are stored separately. At this size, separation has no measurable cost for reads and
+ * writes, and more than halves the CPU time of work that needs only keys (`npm run bench -- values`). Records of
+ * 4 KiB gain little. The threshold can be lowered at any time. If it is raised, replaced values between the two sizes
+ * stay on disk until the next run of `repair/value-check.ts`.
  */
 export const SEPARATED_BYTES_MIN = 16 * 1024;
 
 interface ApartStorageOptions {
-  /** No member can go back to a release that does not know the format any more. Until then nothing is stored apart. */
+  /** Whether the cluster is finalised at a release that knows this format. Until then, nothing is stored separately. */
   readonly isFinal: () => boolean;
   readonly apartBytesMin?: number | undefined;
 }
 
 /**
- * Stores a large record as two entries, written and removed in one batch: under its own key its outline, and the whole
- * record under 'v' and its key. Whoever reads records finds them whole, as if they were stored so. Keys that begin with
- * 'v' belong to this class alone.
+ * Key-value separation. A large record is stored as two entries, which are written and removed in one batch: its
+ * metadata under its own key, and the full record under 'v' plus its key. `getMany` and `scan` hide this and return
+ * full records. Only this class writes keys that begin with 'v'.
  */
 export class ValueSeparatingStorage implements MetadataStorage {
   readonly #storage: Storage;
@@ -102,7 +102,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
     await this.#storage.close();
   }
 
-  /** Resolves when no read is between its two steps, so that the storage may be closed. */
+  /** Resolves when no read is between its two steps, so that the storage can be closed. */
   async idle(): Promise<void> {
     await Promise.allSettled(this.#reads);
   }
@@ -113,7 +113,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
     return reading;
   }
 
-  /** The loop ends, because keys only grow, and a page without entries is the last. */
+  /** Terminates because keys only increase, and an empty page is the last. */
   async #scan(range: ScanRange, bounds: ScanBounds): Promise<StoragePage> {
     let { after } = range;
     let damaged = false;
@@ -134,13 +134,13 @@ export class ValueSeparatingStorage implements MetadataStorage {
       });
       damaged ||= page.damaged;
       const last = keys.at(-1);
-      // What was removed between the two reads is left out, which may be all of it.
+      // Records removed between the two reads are omitted, which may leave the page empty.
       if (entries.length > 0 || ended || last === undefined) return { entries, ended, damaged };
       after = last;
     }
   }
 
-  /** Neither what is written nor what it replaces stands apart. */
+  /** Neither the new record nor the one that it replaces is large enough to be stored separately. */
   #isSmall({ value, replacedBytes = Infinity }: StorageWrite): boolean {
     return (value?.length ?? 0) < this.#bytesMin && replacedBytes < this.#bytesMin;
   }
@@ -152,7 +152,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
       value !== undefined && value.length >= this.#bytesMin && this.#isFinal()
         ? decodeRecord(key, value)
         : undefined;
-    // What is written over damage stays together: it is no record yet.
+    // An unconfirmed record, written over a corrupt one, is not separated.
     if (record?.kind !== "record") return [write, { key: valueKey(key), value: undefined }];
     return [
       { key, value: metadataBytes(key, record) },
@@ -161,7 +161,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
   }
 }
 
-/** The first entries whose records fill a page. */
+/** The first entries whose full records fill a page. */
 function within(entries: StoragePage["entries"], bytesMax: number): StoragePage["entries"] {
   let bytes = 0;
   const end = entries.findIndex(({ key, value }) => {

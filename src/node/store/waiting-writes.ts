@@ -1,11 +1,11 @@
 import type { Instant } from "../../ports/clock.ts";
 import type { QueuedWrite } from "./key-commit.ts";
 
-/** Larger records let the others pass, which they would hold up. */
+/** Records above this size are queued separately, so that they do not delay small ones. */
 const SMALL_RECORD_BYTES_MAX = 64 * 1024;
 
 class Line {
-  /** In the order in which they came. */
+  /** In order of arrival. */
   #writes: QueuedWrite[] = [];
   bytes = 0;
 
@@ -26,7 +26,7 @@ class Line {
     this.bytes += sizeOf(write);
   }
 
-  /** Moves writes of at most `bytesMax` to `taken`, but at least one; refuses those whose deadline has passed. */
+  /** Moves up to `bytesMax` of writes to `taken`, but at least one. Rejects those whose deadline has passed. */
   takeInto(taken: QueuedWrite[], { bytesMax, now }: { bytesMax: number; now: Instant }): void {
     let bytes = 0;
     let count = 0;
@@ -47,9 +47,8 @@ class Line {
 }
 
 /**
- * Writes that wait for the next commit. Small ones pass large ones, but every commit takes a large one, too. The order
- * makes no difference to what is stored: merging has the same result in any order, and a register judges each move
- * when its turn has come.
+ * The writes that wait for the next commit. Small writes overtake large ones, but every commit also takes a large one.
+ * Reordering is safe: merging is commutative, and a register checks each request against its state at commit time.
  */
 export class WaitingWrites {
   readonly #small = new Line();
@@ -59,12 +58,12 @@ export class WaitingWrites {
     return this.#small.length + this.#large.length;
   }
 
-  /** Of all their records. */
+  /** The total size of the queued records. */
   get bytes(): number {
     return this.#small.bytes + this.#large.bytes;
   }
 
-  /** The one that has waited longest among the small ones, or else among the large ones. */
+  /** The oldest small write or, if there is none, the oldest large one. */
   get first(): QueuedWrite | undefined {
     return this.#small.first ?? this.#large.first;
   }

@@ -3,7 +3,7 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 
-/** What a node that holds nothing knows of how far the members have forgotten deletes. */
+/** The GC watermarks as a coordinator-only node sees them, taken from the members' heartbeat responses. */
 export class PeerWatermarks {
   readonly #members: () => readonly NodeId[];
   readonly #floors = new Map<NodeId, HlcTimestamp>();
@@ -14,12 +14,12 @@ export class PeerWatermarks {
     this.#members = members;
   }
 
-  /** As in `Forgetting` */
+  /** See `TombstoneGc.highestWatermark`. */
   get highestWatermark(): HlcTimestamp {
     return this.#highest;
   }
 
-  /** As in `Forgetting` */
+  /** See `TombstoneGc.clusterWatermark`. */
   get clusterWatermark(): HlcTimestamp {
     return this.#clusterWatermark;
   }

@@ -15,7 +15,7 @@ import type { CommitQueue } from "../store/commit-queue.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import type { TombstoneGcOptions } from "./tombstone-gc.ts";
 
-/** Read at a time. A page is small because a node does nothing else while it handles one. */
+/** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
 interface SweeperOptions extends TombstoneGcOptions {
@@ -25,23 +25,23 @@ interface SweeperOptions extends TombstoneGcOptions {
 interface SweeperModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "maintain">;
-  /** Deletes up to this stamp can be forgotten. */
+  /** Tombstones up to this timestamp can be garbage-collected. */
   readonly clusterWatermarkNow: () => HlcTimestamp;
   readonly document: () => Pick<ClusterConfig, "buckets" | "removed" | "version">;
-  /** There may be buckets that this node has not heard of. */
+  /** There may be buckets that this node does not know yet. */
   readonly isBehind: () => boolean;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
   readonly telemetry: Telemetry;
 }
 
-/** Drops from this node's disk what can be forgotten, and what removed buckets held. */
+/** Deletes collectable tombstones and expired values, and the records of removed buckets, from this node's disk. */
 export class Sweeper {
   readonly #options: SweeperOptions;
   readonly #modules: SweeperModules;
   readonly #pauses: Pauses;
   /**
-   * All that can be forgotten up to this stamp was dropped, and all that buckets held which were removed by this version
-   * of the document. Names would not do: one may be removed a second time.
+   * The GC watermark and the configuration version of the last complete sweep. Removed buckets are tracked by version,
+   * not by name, because a name can be removed a second time.
    */
   #swept = NO_TIMESTAMP;
   #versionSwept = 0;
@@ -53,18 +53,18 @@ export class Sweeper {
     this.#pauses = new Pauses(modules.clock);
   }
 
-  /** Begins to drop what lies below the horizon, from time to time. */
+  /** Starts the periodic sweeps. */
   start(): void {
     if (this.#options.forgetAfterMs > 0) this.#sweeping = this.#run();
   }
 
-  /** Resolves when the sweep under way has ended. */
+  /** Resolves when the sweep in progress has stopped. */
   async close(): Promise<void> {
     this.#pauses.end();
     await this.#sweeping;
   }
 
-  /** A sweep reads everything that is stored, so it runs only twice in the time for which deletes are kept. */
+  /** A sweep reads all stored records, so it runs only twice per `forgetAfterMs`. */
   async #run(): Promise<void> {
     for (;;) {
       await this.#pauses.pause(this.#options.forgetAfterMs / 2);
@@ -120,7 +120,9 @@ export class Sweeper {
     return { dropped, left: drops.length - dropped };
   }
 
-  /** Deletes are kept for longer where somebody may follow what changes. */
+  /**
+   * The timestamp up to which the bucket's tombstones can be collected. Buckets with a change feed keep them longer.
+   */
   #forgettable(bucket: BucketName, clusterWatermark: HlcTimestamp): HlcTimestamp {
     const { clock, document } = this.#modules;
     const properties = document().buckets.get(bucket);
@@ -130,8 +132,9 @@ export class Sweeper {
   }
 
   /**
-   * Whether the record's bucket was removed. The name may be forgotten already, if this directory was put back since. A
-   * bucket that was created just now, and that this node will hear of next, has no record from below the horizon.
+   * Whether the record's bucket was removed. If this data directory was rolled back, the name may already have been
+   * freed. A new bucket that this node does not know yet is safe, because it has no record below the cluster GC
+   * watermark.
    */
   #isOfNoBucket(
     bucket: BucketName,

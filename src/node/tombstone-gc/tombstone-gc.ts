@@ -10,7 +10,7 @@ import type { CommitQueue } from "../store/commit-queue.ts";
 import type { GcWatermark } from "../store/gc-watermark.ts";
 
 export interface TombstoneGcOptions {
-  /** 0: nothing is forgotten. */
+  /** 0 disables tombstone garbage collection. */
   readonly forgetAfterMs: number;
 }
 
@@ -19,13 +19,13 @@ interface TombstoneGcModules {
   readonly commits: Pick<CommitQueue, "flush">;
   readonly floor: GcWatermark;
   readonly peers: () => readonly NodeId[];
-  /** No partition is moving, and all other members know that. */
+  /** No rebalance is in progress, and all other members know that. */
   readonly isSteady: () => boolean;
-  /** The peer is up and holds what it acknowledged. */
+  /** Whether the peer is up and has every write that it acknowledged. */
   readonly isInSync: (peer: NodeId) => boolean;
-  /** Changes when this node's directory turns out to lack something, and when keys move to other replicas. */
+  /** Changes when this node is found to be missing data, and when partitions move to other replicas. */
   readonly generation: () => string;
-  /** This node holds what it acknowledged, and knows of all buckets. */
+  /** This node has every write that it acknowledged, and knows all buckets. */
   readonly isFullyInSync: () => boolean;
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly telemetry: Telemetry;
@@ -41,10 +41,10 @@ interface Heard {
 const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, floor: NO_TIMESTAMP };
 
 /**
- * Finds out, together with all members, up to which stamp deletes and expired values can be forgotten because no
- * older version can come back. The members put up a fence, compare all keys and then raise their floors. Each
- * comparison of all keys takes them one step further, unless a member is away or lacks something.
- * docs/design/005-forgetting.md
+ * Agrees with all members on the timestamp up to which tombstones and expired values can be garbage-collected, because
+ * no older version can reappear. The members raise a write fence, run an anti-entropy pass, and then raise their local
+ * GC watermarks (`floor`). Each pass advances this by one step, unless a member is down or out of sync. See
+ * docs/design/005-forgetting.md.
  */
 export class TombstoneGc {
   readonly #options: TombstoneGcOptions;
@@ -53,9 +53,9 @@ export class TombstoneGc {
   #announced: Omit<WatermarkState, "highestFence"> = NOTHING;
   #clusterWatermark = NO_TIMESTAMP;
   #highestFence: HlcTimestamp;
-  /** What the slowest clock showed at moments of this run, oldest first. */
+  /** Readings of the slowest member clock during this run, oldest first. */
   #readings: readonly { readonly at: Instant; readonly stamp: HlcTimestamp }[] = [];
-  /** The first fence of this run: what was compared before it may have been lost since. */
+  /** The first write fence of this run. Data that was compared before it may have been lost since. */
   #since: HlcTimestamp | undefined;
   #generation: string;
 
@@ -75,7 +75,7 @@ export class TombstoneGc {
     return { ...state, highestFence: this.#highestFence };
   }
 
-  /** Up to this stamp the peer has all that any replica holds; undefined while it lacks something or was not heard. */
+  /** The peer's local GC watermark; undefined while the peer is out of sync or has not reported. */
   floorOf(peer: NodeId): HlcTimestamp | undefined {
     const heard = this.#heard.get(peer);
     const isUnknown = heard === undefined || heard.isLacking;
@@ -84,7 +84,7 @@ export class TombstoneGc {
       : (heard?.state.floor ?? NO_TIMESTAMP);
   }
 
-  /** No replica refuses a write that is stamped above this. */
+  /** No replica's write fence rejects a timestamp above this. */
   get highestFence(): HlcTimestamp {
     return this.#highestFence;
   }
@@ -95,35 +95,35 @@ export class TombstoneGc {
     this.#judge();
   }
 
-  /** The highest floor of any member. No horizon was ever higher. */
+  /** The highest local GC watermark of any member. No cluster GC watermark has ever been higher. */
   get highestWatermark(): HlcTimestamp {
     const floors = [...this.#heard.values()].map(({ state }) => state.floor);
     return Math.max(this.#modules.floor.floor, ...floors) as HlcTimestamp;
   }
 
   /**
-   * The lowest floor that the members announce at present. A member that lacks something announces none, so that
-   * nothing is dropped: deletes that are still there help it.
+   * The lowest local GC watermark that the members currently report. A member that is out of sync reports none, which
+   * stops garbage collection, because its resync benefits from the remaining tombstones.
    */
   get lowestWatermark(): HlcTimestamp {
     return this.#lowest("floor");
   }
 
-  /** Up to this stamp all other members hold whatever any replica holds. */
+  /** Up to this timestamp, all other members have everything that any replica has. */
   get watermarkOfOthers(): HlcTimestamp {
     const floors = this.#modules.peers().map((peer) => this.floorOf(peer) ?? NO_TIMESTAMP);
     return floors.length === 0 ? NO_TIMESTAMP : (Math.min(...floors) as HlcTimestamp);
   }
 
-  /** Up to this stamp no older version comes back, because all floors were at least as high. */
+  /** The cluster GC watermark. All local watermarks have reached it, so no older version below it can reappear. */
   get clusterWatermark(): HlcTimestamp {
     return this.#clusterWatermark;
   }
 
   /**
-   * To be called before all keys are compared.
-   * @returns the stamp up to which no replica takes new writes; {@link NO_TIMESTAMP} while that is not known of all
-   * replicas.
+   * Call this before an anti-entropy pass.
+   * @returns the timestamp up to which all replicas reject new writes; {@link NO_TIMESTAMP} while that is not known for
+   * all of them.
    */
   async begin(): Promise<HlcTimestamp> {
     const { generation, isSteady, isInSync, isFullyInSync, peers } = this.#modules;
@@ -133,7 +133,7 @@ export class TombstoneGc {
       this.#announce({ ...NOTHING, floor: this.#modules.floor.floor });
     }
     if (this.#options.forgetAfterMs === 0) return NO_TIMESTAMP;
-    // A member with another layout would compare other keys, and some keys might be compared by nobody.
+    // A member with a different layout would compare different keys, so some keys might not be compared at all.
     if (!isFullyInSync() || !peers().every(isInSync) || !isSteady()) return NO_TIMESTAMP;
     try {
       await this.#raiseWatermark();
@@ -145,15 +145,15 @@ export class TombstoneGc {
     return this.#lowest("fence");
   }
 
-  /** Called when, since `begin`, all keys that this node has to compare were found alike, or repaired. */
+  /** Called when the pass since `begin` has found all of this node's keys equal on their replicas, or repaired them. */
   compared(fence: HlcTimestamp): void {
     if (this.#modules.generation() !== this.#generation) return;
     if (fence > this.#announced.compared) this.#announce({ compared: fence });
   }
 
   /**
-   * Called when this directory was copied from others: it holds what they all held, and takes over their lowest
-   * floor.
+   * Called after this node has copied its data from its peers. It has all that they had, so it adopts their lowest
+   * watermark.
    */
   async copied(): Promise<void> {
     const { floor, peers, put, telemetry } = this.#modules;
@@ -173,7 +173,7 @@ export class TombstoneGc {
     const { commits, floor, put } = this.#modules;
     const compared = this.#lowest("compared");
     if (this.#since === undefined || compared < this.#since || compared <= floor.floor) return;
-    // A power loss would undo async writes, and bring back the older versions that they replaced.
+    // A power loss would undo writes without fsync, and bring back the older versions that they replaced.
     await commits.flush();
     await put(floor.raise({ floor: compared }));
     this.#announce({ floor: compared });
@@ -181,7 +181,7 @@ export class TombstoneGc {
 
   async #raiseFence(): Promise<void> {
     const { floor, put } = this.#modules;
-    // Another member's higher fence is taken over at once, because that member has waited for it.
+    // Another member's higher fence is adopted immediately, because that member has already waited `forgetAfterMs`.
     const fence = Math.max(this.#earlierReading(), this.#highestFence) as HlcTimestamp;
     if (fence <= floor.fence) return;
     await put(floor.raise({ fence }));
@@ -190,8 +190,8 @@ export class TombstoneGc {
   }
 
   /**
-   * What the slowest clock showed `forgetAfterMs` ago. To subtract that time from its present reading would not do:
-   * if the clock was set since, deletes of a minute ago would look old.
+   * The reading of the slowest clock `forgetAfterMs` ago. Subtracting that time from the current reading would be
+   * wrong: after a clock jump, tombstones from a minute ago could look old.
    */
   #earlierReading(): HlcTimestamp {
     const { clock, peers } = this.#modules;
@@ -203,7 +203,7 @@ export class TombstoneGc {
       now - at >= this.#options.forgetAfterMs;
     const old = readings.findLast(isOld);
     this.#readings = readings.filter((reading) => reading === old || !isOld(reading));
-    // Clocks that were set back since then mint below the old reading.
+    // A clock that was set back since then assigns timestamps below the old reading.
     return Math.min(old?.stamp ?? NO_TIMESTAMP, stamp) as HlcTimestamp;
   }
 

@@ -19,9 +19,9 @@ import { metadataPages } from "../replica/metadata-pages.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
 
 const CLEARED_KEY = metaKey("cleared");
-/** Read at a time. A page is small because a node does nothing else while it handles one. */
+/** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
-/** The pause after the disk did not take a change. */
+/** The pause after a failed write. */
 const RETRY_MS = 5_000;
 
 export interface HandoffCleanupOptions {
@@ -34,11 +34,11 @@ interface HandoffCleanupModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "maintain">;
   readonly document: () => ClusterConfig;
-  /** No member goes by an earlier document any more. */
+  /** Whether the current cluster configuration is in effect on all nodes. */
   readonly isSpread: () => boolean;
-  /** Stores an entry, synced. */
+  /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
-  /** From then on this node mints under a new actor. */
+  /** Switches this node to a new actor. */
   readonly renewActor: () => Promise<void>;
   readonly storage: MetadataStorage;
   readonly telemetry: Telemetry;
@@ -50,16 +50,16 @@ interface Cleared {
 }
 
 /**
- * Drops what this node still holds of partitions that have moved away. No further change of the members begins
- * before that is done: if a partition came back, what was left here would bring back what has been deleted since.
+ * Deletes the records of partitions that this node no longer owns. No further membership change starts until that is
+ * done: if a partition moved back, its stale records would resurrect keys that have been deleted since.
  */
 export class HandoffCleanup {
   readonly #options: HandoffCleanupOptions;
   readonly #modules: HandoffCleanupModules;
   readonly #pauses: Pauses;
-  /** The newest epoch for which everything foreign was dropped. */
+  /** The newest layout epoch for which the cleanup is complete. */
   #cleared: number;
-  /** The newest epoch since which this node has minted under an actor of which nothing is dropped. */
+  /** The newest layout epoch for which the cleanup has renewed the actor. */
   #renewed = 0;
   #running: Promise<void> | undefined;
 
@@ -89,10 +89,10 @@ export class HandoffCleanup {
     return lastUnmoved(this.#modules.document().layout) <= this.#cleared;
   }
 
-  /** Called when there may be something to drop. */
+  /** Called when there may be something to delete. */
   wake(): void {
     if (this.#running !== undefined || this.#pauses.ended || this.areGone) return;
-    // A node that was taken for dead by mistake may still be asked for what it has.
+    // A node that was declared dead by mistake keeps its data, which may still be needed.
     if (this.#modules.document().layout.isDead(this.#options.id)) return;
     if (!this.#modules.isSpread()) return;
     this.#running = this.#run().finally(() => {
@@ -108,11 +108,11 @@ export class HandoffCleanup {
   async #run(): Promise<void> {
     const { document, put, telemetry } = this.#modules;
     const { layout } = document();
-    // The next change may have been planned before this node could drop what the last one has moved.
+    // The next rebalance may have been planned before this node could clean up after the last one.
     const hadKeys = layout.isFullMember(this.#options.id) || this.#cleared > FIRST_EPOCH_NUMBER;
     const isOverdue = hadKeys && this.#cleared < layout.epoch.number - 1;
     if (layout.transfer === undefined || isOverdue) {
-      // An operation that went by the former layout may still be under way here.
+      // An operation that uses the previous layout may still be in progress here.
       await this.#pauses.pause(this.#options.requestTimeoutMaxMs);
       if (this.#pauses.ended) return;
     }
@@ -134,7 +134,10 @@ export class HandoffCleanup {
     }
   }
 
-  /** Drops all that it can. @returns how many records, and why any is left; undefined: this node stops. */
+  /**
+   * Deletes all that it can.
+   * @returns the count and the first failure; undefined if this node is stopping.
+   */
   async #clear(epoch: number): Promise<Cleared | undefined> {
     const { document, storage } = this.#modules;
     let dropped = 0;
@@ -160,9 +163,9 @@ export class HandoffCleanup {
   }
 
   /**
-   * Versions that this node minted are dropped as well. If it went on under the same actor, its later versions would
-   * make the dropped ones pass for superseded. The actor is renewed before anything is dropped, because a node that is
-   * stopped halfway may find nothing left to drop after its restart.
+   * The cleanup also deletes versions that this node created. If it kept the same actor, its later versions would
+   * appear to supersede the deleted ones. The actor is renewed before the first deletion, because a node that is
+   * stopped halfway may find nothing left to delete after its restart.
    */
   async #becomeAnother(epoch: number): Promise<void> {
     if (this.#renewed === epoch) return;
@@ -175,7 +178,9 @@ export class HandoffCleanup {
     return this.#modules.commits.maintain({ kind: "purge", key, canPurge });
   }
 
-  /** Whether the partition is this node's for all buckets: one with fewer replicas may have moved away alone. */
+  /**
+   * Whether this node owns the partition for all buckets. A bucket with fewer replicas may have moved away on its own.
+   */
   #isOwn(partition: number): boolean {
     const { buckets, layout } = this.#modules.document();
     return [...new Set(buckets.values())].every((bucket) =>
@@ -183,7 +188,10 @@ export class HandoffCleanup {
     );
   }
 
-  /** Keys of a bucket that this node has not heard of yet are kept, because it may be a replica of them. */
+  /**
+   * Whether this node is not a replica of the key. Keys of buckets that it does not know yet are kept, because it may
+   * be.
+   */
   #isForeign(key: RecordKey): boolean {
     const { buckets, layout } = this.#modules.document();
     const bucket = buckets.get(bucketOfRecordKey(key));
@@ -194,8 +202,8 @@ export class HandoffCleanup {
 }
 
 /**
- * The last epoch in which no partition had more than N replicas. Before partitions move, everything foreign is
- * dropped once more, because messages that were under way for very long may have arrived since.
+ * The last epoch in which no partition had more than N replicas. The cleanup runs once more before partitions move,
+ * because long-delayed messages may have arrived since the last one.
  */
 function lastUnmoved({ epoch, transfer }: Layout): number {
   return epoch.number - (transfer?.stage === "moving" ? 1 : 0);

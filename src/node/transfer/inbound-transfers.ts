@@ -10,7 +10,7 @@ import type { Lacking } from "../resync/copier.ts";
 
 const ARRIVALS_KEY = metaKey("arrivals");
 
-/** Partitions of one epoch that are not copied yet. */
+/** The partitions that are still to be copied in one layout epoch. */
 interface Entry {
   readonly epoch: number;
   readonly left: readonly number[];
@@ -19,26 +19,27 @@ interface Entry {
 interface InboundTransfersModules {
   readonly clock: Pick<Clock, "now">;
   readonly document: () => ClusterConfig;
-  /** No member goes by an earlier document any more. */
+  /** Whether the current cluster configuration is in effect on all nodes. */
   readonly isSpread: () => boolean;
-  /** Stores an entry, synced. */
+  /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly storage: Storage;
   readonly telemetry: Telemetry;
 }
 
 /**
- * Partitions that are moving to this node, and that it has yet to copy from their former replicas. It counts as a
- * replica of them already: while they move, each quorum includes as many of the former replicas as ever.
+ * Tracks the partitions that are moving to this node and have yet to be copied from their previous replicas. The node
+ * already counts as their replica. That is safe because, during the move, every quorum includes as many of the previous
+ * replicas as before.
  */
 export class InboundTransfers implements Lacking {
   readonly areInbound = true;
   readonly #id: NodeId;
   readonly #modules: InboundTransfersModules;
   #entry: Entry;
-  /** The last epoch that all members were found to go by. */
+  /** The last epoch that was found to be in effect on all nodes. */
   #spread: number | undefined;
-  /** When the latest partitions of this epoch were copied. */
+  /** The completion times of the most recent partitions in this epoch. */
   #copiedAt: readonly Instant[] = [];
 
   private constructor(id: NodeId, modules: InboundTransfersModules, stored: Entry | undefined) {
@@ -69,17 +70,20 @@ export class InboundTransfers implements Lacking {
     return this.#entry.left.length === 0;
   }
 
-  /** How many partitions are still to arrive. */
+  /** The number of partitions still to be copied. */
   get left(): number {
     return this.#entry.left.length;
   }
 
-  /** How long the copies that are left will take; undefined: that is not known. */
+  /** The estimated time to copy them; undefined if unknown. */
   get leftMs(): number | undefined {
     return remainingMs(this.#copiedAt, { left: this.left, now: this.#modules.clock.now() });
   }
 
-  /** Each epoch begins anew. The disk tells what was copied in it; without that entry everything is copied again. */
+  /**
+   * Resets the list for a new epoch. Progress within an epoch is on disk; without that entry, everything is copied
+   * again.
+   */
   onConfig(): void {
     const document = this.#modules.document();
     const epoch = document.layout.epoch.number;

@@ -9,7 +9,7 @@ import type { Membership } from "../membership/membership.ts";
 interface StageModules {
   readonly self: NodeId;
   readonly documents: Pick<ConfigManager, "current" | "isBehind">;
-  /** This node's own. */
+  /** This node's own state. */
   readonly holdings: {
     readonly isTransferring: boolean;
     readonly resync: { readonly isFullyInSync: boolean };
@@ -19,7 +19,7 @@ interface StageModules {
   };
 }
 
-/** The present stage of the transfer that is under way, as far as this node can see it. */
+/** This node's view of the current stage of a rebalance. */
 export class Stage {
   readonly #modules: StageModules;
   #last: { readonly document: ClusterConfig; readonly participants: readonly NodeId[] } | undefined;
@@ -28,7 +28,7 @@ export class Stage {
     this.#modules = modules;
   }
 
-  /** Whom it waits for; nobody while no transfer is under way. */
+  /** The members that the stage is waiting for; empty if no rebalance is in progress. */
   get awaited(): readonly AwaitedMember[] {
     const document = this.#modules.documents.current;
     if (document.layout.transfer === undefined) return [];
@@ -38,7 +38,7 @@ export class Stage {
     });
   }
 
-  /** Every member has done its part, and nobody can act by an earlier document any more. */
+  /** Whether every member has done its part, and the current cluster configuration is in effect. */
   checkDone(): boolean {
     const { documents, membership } = this.#modules;
     return (

@@ -12,37 +12,37 @@ import type { ConfigManager } from "../cluster-config/config-manager.ts";
 import { Pauses } from "../pauses.ts";
 import type { Stage } from "./stage.ts";
 
-/** Longest wait for the next document. */
+/** The timeout for the configuration change that starts the next stage. */
 const ADVANCE_MS_MAX = 10_000;
 const RETRY_MS = 1_000;
-/** A member that waits for itself, or for the dead to be let go, hears no heartbeats that would wake it. */
+/** The polling interval. A member that waits only for itself or for dead members gets no heartbeats to wake it. */
 const LOOK_MS = 1_000;
-/** After so long another member begins the next stage: the first one may not reach all that have a part in it. */
+/** After this time another member starts the next stage, because the sequencer may not reach all participants. */
 const PATIENCE_MS = 15_000;
 
 interface TransfersModules {
   readonly clock: Clock;
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
   readonly documents: Pick<ConfigManager, "current">;
-  /** The member answers, or is this one. */
+  /** Whether the member is responding, or is this node. */
   readonly isThere: (member: NodeId) => boolean;
-  /** What this node remembers of a member's directory. */
+  /** The directory history of a member. */
   readonly remembered: (member: NodeId) => RememberedDirectory | undefined;
   readonly stage: Pick<Stage, "checkDone">;
   readonly telemetry: Telemetry;
-  /** Has this node see what it has to copy or to drop. */
+  /** Makes this node check what it has to copy or to delete. */
   readonly wakeOwnership: () => void;
 }
 
 /**
- * Takes a transfer from stage to stage. One member begins each stage as soon as all that have a part in it have done it.
- * A transfer goes on after any restart, because its stage is in the cluster document.
+ * Advances a rebalance through its stages. One member starts each stage as soon as all participants have finished the
+ * previous one. A rebalance survives any restart, because its stage is part of the cluster configuration.
  */
 export class Transfers {
   readonly #modules: TransfersModules;
   readonly #pauses: Pauses;
   #isAdvancing = false;
-  /** Since when this node has found the present stage done. */
+  /** When this node first found the current stage finished. */
   #doneSince: Instant | undefined;
 
   constructor(modules: TransfersModules) {
@@ -54,7 +54,7 @@ export class Transfers {
     void this.#run();
   }
 
-  /** Called when a stage may have come to its end. */
+  /** Called when a stage may have finished. */
   wake(): void {
     const { clock, documents, stage } = this.#modules;
     if (this.#isAdvancing || this.#pauses.ended) return;
@@ -78,7 +78,7 @@ export class Transfers {
     }
   }
 
-  /** Where a majority decides, two members that begin the same stage do no harm. */
+  /** With majority voting, it is harmless if two members start the same stage. */
   get #isDriving(): boolean {
     const { changes, clock, documents } = this.#modules;
     const forMs = clock.now() - (this.#doneSince ?? clock.now());
@@ -100,10 +100,10 @@ export class Transfers {
   }
 
   /**
-   * The last stage names the directories of those that leave: what they hold may be deleted from then on. None of them has
-   * a vote any more, because they may be stopped afterwards.
+   * The next change to propose. The last stage records the directory ids of the leaving members, whose data may be
+   * deleted from then on. Their votes are retired first, because they may be stopped afterwards.
    *
-   * @returns undefined: a majority of those that stay is not there
+   * @returns undefined if no majority of the remaining members is up
    */
   #next(): AdvanceChange | RetireChange | undefined {
     const { documents, isThere, remembered } = this.#modules;
