@@ -103,7 +103,7 @@ describe.skipIf(!needs("openssl"))(
         await page.goto(`${cluster.node("n1").url}/#/cluster/buckets`);
         await page.getByLabel("Token").fill("wrong");
         await page.getByRole("button", { name: "Log in" }).click();
-        await page.getByText("does not know this token").waitFor();
+        await page.getByText("Invalid token").waitFor();
         await page.getByLabel("Token").fill(reader);
         await page.getByRole("button", { name: "Log in" }).click();
         await page.getByText("carts").first().waitFor();

@@ -8,7 +8,7 @@ import { pollNodes } from "./node/nodes.ts";
 
 pollNodes();
 const page = document.getElementById("page");
-if (page === null) throw new Error("the page has no place for the console");
+if (page === null) throw new Error("the page has no #page element to render the console into");
 page.textContent = "";
 render(
   <Frame

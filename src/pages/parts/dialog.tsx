@@ -7,6 +7,8 @@ interface DialogProps {
   readonly title: string;
   /** What the button says that does it, as a verb: "Delete", not "OK". */
   readonly action: string;
+  /** Label of the button that closes the dialog. The default is "Cancel". */
+  readonly dismiss?: string;
   readonly isDangerous?: boolean;
   /** false: the action is disabled, because the input is invalid. */
   readonly isReady?: boolean;
@@ -44,7 +46,7 @@ export function Dialog(props: DialogProps) {
         {error !== undefined && <ErrorNotice error={error} />}
         <footer>
           <button type="button" onClick={() => element.current?.close()}>
-            Cancel
+            {props.dismiss ?? "Cancel"}
           </button>
           <button
             type="submit"

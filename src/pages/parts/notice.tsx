@@ -21,7 +21,7 @@ export function ErrorNotice({ error }: { error: unknown }) {
       {code !== undefined && (
         <p class="small">
           <a href={`v1/errors/${code}`} target="_blank" rel="noreferrer">
-            What {code} means
+            Documentation for {code}
           </a>
         </p>
       )}

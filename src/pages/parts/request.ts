@@ -32,7 +32,7 @@ export class Refusal extends Error {
 /** Nothing answered: the node that serves this page is down, or the way to it. */
 export class NoResponse extends Error {
   constructor(cause: unknown) {
-    super(`${location.host} does not answer`, { cause });
+    super(`${location.host} is not responding`, { cause });
   }
 }
 

@@ -5,7 +5,7 @@ import { App } from "./view/app.tsx";
 import { Session } from "./view/play/session.ts";
 
 const page = document.getElementById("page");
-if (page === null) throw new Error("the page has no place for the playground");
+if (page === null) throw new Error("the page has no #page element to render the playground into");
 page.textContent = "";
 const session = new Session();
 render(<App session={session} />, page);

@@ -12,8 +12,8 @@ const DESK = { width: 1440, height: 900 };
 const PAGES = [
   ["#/", "Clients can read and write"],
   ["#/keys/default", "cart"],
-  ["#/keys/default/cart", "Stored as"],
-  ["#/cluster", "Who holds what"],
+  ["#/keys/default/cart", "Content type"],
+  ["#/cluster", "Partition map"],
   ["playground/", "A stale read"],
 ] as const;
 

@@ -37,7 +37,7 @@ describe.skipIf(!needs("chromium"))("the first page of a new cluster", () => {
   const shows = (text: string): Promise<void> => page.getByText(text).first().waitFor();
 
   test(`loads less than ${CONSOLE_BYTES_MAX / 1_000} kB, all of it from its node`, async () => {
-    await headline("All is well");
+    await headline("Healthy");
     const origins = new Set(loaded.map((answer) => new URL(answer.url()).origin));
     expect([...origins]).toEqual([dev.url(0)]);
     const files = loaded.filter((answer) => !answer.url().includes("/v1/"));
@@ -48,39 +48,39 @@ describe.skipIf(!needs("chromium"))("the first page of a new cluster", () => {
   });
 
   test("invites to store a key, which is still there when a node is killed", async () => {
-    await headline("All is well");
+    await headline("Healthy");
     await fetch(`${dev.url(0)}/v1/kv/default/greeting`, { method: "PUT", body: "theirs" });
-    await press("Store");
+    await press("Save");
     await shows("The key 'greeting' already has a value.");
     await page.getByLabel("Key", { exact: true }).fill("mine");
-    await press("Store");
+    await press("Save");
     await shows("on 3 of 3 replicas");
     await press("Kill n3");
     await headline("1 problem");
-    await shows("Clients can read and write every key.");
+    await shows("Clients can read and write all keys.");
     expect(await page.title()).toBe("Quorate: 1 problem");
-    await press("Read it");
+    await press("Read key");
     await shows("“Hello, world”");
   });
 
   test("says that clients can do nothing without a quorum, and what to do", async () => {
     await press("Kill n2");
-    await shows("Clients can neither read nor write.");
-    await shows("n2 does not run");
+    await shows("Clients cannot read or write.");
+    await shows("n2 is stopped");
     await shows("0 of 3 nodes are ready");
     await page.getByText("No majority", { exact: true }).waitFor();
     expect(await page.getByText("Down", { exact: true }).count()).toBe(2);
     await press("Start n2");
     await press("Start n3");
-    await headline("All is well");
+    await headline("Healthy");
   });
 
   test("stays when the node that served it is killed, and leads to one that can start it", async () => {
     await press("Kill n1");
-    await shows("n1 does not answer any more.");
+    await shows("n1 is not responding.");
     await page.getByRole("link", { name: "n2" }).click();
     await press("Start n1");
-    await headline("All is well");
+    await headline("Healthy");
     expect(page.url()).toContain(dev.url(1));
   });
 });

@@ -72,11 +72,11 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
     await press("Edit");
     await page.getByRole("textbox", { name: "Value" }).fill("mine");
     await put("default", "note", "theirs");
-    await expectText("This key has changed since you began.");
+    await expectText("This key has changed since you started editing.");
     await press("Save");
     await expectValue("theirs");
     expect(await valueOf("default", "note")).toBe("theirs");
-    await press("Write mine over it");
+    await press("Overwrite");
     await expectValue("mine");
     expect(await valueOf("default", "note")).toBe("mine");
   });
@@ -85,8 +85,8 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
     await put("carts", "ada", '{"items":["apples"]}');
     await put("carts", "ada", '{"items":["pears"]}');
     await open("carts/ada");
-    await press("Merge them");
-    await press("Save in place of all");
+    await press("Merge");
+    await press("Save merged value");
     await expectValue("apples");
     expect((await others.get("ada", { bucket: "carts" })).json()).toEqual({
       items: ["pears", "apples"],
@@ -97,7 +97,7 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
     await put("carts", "bob", '{"note":"ring twice"}');
     await put("carts", "bob", '{"note":"leave at door"}');
     await open("carts/bob");
-    await press("Merge them");
+    await press("Merge");
     expect(await page.getByLabel("Dropped values").innerText()).toContain("ring twice");
     expect(await barriersOn(page)).toEqual([]);
   });
@@ -109,7 +109,7 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
     await page.getByRole("textbox", { name: "Value" }).fill("mine");
     await put("default", "lease", "theirs");
     await press("Save");
-    await press("Write mine over it");
+    await press("Overwrite");
     await expectValue("mine");
     expect(await others.get("lease")).toMatchObject({ kind: "value", expiresAt: undefined });
   });
@@ -179,9 +179,9 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
       questions.push(dialog.message());
       void dialog.dismiss();
     });
-    await press("Replace the value");
+    await press("Replace value");
     await page.getByRole("textbox", { name: "Value" }).fill("a: 2");
-    await press("Replace the value");
+    await press("Replace value");
     await expectValue("a: 2");
     expect(questions).toEqual(["The new value is empty (0 bytes). Save it anyway?"]);
     expect(await others.get("conf")).toMatchObject({ contentType: "application/yaml" });
@@ -190,11 +190,11 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
   it("show what each replica has of them", async () => {
     await put("default", "seen", "v");
     await open("default/seen?pane=replicas");
-    await expectText("All 3 replicas hold the same.");
+    await expectText("All 3 replicas agree.");
     await cluster.node("n3").kill();
     await expectText("n3 was not queried");
     await cluster.node("n3").restart();
-    await expectText("All 3 replicas hold the same.");
+    await expectText("All 3 replicas agree.");
   });
 
   it("tell what changes while it does", async () => {
@@ -202,7 +202,7 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
     const first = page.waitForResponse((answer) => answer.url().includes("since=now"));
     await open("users/?pane=changes");
     await first;
-    await expectText("Nothing has changed since you opened this.");
+    await expectText("No changes yet.");
     await put("users", "ada", "36");
     await page.getByRole("log").waitFor();
     expect(await page.getByRole("log").innerText()).toContain("ada");

@@ -88,7 +88,7 @@ describe.skipIf(!needs("chromium"))("the playground on any web server", () => {
     await press("Next");
     await press("Next");
     await verdict("Stale read");
-    await press("The same with R = W = 2");
+    await press("Replay with R = W = 2");
     await verdict("Up to date");
     expectQuiet();
   });
@@ -107,13 +107,13 @@ describe.skipIf(!needs("chromium"))("the playground on any web server", () => {
     await open(`${url}#story=carts`);
     await press("Add to the cart through n1");
     await press("Add to the cart through n2");
-    await page.getByText("at rest").waitFor();
+    await page.getByText("idle").waitFor();
     await press("Copy link");
     const [link, told] = [page.url(), await page.getByRole("log").textContent()];
     await page.goto("about:blank");
     await page.goto(link);
     await page.getByText("A recorded run").waitFor();
-    await page.getByText("at rest").waitFor();
+    await page.getByText("idle").waitFor();
     expect(await page.getByRole("log").textContent()).toBe(told);
     expect(page.url()).toBe(link);
     expectQuiet();
@@ -121,8 +121,8 @@ describe.skipIf(!needs("chromium"))("the playground on any web server", () => {
 
   it("has nothing that keeps anybody out", async () => {
     await page.goto(url);
-    await page.getByRole("button", { name: "n2 holds nothing" }).press("Enter");
-    await page.getByRole("button", { name: "Cut the link to n3" }).waitFor();
+    await page.getByRole("button", { name: "n2 stores nothing" }).press("Enter");
+    await page.getByRole("button", { name: "Disconnect from n3" }).waitFor();
     const found = await barriersOn(page);
     expect(found).toEqual([]);
   });

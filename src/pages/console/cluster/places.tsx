@@ -10,7 +10,7 @@ import { RingCard } from "./ring/ring-card.tsx";
 /** The members, and which keys each of them holds. */
 export function Places() {
   if (newest.value === undefined) {
-    return <Empty>No member of the cluster answered. The view of its health says why.</Empty>;
+    return <Empty>No cluster member responded. See the Health page for details.</Empty>;
   }
   return (
     <div class="places">
@@ -28,10 +28,10 @@ export function Places() {
 
 function PlanButton() {
   if (drafted.value !== undefined || isOperator.value === undefined) return null;
-  if (!isOperator.value) return <span class="small soft">Operators can change them</span>;
+  if (!isOperator.value) return <span class="small soft">Only operators can change members</span>;
   return (
     <button type="button" onClick={() => (drafted.value = [])}>
-      Plan a change
+      Plan rebalance
     </button>
   );
 }

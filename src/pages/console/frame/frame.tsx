@@ -39,7 +39,7 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
     <>
       {isAsked && <LogIn />}
       <a class="skip" hidden={isAsked} href="#content" onClick={skip}>
-        Skip to the content
+        Skip to content
       </a>
       <header class="top" hidden={isAsked}>
         <div>
@@ -76,7 +76,7 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
         {known !== undefined && <view.Content />}
         {known === undefined && error === undefined && (
           <p class="waiting" role="status">
-            Asking the nodes how they are…
+            Loading cluster status…
           </p>
         )}
       </main>
@@ -100,7 +100,7 @@ function Where({ node, nodes: all }: Nodes) {
   const cluster = all.find(({ status }) => status !== null)?.status?.clusterId;
   return (
     <span class="where" title={`Cluster ${cluster}, this page is served by ${node}`}>
-      {cluster} <span class="soft">by {node}</span>
+      {cluster} <span class="soft">via {node}</span>
     </span>
   );
 }

@@ -18,9 +18,9 @@ export function LogIn() {
       <h1 class="brand">
         <img src="./console/icon.svg" alt="" /> Quorate
       </h1>
-      <Card title="Who are you?">
+      <Card title="Authentication required">
         <form class="stack" onSubmit={send}>
-          {token.value !== "" && <Notice tone="bad">The node does not know this token.</Notice>}
+          {token.value !== "" && <Notice tone="bad">Invalid token. Check it and try again.</Notice>}
           <label>
             <span>Token</span>
             <input
@@ -33,8 +33,8 @@ export function LogIn() {
             />
           </label>
           <p class="small soft">
-            This cluster has users. An operator makes a token with <code>kv user create</code>. This
-            tab keeps it until you close it.
+            This cluster requires an access token. An operator can create one with{" "}
+            <code>kv user create</code>. The token is kept until you close this tab.
           </p>
           <button class="primary" type="submit">
             Log in

@@ -10,21 +10,21 @@ export function ServingNodeAway() {
   return (
     <Notice tone="bad">
       <p>
-        <strong>{known?.node ?? location.host} does not answer any more.</strong> It served this
-        page, so what you see here is what it said last.
+        <strong>{known?.node ?? location.host} is not responding.</strong> It serves this page, so
+        the data shown may be out of date.
       </p>
       {others === undefined || others.length === 0 ? (
-        <p>Every node has this console: open the address of another one.</p>
+        <p>Every node serves this console. Open it on another node.</p>
       ) : (
         <p>
-          Go on at{" "}
+          Open the console on{" "}
           {others.map(({ node, url }, index) => (
             <span key={node}>
               {index > 0 && ", "}
               <a href={`${url}/${location.hash}`}>{node}</a>
             </span>
           ))}
-          . There you can also start {known?.node} again.
+          , where you can also restart {known?.node}.
         </p>
       )}
     </Notice>

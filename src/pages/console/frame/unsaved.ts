@@ -24,5 +24,5 @@ export function hasUnsaved(): boolean {
 
 /** Asks the user if there is unsaved input. @returns whether to leave */
 export function confirmLeave(): boolean {
-  return !hasUnsaved() || confirm("Leave without saving what you have typed?");
+  return !hasUnsaved() || confirm("Discard unsaved changes?");
 }

@@ -7,7 +7,7 @@ export function Failed({ error, onAgain }: { error: unknown; onAgain: () => void
       <ErrorNotice error={error} />
       <div>
         <button type="button" onClick={onAgain}>
-          Try again
+          Retry
         </button>
       </div>
     </div>

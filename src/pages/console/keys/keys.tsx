@@ -26,7 +26,7 @@ export function Keys() {
   const error = bucketsError.value;
   if (known === undefined) {
     return error === undefined ? (
-      <p class="soft">Reading…</p>
+      <p class="soft">Loading…</p>
     ) : (
       <Failed error={error} onAgain={() => void refreshBuckets()} />
     );
@@ -42,7 +42,7 @@ export function Keys() {
   return (
     <Notice tone="warn">
       <p>
-        <strong>There is no bucket {name}</strong>, or you may not use it.
+        <strong>Bucket {name} does not exist</strong>, or you have no access to it.
       </p>
       <p>
         <a href={linkTo("keys")}>All buckets</a>

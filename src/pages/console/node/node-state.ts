@@ -18,15 +18,15 @@ export function nodeStateOf({ state, status }: NodeReport, dev?: DevNode): NodeS
   if (state === "unreachable") return { word: "Down", tone: "bad" };
   // Nodes of earlier releases say no more.
   if (status === null) return state === "ready" ? READY : NOT_READY;
-  if (typeof status.clockProblem === "string") return { word: "Clock is wrong", tone: "bad" };
-  if (typeof status.cutOff === "string") return { word: "Cut off", tone: "bad" };
-  if (status.damaged === true) return { word: "Disk is damaged", tone: "bad" };
+  if (typeof status.clockProblem === "string") return { word: "Clock skew", tone: "bad" };
+  if (typeof status.cutOff === "string") return { word: "Isolated", tone: "bad" };
+  if (status.damaged === true) return { word: "Data corrupt", tone: "bad" };
   const told = TOLD.get(status.state);
   if (told !== undefined) return told;
   if (state === "not-ready") return NOT_READY;
   if (majorityProblem(status) !== undefined) return { word: "No majority", tone: "bad" };
   return typeof status.resync === "object" && status.resync !== null
-    ? { word: "Recovering", tone: "warn" }
+    ? { word: "Resyncing", tone: "warn" }
     : READY;
 }
 
@@ -47,8 +47,8 @@ export function majorityProblem({ members, transfer }: ClusterStatus): string | 
 }
 
 const TOLD: ReadonlyMap<string, NodeState> = new Map([
-  ["read-only", { word: "Disk is full", tone: "bad" }],
+  ["read-only", { word: "Disk full", tone: "bad" }],
   ["starting", { word: "Starting", tone: "quiet" }],
-  ["draining", { word: "Stopping", tone: "quiet" }],
+  ["draining", { word: "Draining", tone: "quiet" }],
   ["left", { word: "Left", tone: "quiet" }],
 ]);

@@ -24,7 +24,7 @@ export function App({ session }: { session: Session }) {
             <img src="./icon.svg" alt="" /> Quorate playground
           </span>
           <span class="soft small">
-            A whole cluster runs in this page: the real code, on simulated time.
+            A cluster runs in this page: production code on a simulated clock and network.
           </span>
           {document.referrer === CONSOLE && <a href={CONSOLE}>Console</a>}
         </div>
@@ -36,12 +36,12 @@ export function App({ session }: { session: Session }) {
           <Guide session={session} />
           {picture?.isFull === true && (
             <Notice tone="quiet">
-              This run is as long as a link can tell. Begin anew, or watch it again.
+              This run has reached its maximum length. Reset or replay it.
             </Notice>
           )}
           {picture === undefined ? (
             <div class="card opening" role="status">
-              {isOpening.value ? "The nodes start …" : ""}
+              {isOpening.value ? "Starting nodes…" : ""}
             </div>
           ) : (
             <div class="card player" aria-busy={isOpening.value}>

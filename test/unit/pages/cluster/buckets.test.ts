@@ -56,7 +56,7 @@ describe("a change to a bucket with N=3 R=2 W=2 on 3 members", () => {
     [{ w: 1 }, "One lost disk can lose acknowledged writes"],
     [{ r: 1 }, "A read can miss an acknowledged write"],
     [{ readRepair: "background" }, "A read can return an older version"],
-    [{ durability: "async" }, "A power cut can lose"],
+    [{ durability: "async" }, "A power failure can lose"],
     [{ changes: "off" }, "The change feed stops"],
   ] as const)("%j warns: %s", (given, warning) => {
     expect(lostBy(given).join(" ")).toContain(warning);

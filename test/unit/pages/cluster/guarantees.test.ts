@@ -82,17 +82,17 @@ describe.each([1, 2, 3, 4, 5])("N=%i, any R and W", (n) => {
     }));
     const layout = new Layout({ number: 1, members });
     for (const sizes of sizesOf(n)) {
-      const text = promises(sizes).more.find((one) => /away|need/.test(one)) ?? "";
-      const [most, least = most] = [...text.matchAll(/any (\w+)|need|neither/g)].map(
+      const text = promises(sizes).more.find((one) => /down|need/.test(one)) ?? "";
+      const [most, least = most] = [...text.matchAll(/any (\w+)|need|unavailable/g)].map(
         ([, numeral]) => NUMERALS.indexOf(numeral ?? "none"),
       );
-      const isMoreReads = /^(Reads go|Reads and|While)/.test(text);
+      const isMoreReads = /^(Reads continue|Reads and|While)/.test(text);
       const told = isMoreReads ? { reads: most, writes: least } : { reads: least, writes: most };
       const spared = sparedOf(layout, sizes, {});
       expect([text, told]).toEqual([text, spared]);
       const decided = sparedOf(layout, sizes, { upgrade: FINAL });
       const isSame = JSON.stringify(decided) === JSON.stringify(spared);
-      expect([text, text.includes("Most members")]).toEqual([text, !isSame]);
+      expect([text, text.includes("A majority of the cluster's members")]).toEqual([text, !isSame]);
     }
   });
 });
@@ -105,8 +105,8 @@ describe("what a bucket promises", () => {
       expect.stringContaining("the loss of any one disk"),
       expect.stringContaining("the loss of any two disks"),
     ]);
-    expect(survival({ n: 1 })).toContain("each key is on one disk only");
-    expect(survival({ durability: "async" })).toContain("a power cut may take it");
+    expect(survival({ n: 1 })).toContain("each key is stored on one disk only");
+    expect(survival({ durability: "async" })).toContain("can be lost in a power failure");
   });
 
   test("each mode says what becomes of concurrent writes", () => {
@@ -114,10 +114,10 @@ describe("what a bucket promises", () => {
       const { main, more } = promises(given);
       return [...main, ...more].join(" ");
     };
-    expect(all({})).toContain("the other is gone");
+    expect(all({})).toContain("the other is discarded");
     expect(all({ mode: "siblings", siblingsMax: 5 })).toContain("up to 5 of them");
     expect(all({ mode: "siblings", blindWrites: "refuse" })).toContain(
-      "context of a read is refused",
+      "causal context is rejected",
     );
     expect(all({ mode: "strong" })).toContain("as if on one machine");
     expect(all({ mode: "strong" })).not.toMatch(/A read (sees|may)/);

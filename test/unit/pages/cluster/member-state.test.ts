@@ -36,17 +36,13 @@ function nodesOf(own: Partial<ClusterStatus> | undefined, seen: Partial<Seen> = 
 test.each([
   ["Ready", undefined, nodesOf({})],
   ["Down", "refused", nodesOf(undefined, { state: "unreachable", reason: "refused" })],
-  ["Partly reached", "only some nodes reach it", nodesOf(undefined)],
-  ["Slow", "it answers late for 9 s", nodesOf({}, { state: "suspect", suspectMs: 9_000 })],
+  ["Partly reachable", "only some nodes can reach it", nodesOf(undefined)],
+  ["Slow", "slow responses for 9 s", nodesOf({}, { state: "suspect", suspectMs: 9_000 })],
+  ["Clock skew", "an hour ahead", nodesOf({ clockProblem: "an hour ahead" }, { state: "suspect" })],
+  ["Disk full", "it rejects client writes", nodesOf({ state: "read-only" })],
   [
-    "Clock is wrong",
-    "an hour ahead",
-    nodesOf({ clockProblem: "an hour ahead" }, { state: "suspect" }),
-  ],
-  ["Disk is full", "it stores nothing for clients", nodesOf({ state: "read-only" })],
-  [
-    "Recovering",
-    "it answers no reads in 7 partitions until it has a copy",
+    "Resyncing",
+    "it serves no reads for 7 partitions until they are resynced",
     nodesOf({ resync: { cause: "lost", partitions: 7, awaited: [] } }),
   ],
   ["Left", "it can be stopped", nodesOf({ state: "left" })],

@@ -41,13 +41,13 @@ describe("a plan as it is typed", () => {
   });
 
   test.each<[Step, string]>([
-    [{ ...JOIN, id: "" }, "Name the node"],
-    [{ ...JOIN, address: " " }, "Say where n4 is"],
+    [{ ...JOIN, id: "" }, "Enter the ID of the new node"],
+    [{ ...JOIN, address: " " }, "Enter the peer address of n4"],
     [{ kind: "leave", id: "", isDead: true }, "Choose a member"],
     [{ kind: "copies", bucket: "", n: "3" }, "Choose a bucket"],
-    [{ kind: "copies", bucket: "carts", n: "" }, "how many copies 'carts'"],
-    [{ ...JOIN, weight: "1000" }, "weight of n4 is a whole number"],
-    [{ ...JOIN, weight: "much" }, "weight of n4 is a whole number"],
+    [{ kind: "copies", bucket: "carts", n: "" }, "number of replicas for 'carts'"],
+    [{ ...JOIN, weight: "1000" }, "weight of n4 must be an integer"],
+    [{ ...JOIN, weight: "much" }, "weight of n4 must be an integer"],
   ])("%j says what is missing", (step, text) => {
     expect(givenBy([JOIN, step], MEMBERS)).toContain(text);
   });
@@ -75,7 +75,7 @@ test("the members with most to copy are named, the others counted", () => {
   );
   expect(copyingText({ holdings: [holding(9, 8, 7, 6, 5)] })).toMatch(/, 2 more up to 2%$/);
   expect(copyingText({ holdings: [holding(9, 8, 7, 6)] })).toMatch(/, n4 2%$/);
-  expect(copyingText({ holdings: [holding(0, 0)] })).toBe("nobody has to copy anything");
+  expect(copyingText({ holdings: [holding(0, 0)] })).toBe("none");
 });
 
 describe("how much of a change is copied", () => {

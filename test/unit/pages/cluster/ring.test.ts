@@ -96,14 +96,14 @@ describe("the ring", () => {
         Array.from({ length: 256 }, () => standing),
       );
     expect(about({ kind: "partition", partition: 7 })).toBe(
-      `Partition 7, which ${one}, ${two} and ${three} hold, in this order.`,
+      `Partition 7, stored on ${one}, ${two} and ${three} (in preference order).`,
     );
     const key = { kind: "partition", partition: 7, key: "Ada" } as const;
     expect(about(key, { ...fine, isWritable: false })).toMatch(
-      /^'Ada' is in partition 7.*cannot be written now/,
+      /^'Ada' is in partition 7.*cannot be written: too few/,
     );
     expect(about({ kind: "member", id: "n1" })).toMatch(
-      /^n1 holds 256 partitions, 100% of the keys\. For \d+ of them/,
+      /^n1 owns 256 partitions, 100% of the keys\. It is the first replica of \d+ of them/,
     );
   });
 });

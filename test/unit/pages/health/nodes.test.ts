@@ -8,8 +8,8 @@ import { DOWN, ready } from "./reports.ts";
 test("a node's state is one word, and the worst comes first", () => {
   const wordOf = (fields: Parameters<typeof ready>[1]) => nodeStateOf(ready("n1", fields)).word;
   expect(wordOf({})).toBe("Ready");
-  expect(wordOf({ state: "read-only" })).toBe("Disk is full");
-  expect(wordOf({ state: "read-only", clockProblem: "ahead" })).toBe("Clock is wrong");
+  expect(wordOf({ state: "read-only" })).toBe("Disk full");
+  expect(wordOf({ state: "read-only", clockProblem: "ahead" })).toBe("Clock skew");
   expect(nodeStateOf(DOWN).word).toBe("Down");
   expect(nodeStateOf({ ...DOWN, state: "ready" }).word).toBe("Ready");
   const dev = { node: "n3", url: "", state: "paused" } as const;

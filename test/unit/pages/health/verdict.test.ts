@@ -13,10 +13,10 @@ function effect(bucket: string, unreadable: number, unwritable: number): BucketE
 }
 
 test.for([
-  [[effect("a", 0, 0)], "Clients can read and write every key."],
-  [[effect("a", 0, 12)], "Clients can read every key, and write only some keys."],
-  [[effect("a", 0, 256)], "Clients can read every key, and write none."],
-  [[effect("a", 256, 256)], "Clients can neither read nor write."],
+  [[effect("a", 0, 0)], "Clients can read and write all keys."],
+  [[effect("a", 0, 12)], "Clients can read all keys and write only some keys."],
+  [[effect("a", 0, 256)], "Clients can read all keys and write no keys."],
+  [[effect("a", 256, 256)], "Clients cannot read or write."],
   [[effect("a", 0, 0), effect("b", 1, 1)], "Clients can read and write only some keys."],
 ] as const)("%j: %s", ([effects, text]) => {
   const abilities = abilitiesOf(effects, true);
@@ -40,5 +40,5 @@ test("a problem that clients do not notice is told apart from one that they do",
   expect(toneWith(effect("a", 0, 0))).toEqual({ tone: "warn", text: "1 problem" });
   expect(toneWith(effect("a", 0, 1)).tone).toBe("bad");
   const well = healthOf({ node: "n1", nodes: [ready("n1"), ready("n2")], dev: null });
-  expect(verdictOf(well).text).toBe("All is well");
+  expect(verdictOf(well).text).toBe("Healthy");
 });

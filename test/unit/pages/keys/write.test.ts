@@ -148,7 +148,7 @@ describe("a write", () => {
   test("that was in doubt and is not there may have been there before", async () => {
     const { write } = started("lww", [SEEN, found('"3"')], ["in-doubt"]);
     await expect(write.send()).rejects.toThrow(error);
-    await expect(write.send()).rejects.toThrow("may have been written before that");
+    await expect(write.send()).rejects.toThrow("may have been applied before that");
   });
 
   test("that was never sent is in no doubt", async () => {

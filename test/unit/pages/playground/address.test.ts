@@ -50,8 +50,8 @@ test("an address names a story, a run, or nothing", () => {
 
 test.each([
   ["another version", SOUND.replace("v=1", "v=2"), "another version"],
-  ["a story that nobody knows", "story=cats", "a story that is not here"],
-  ["something else", "top", "does not lead to anything"],
+  ["a story that nobody knows", "story=cats", "an unknown scenario"],
+  ["something else", "top", "is not a playground link"],
   ["an end that was cut off", SOUND.slice(0, -12), "damaged"],
   ["a step that was cut off", SOUND.replace(".cut.1.3", ".cut.1"), "damaged"],
   ["a node that is not there", SOUND.replace("write.1", "write.4"), "damaged"],

@@ -39,10 +39,10 @@ test("R and W can be changed while a run goes on", async () => {
   expect(lastVerdict(run)).toMatchObject({ kind: "fresh", tone: "good" });
 });
 
-test("what a weak read happens to find is called luck", async () => {
+test("what a weak read happens to find is reported as not guaranteed", async () => {
   const run = await open({ r: 1, w: 1 });
   await play(run, write(1), LOSE_N3, write(1), read(1));
-  expect(lastVerdict(run)?.sentence).toContain("luck");
+  expect(lastVerdict(run)?.sentence).toContain("not guaranteed");
 });
 
 test("nobody knows whether a write took place whose node died before it answered", async () => {
@@ -56,7 +56,7 @@ test("nobody knows whether a write took place whose node died before it answered
 test("a client of a node that stands still gives up, and of one that goes on again does not", async () => {
   const run = await open();
   await play(run, { kind: "pause", node: 2 }, read(2));
-  expect(lastVerdict(run)).toMatchObject({ kind: "refused", title: "No answer" });
+  expect(lastVerdict(run)).toMatchObject({ kind: "refused", title: "No response" });
   await play(run, { kind: "resume", node: 2 }, write(2));
   expect(lastVerdict(run)?.kind).toBe("stored");
 });

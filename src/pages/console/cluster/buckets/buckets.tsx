@@ -39,18 +39,14 @@ export function Buckets({ chosen }: { readonly chosen: string | undefined }) {
           {buckets === undefined && bucketsError.value === undefined && <Empty>Loading…</Empty>}
           {buckets !== undefined && buckets.length >= SEARCHED_FROM && (
             <SearchField
-              label="Search for a bucket"
+              label="Search buckets"
               placeholder="Search by name or mode"
               value={search}
               onValue={setSearch}
             />
           )}
           {buckets !== undefined && matches.length === 0 && (
-            <Empty>
-              {search === ""
-                ? "There is no bucket that you may use."
-                : "No bucket is called like this."}
-            </Empty>
+            <Empty>{search === "" ? "You have no access to any bucket." : "No matches"}</Empty>
           )}
           <ul class="promised">
             {matches.slice(0, SHOWN_MAX).map((bucket) => (
@@ -58,7 +54,7 @@ export function Buckets({ chosen }: { readonly chosen: string | undefined }) {
             ))}
           </ul>
           {matches.length > SHOWN_MAX && (
-            <p class="soft">and {matches.length - SHOWN_MAX} more: search for them by name</p>
+            <p class="soft">and {matches.length - SHOWN_MAX} more. Search by name to find them.</p>
           )}
           <Removed names={bucketList.value?.removed ?? []} />
         </div>
@@ -74,10 +70,10 @@ function titleOf(count: number): string {
 
 function Create({ onClick }: { readonly onClick: () => void }) {
   if (isOperator.value === undefined) return null;
-  if (!isOperator.value) return <span class="small soft">Operators can change them</span>;
+  if (!isOperator.value) return <span class="small soft">Only operators can edit buckets</span>;
   return (
     <button type="button" class="primary" onClick={onClick}>
-      Create a bucket
+      Create bucket
     </button>
   );
 }
@@ -90,8 +86,8 @@ function Removed({ names }: { readonly names: readonly string[] }) {
   const named = [...names.slice(0, NAMED_MAX), ...(others > 0 ? [`${others} more`] : [])];
   return (
     <p class="small soft">
-      Removed: {listed(named)}. A name can be used again when its keys have left all disks, an hour
-      or two later.
+      Removed: {listed(named)}. A name can be reused once the bucket’s keys are purged from all
+      nodes, after an hour or two.
     </p>
   );
 }

@@ -54,8 +54,8 @@ export function BucketForm({
   );
   return (
     <Dialog
-      title={bucket === undefined ? "Create a bucket" : `Change '${bucket.name}'`}
-      action={bucket === undefined ? "Create" : "Change"}
+      title={bucket === undefined ? "Create bucket" : `Edit bucket '${bucket.name}'`}
+      action={bucket === undefined ? "Create" : "Save"}
       isDangerous={lost.length > 0}
       isReady={isValid}
       onAct={() => putBucket(name.trim(), given, bucket === undefined)}
@@ -69,7 +69,7 @@ export function BucketForm({
               required
               autocomplete="off"
               spellcheck={false}
-              placeholder="1 to 63 of a-z 0-9 . _ -"
+              placeholder="1 to 63 characters: a-z 0-9 . _ -"
               value={name}
               onInput={({ currentTarget }) => setName(currentTarget.value)}
             />
@@ -77,15 +77,15 @@ export function BucketForm({
         )}
         {fields.filter((each) => FIRST.includes(each)).map(field)}
         <details>
-          <summary>More properties</summary>
+          <summary>Advanced properties</summary>
           <div class="stack">{fields.filter((each) => !FIRST.includes(each)).map(field)}</div>
         </details>
         {bucket !== undefined && given.n !== undefined && (
           <p class="small soft">
-            The other n takes effect once every key has as many copies, and can be taken back until
-            then.{" "}
+            Changing n starts a rebalance. The new n takes effect when the rebalance completes;
+            until then you can cancel it.{" "}
             <button type="button" class="plain" onClick={() => planCopies(bucket.name, given)}>
-              See first what moves
+              Preview rebalance
             </button>
           </p>
         )}
@@ -111,7 +111,8 @@ function Outcome({ outcome }: { readonly outcome: ReturnType<typeof outcomeOf> }
 /** Leaves the form for a plan with the same change. */
 function planCopies(bucket: string, { n, ...others }: BucketGiven): void {
   const names = Object.keys(others).join(", ");
-  if (names !== "" && !confirm(`A plan changes only n. Discard your changes to ${names}?`)) return;
+  if (names !== "" && !confirm(`A rebalance changes only n. Discard your changes to ${names}?`))
+    return;
   drafted.value = [...(drafted.value ?? []), { kind: "copies", bucket, n: `${n}` }];
   leaveFor(linkTo("cluster"));
 }
@@ -149,7 +150,7 @@ function Property({ isFixed, name, onInput, usual, value }: PropertyProps) {
           ))}
         </select>
       )}
-      <small class="soft">{isFixed ? "cannot be changed later" : doc}</small>
+      <small class="soft">{isFixed ? "cannot be changed after creation" : doc}</small>
     </label>
   );
 }

@@ -25,23 +25,23 @@ export function guaranteesOf(bucket: GuaranteeInputs): Guarantees {
 
 function survivalOf({ durability, mode, n, w }: GuaranteeInputs): string {
   if (durability === "async" && mode !== "strong") {
-    return "An acknowledged write survives the end of any process, but a power cut may take it.";
+    return "An acknowledged write survives a process crash, but can be lost in a power failure.";
   }
   if (n === 1) {
-    return "An acknowledged write survives a power cut, but each key is on one disk only.";
+    return "An acknowledged write survives a power failure, but each key is stored on one disk only.";
   }
   return w === 1
-    ? "An acknowledged write survives a power cut, but is sure to be on one disk only."
-    : `An acknowledged write survives a power cut, and the loss of any ${disks(w - 1)}.`;
+    ? "An acknowledged write survives a power failure, but is guaranteed to be on one disk only."
+    : `An acknowledged write survives a power failure and the loss of any ${disks(w - 1)}.`;
 }
 
 function readsOf({ mode, n, r, w }: GuaranteeInputs): string {
   if (mode === "strong") {
-    return "Reads and writes of a key take place one after another, as if on one machine.";
+    return "Reads and writes of a key are linearizable: they behave as if on one machine.";
   }
   return r + w > n
     ? "A read sees every write that was acknowledged before it."
-    : "A read may miss what was written before it; clients with a session see at least their own writes.";
+    : "A read may miss an earlier write; a session token gives a client read-your-writes.";
 }
 
 function steadinessOf({ mode, n, r, readRepair, w }: GuaranteeInputs): readonly string[] {
@@ -51,27 +51,27 @@ function steadinessOf({ mode, n, r, readRepair, w }: GuaranteeInputs): readonly 
   }
   return [
     r + w > n
-      ? "A read may show a write that is still under way, and the next read the state before it."
+      ? "A read may return a write that is still in flight, and the next read the previous version."
       : "A read may return an older version than the read before it.",
   ];
 }
 
 const BLIND_WRITES: ReadonlyMap<string, string> = new Map([
-  ["overwrite", "replaces what is there"],
-  ["sibling", "stands beside what is there"],
-  ["refuse", "is refused"],
+  ["overwrite", "overwrites all siblings"],
+  ["sibling", "adds a sibling"],
+  ["refuse", "is rejected"],
 ]);
 
 function concurrencyOf({ blindWrites, mode, siblingsMax }: GuaranteeInputs): readonly string[] {
   if (mode === "strong") {
-    return ["A write can name a condition, as locks, counters and unique names need it."];
+    return ["Conditional writes (compare-and-set) support locks, counters and unique names."];
   }
   if (mode !== "siblings") {
-    return ["Of two writes at the same time one stays, and the other is gone."];
+    return ["Of two concurrent writes, the last write wins and the other is discarded."];
   }
   return [
-    `Writes at the same time stay beside each other, up to ${siblingsMax} of them, until a client merges them.`,
-    `A write without the context of a read ${BLIND_WRITES.get(blindWrites) ?? blindWrites}.`,
+    `Concurrent writes are kept as siblings, up to ${siblingsMax} of them, until a client merges them.`,
+    `A write without a causal context ${BLIND_WRITES.get(blindWrites) ?? blindWrites}.`,
   ];
 }
 
@@ -79,18 +79,19 @@ function availabilityOf({ n, r, w }: GuaranteeInputs): string {
   const reads = n - r;
   const writes = n - Math.max(w, queryQuorumMin({ n, r, w }));
   const most = Math.max(reads, writes);
-  if (n === 1) return "While the node of a key is away, it can be neither read nor written.";
-  if (most === 0) return `Reads and writes need all ${numeral(n)} nodes of a key.`;
-  const goOn = `go on while any ${numeral(most)} of the ${numeral(n)} nodes of a key ${are(most)} away`;
+  if (n === 1) return "While the only replica of a key is down, the key is unavailable.";
+  if (most === 0) return `Reads and writes need all ${numeral(n)} replicas of a key.`;
+  const goOn = `continue while any ${numeral(most)} of the ${numeral(n)} replicas of a key ${are(most)} down`;
   // Without a majority of the members nobody knows whether others have changed who holds the keys.
   const isDecided = r + w <= n || n === 2 || n - most >= majority(n);
-  const also = isDecided ? "" : " Most members of the cluster have to be there for this.";
+  const also = isDecided ? "" : " A majority of the cluster's members must also be up.";
   if (reads === writes) return `Reads and writes ${goOn}.${also}`;
   const least = Math.min(reads, writes);
-  const others = least === 0 ? "need all of them" : `while any ${numeral(least)} ${are(least)}`;
+  const others =
+    least === 0 ? "need all of them" : `while any ${numeral(least)} ${are(least)} down`;
   return reads > writes
-    ? `Reads ${goOn}, writes ${others}.${also}`
-    : `Writes ${goOn}, reads ${others}.${also}`;
+    ? `Reads ${goOn}; writes ${others}.${also}`
+    : `Writes ${goOn}; reads ${others}.${also}`;
 }
 
 function othersOf(bucket: GuaranteeInputs): readonly string[] {
@@ -98,14 +99,14 @@ function othersOf(bucket: GuaranteeInputs): readonly string[] {
   return [
     ...(ttlSeconds === null
       ? []
-      : [`A value expires after ${spanText(ttlSeconds)}, unless its write says otherwise.`]),
+      : [`A value expires after ${spanText(ttlSeconds)}, unless the write sets its own TTL.`]),
     ...(changes === "on"
       ? [
-          `Clients can follow what changes. One that was away for more than ${spanText(deletesKeptSeconds)} begins anew.`,
+          `The change feed is on. A subscriber that is offline for more than ${spanText(deletesKeptSeconds)} restarts from a snapshot.`,
         ]
       : []),
     ...(valueBytesMax < VALUE_BYTES_MAX
-      ? [`A value has at most ${valueBytesMax.toLocaleString("en")} bytes.`]
+      ? [`A value can be at most ${valueBytesMax.toLocaleString("en")} bytes.`]
       : []),
   ];
 }

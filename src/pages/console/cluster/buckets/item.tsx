@@ -32,7 +32,7 @@ export function BucketItem({
         <strong>{name}</strong>
         <span class="small soft">
           {mode} · {sizes}
-          {next !== undefined && ` · becomes N=${next}`}
+          {next !== undefined && ` · changing to N=${next}`}
         </span>
       </button>
       <p>{main.join(" ")}</p>
@@ -53,11 +53,11 @@ function Details({ bucket }: { readonly bucket: Bucket }) {
         ))}
       </ul>
       <div class="row">
-        <a href={linkTo("keys", bucket.name)}>Look at its keys</a>
+        <a href={linkTo("keys", bucket.name)}>Browse keys</a>
         {isOperator.value === true && (
           <>
             <button type="button" class="end" onClick={() => setDialog("change")}>
-              Change…
+              Edit…
             </button>
             <button type="button" class="danger" onClick={() => setDialog("remove")}>
               Remove…

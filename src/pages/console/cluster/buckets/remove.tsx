@@ -13,15 +13,15 @@ export function RemoveBucket({
   const [typed, setTyped] = useState("");
   return (
     <Dialog
-      title={`Remove '${name}' for good?`}
-      action="Remove it and all its keys"
+      title={`Permanently remove bucket '${name}'?`}
+      action="Remove bucket and keys"
       isDangerous
       onAct={() => removeBucket(name)}
       onClose={onClose}
     >
       <p>
-        This removes the bucket and all its keys, and cannot be undone. The name can be used again
-        when the keys have left all disks, an hour or two later.
+        This removes the bucket and all its keys, and cannot be undone. The name can be reused once
+        the keys are purged from all nodes, after an hour or two.
       </p>
       <label>
         <span>Type the bucket's name to confirm</span>
@@ -30,7 +30,7 @@ export function RemoveBucket({
           autocomplete="off"
           spellcheck={false}
           pattern={name.replaceAll(".", "\\.")}
-          title={`The name of this bucket: ${name}`}
+          title={`Bucket name: ${name}`}
           value={typed}
           onInput={({ currentTarget }) => setTyped(currentTarget.value)}
         />

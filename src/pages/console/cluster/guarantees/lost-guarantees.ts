@@ -48,7 +48,7 @@ export function lostGuarantees(
     lost.push(`One lost disk permanently loses ${share} of the keys.`);
   } else if (after.w < before.w) {
     const disks = after.w === 1 ? "One lost disk" : `${after.w} lost disks`;
-    lost.push(`${disks} can lose acknowledged writes; now it takes ${before.w}.`);
+    lost.push(`${disks} can lose acknowledged writes; currently that takes ${before.w}.`);
   }
   const [tolerated, toleratedBefore] = [failuresTolerated(after), failuresTolerated(before)];
   if (tolerated < toleratedBefore) {
@@ -66,7 +66,7 @@ export function lostGuarantees(
     lost.push("A read can return an older version than the read before it.");
   }
   if (before.durability === "sync" && after.durability === "async") {
-    lost.push("A power cut can lose acknowledged writes.");
+    lost.push("A power failure can lose acknowledged writes.");
   }
   if (before.changes === "on" && after.changes === "off") {
     lost.push("The change feed stops, and its subscribers have to start from a new snapshot.");

@@ -28,7 +28,7 @@ export function memberStateOf(
     return own.tone === "good" ? (lateOf(others) ?? own) : { ...own, why: whyOf(report.status) };
   }
   if (process?.state !== "paused" && others.some(({ state }) => state !== "unreachable")) {
-    return { word: "Partly reached", tone: "warn", why: "only some nodes reach it" };
+    return { word: "Partly reachable", tone: "warn", why: "only some nodes can reach it" };
   }
   const told = others.map(({ reason }) => reason).find((reason) => reason !== null);
   return { ...own, why: told ?? report.reason ?? undefined };
@@ -39,13 +39,13 @@ function whyOf(status: ClusterStatus): string | undefined {
   if (typeof clockProblem === "string") return clockProblem;
   if (typeof cutOff === "string") return cutOff;
   if (state === "read-only") {
-    return diskLacks === "files" ? "it can take no more files" : "it stores nothing for clients";
+    return diskLacks === "files" ? "the disk cannot hold more files" : "it rejects client writes";
   }
   if (state === "left") return "it can be stopped";
   if (state !== "ready") return undefined;
   const problem = majorityProblem(status);
   if (problem !== undefined || typeof resync !== "object" || resync === null) return problem;
-  return `it answers no reads in ${resync.partitions} partitions until it has a copy`;
+  return `it serves no reads for ${resync.partitions} partitions until they are resynced`;
 }
 
 /** Others ask such a member last. */
@@ -53,6 +53,6 @@ function lateOf(others: readonly Seen[]): MemberState | undefined {
   const late = others.find(({ state }) => state === "suspect");
   if (late === undefined) return undefined;
   const since = typeof late.suspectMs === "number" ? ` for ${durationText(late.suspectMs)}` : "";
-  const how = late.reason === LATE_PEER || late.reason === null ? "it answers late" : late.reason;
+  const how = late.reason === LATE_PEER || late.reason === null ? "slow responses" : late.reason;
   return { word: "Slow", tone: "warn", why: `${how}${since}` };
 }

@@ -46,9 +46,9 @@ export function Members({ aside }: { readonly aside?: ComponentChildren }) {
             <th>Member</th>
             {columns.zone && <th>Zone</th>}
             {columns.weight && <th>Weight</th>}
-            <th>Keys</th>
+            <th>Share of keys</th>
             <th>Release</th>
-            <th>State</th>
+            <th>Status</th>
           </tr>
         </thead>
         <tbody>
@@ -83,7 +83,7 @@ function Row({ columns, row }: RowProps) {
           type="button"
           class="plain"
           aria-pressed={isPinned}
-          title="Show in the ring"
+          title="Show in the partition map"
           onClick={() => pin({ kind: "member", id })}
         >
           {id}
@@ -119,8 +119,7 @@ function WithoutData({ ids }: { readonly ids: readonly string[] }) {
   if (ids.length === 0) return null;
   return (
     <p class="small soft without-data">
-      {listed(ids)} {ids.length === 1 ? "takes requests and holds" : "take requests and hold"} no
-      keys.{" "}
+      Coordinator-only {ids.length === 1 ? "node" : "nodes"} (no data): {listed(ids)}.{" "}
       {ids
         .map((id) => ({ id, state: memberStateOf(id, nodes.value ?? NOBODY) }))
         .filter(({ state }) => state.tone !== "good")

@@ -43,7 +43,7 @@ export function rowsOf(
 
 /** Who comes or goes is well, and that it does so is the news. @param state undefined: it is no member yet */
 function withFate(state: MemberState | undefined, holder: Holder | undefined): MemberState {
-  if (state === undefined) return { tone: "quiet", word: "To join" };
+  if (state === undefined) return { tone: "quiet", word: "Planned" };
   if (state.tone !== "good" || holder === undefined || holder.fate === "stays") return state;
-  return { tone: "quiet", word: holder.fate === "joins" ? "Joins" : "Leaves" };
+  return { tone: "quiet", word: holder.fate === "joins" ? "Joining" : "Leaving" };
 }

@@ -31,8 +31,8 @@ export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
     return (
       <Dialog
         key="loss"
-        title="Accept that writes are lost?"
-        action="Accept the loss and begin"
+        title="Accept possible data loss?"
+        action="Accept data loss and start"
         isDangerous
         onAct={() => begin({ acceptDataLoss: true })}
         onClose={onClose}
@@ -46,8 +46,8 @@ export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
   return (
     <Dialog
       key="change"
-      title={removal === undefined ? "Begin the change?" : "Remove members?"}
-      action={stake === undefined ? "Begin" : "Go on"}
+      title={removal === undefined ? "Start the rebalance?" : "Remove members?"}
+      action={stake === undefined ? "Start" : "Continue"}
       isDangerous={removal !== undefined || weakened.length > 0}
       onAct={async () => {
         if (stake === undefined) return begin();
@@ -69,8 +69,8 @@ export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
       )}
       {(given.leave ?? []).length > 0 && (
         <p class="soft">
-          A member that leaves serves clients until it has left. It can then be stopped, and does
-          not start again with its present directory.
+          A decommissioned member serves clients until it has left the cluster. You can then stop
+          it. It cannot restart with its current data directory.
         </p>
       )}
     </Dialog>

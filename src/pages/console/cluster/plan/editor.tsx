@@ -18,10 +18,10 @@ import type { Step } from "./steps.ts";
 import { usePreview } from "./use-preview.ts";
 
 const STEPS: readonly (readonly [label: string, step: Step])[] = [
-  ["Add a node", { kind: "join", id: "", address: "", zone: "", weight: "" }],
-  ["Remove a member", { kind: "leave", id: "", isDead: false }],
-  ["Change a zone or weight", { kind: "place", id: "", zone: "", weight: "" }],
-  ["Change how many copies", { kind: "copies", bucket: "", n: "" }],
+  ["Add node", { kind: "join", id: "", address: "", zone: "", weight: "" }],
+  ["Remove member", { kind: "leave", id: "", isDead: false }],
+  ["Change zone or weight", { kind: "place", id: "", zone: "", weight: "" }],
+  ["Change replica count", { kind: "copies", bucket: "", n: "" }],
 ];
 
 /** Several changes in one, so that each key is copied once. What they do is seen before they begin. */
@@ -36,7 +36,7 @@ export function PlanEditor() {
   };
   return (
     <Card
-      title="Plan a change"
+      title="Plan rebalance"
       class="plan"
       aside={
         <button type="button" onClick={discard}>
@@ -47,8 +47,7 @@ export function PlanEditor() {
       <div class="stack">
         {steps.length === 0 && (
           <p class="soft">
-            Choose what is to change, as much at once as you like. Nothing happens before you
-            confirm it.
+            Add one or more changes and preview their effect. Nothing is applied until you confirm.
           </p>
         )}
         {steps.map((step, index) => (
@@ -69,7 +68,7 @@ export function PlanEditor() {
         {typeof given === "string" && <p class="soft">{given}</p>}
         {error !== undefined && <ErrorNotice error={error} />}
         {wanted !== undefined && preview === undefined && error === undefined && (
-          <p class="soft">The cluster works out what that means…</p>
+          <p class="soft">Calculating preview…</p>
         )}
         {wanted !== undefined && preview !== undefined && (
           <Outcome preview={preview} onBegin={() => setConfirming(true)} />
@@ -94,17 +93,17 @@ function Outcome({
   readonly preview: Preview;
   readonly onBegin: () => void;
 }) {
-  if (plan === null) return <p class="soft">The cluster is like this already.</p>;
+  if (plan === null) return <p class="soft">No changes: the cluster already matches this plan.</p>;
   return (
     <>
       <p>
-        <strong>{plannedText(plan)}.</strong> For this, {copyingText(plan)}. The ring and the
-        members show who will hold what.
+        <strong>{plannedText(plan)}.</strong> Data transfer: {copyingText(plan)}. The partition map
+        and the member list show the resulting ownership.
       </p>
       {stake !== undefined && (
         <Notice tone="bad">
-          <strong>Acknowledged writes may be lost.</strong> Start one of the dead members again if
-          you can. You are asked again before it begins.
+          <strong>Acknowledged writes may be lost.</strong> Restart one of the dead members if you
+          can. You must confirm the loss before the rebalance starts.
         </Notice>
       )}
       {weakenedBuckets(plan, newest.value?.buckets ?? []).map((bucket) => (
@@ -116,15 +115,15 @@ function Outcome({
         </Notice>
       ))}
       <details>
-        <summary>What each member holds and copies</summary>
+        <summary>Ownership and transfer by member</summary>
         <Ownership plan={plan} />
       </details>
       <div class="row">
         <button type="button" class="primary" onClick={onBegin}>
-          Begin…
+          Start rebalance…
         </button>
         <span class="small soft">
-          Clients go on meanwhile, and you can take it back until its end.
+          The cluster stays online, and you can cancel until the rebalance completes.
         </span>
       </div>
     </>

@@ -22,40 +22,41 @@ export function InProgress() {
   const plan = planStatus.value?.plan ?? undefined;
   return (
     <Card
-      title="A change is under way"
+      title="Rebalance in progress"
       class="plan"
       aside={
         isOperator.value === true && (
           <button type="button" onClick={() => setAsking(true)}>
-            Take it back…
+            Cancel rebalance…
           </button>
         )
       }
     >
       <div class="stack">
         <p>{progress.wanted}.</p>
-        <progress aria-label="Copied" max={1} value={copied} />
+        <progress aria-label="Data transferred" max={1} value={copied} />
         <p class="small soft" aria-live="polite">
           {sentence(progress.standing)}
         </p>
         {plan !== undefined && (
           <details>
-            <summary>What each member holds</summary>
+            <summary>Ownership by member</summary>
             <Ownership plan={plan} />
           </details>
         )}
       </div>
       {isAsking && (
         <Dialog
-          title="Take the change back?"
-          action="Take it back"
+          title="Cancel the rebalance?"
+          action="Cancel rebalance"
+          dismiss="Keep running"
           onAct={cancelPlan}
           onClose={() => setAsking(false)}
         >
           <p>
-            This takes back all that is under way, whoever asked for it. Every key is still where it
-            was, so nothing is lost. A node that was joining needs an empty directory before it is
-            added again.
+            This cancels every change in progress, including those that other operators started. All
+            keys are still on their original replicas, so no data is lost. A node that was joining
+            needs an empty data directory before you add it again.
           </p>
         </Dialog>
       )}
@@ -70,7 +71,7 @@ function Ended() {
   return (
     <Notice tone={isDone ? "good" : "quiet"}>
       <div class="row">
-        {isDone ? `The change is complete.${left}` : "The change was taken back."}
+        {isDone ? `Rebalance complete.${left}` : "Rebalance cancelled."}
         <button type="button" class="plain end" onClick={() => (ended.value = undefined)}>
           Dismiss
         </button>

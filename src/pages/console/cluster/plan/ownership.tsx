@@ -11,14 +11,14 @@ export function Ownership({ plan }: { readonly plan: Plan }) {
       {plan.holdings.map(({ buckets, members, n, nextN }) => (
         <table key={`${n} ${nextN}`} class="holdings">
           <caption>
-            {n === nextN ? copies(n) : `${copies(n)}, then ${nextN}`}: {named(buckets)}
+            {n === nextN ? copies(n) : `${copies(n)}, changing to ${nextN}`}: {named(buckets)}
           </caption>
           <thead>
             <tr>
               <th>Member</th>
-              <th>Now</th>
-              <th>Afterwards</th>
-              <th>To copy</th>
+              <th>Current</th>
+              <th>Planned</th>
+              <th>To transfer</th>
             </tr>
           </thead>
           <tbody>
@@ -40,7 +40,7 @@ export function Ownership({ plan }: { readonly plan: Plan }) {
 }
 
 function copies(n: number): string {
-  return n === 1 ? "1 copy of each key" : `${n} copies of each key`;
+  return n === 1 ? "1 replica per key" : `${n} replicas per key`;
 }
 
 function named(buckets: readonly string[]): string {

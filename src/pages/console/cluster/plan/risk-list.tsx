@@ -20,15 +20,15 @@ export function RiskList({
   return (
     <>
       <p>
-        Some acknowledged writes may be on {listed(dead)} alone. They would be gone, and reads will
-        not tell which. Start one of these nodes again if you can.
+        Some acknowledged writes may exist only on {listed(dead)}. They would be lost, and reads
+        will not report which ones. Restart one of these nodes if you can.
       </p>
       <div class="stakes">
         <table>
           <thead>
             <tr>
               <th>Bucket</th>
-              <th>Keys of which writes may be lost</th>
+              <th>Keys at risk</th>
             </tr>
           </thead>
           <tbody>

@@ -17,7 +17,7 @@ export function copyingText({ holdings }: Pick<Plan, "holdings">): string {
     most.set(id, Math.max(toCopy, most.get(id) ?? 0));
   }
   const copying = [...most].filter(([, toCopy]) => toCopy > 0).toSorted(([, a], [, b]) => b - a);
-  if (copying.length === 0) return "nobody has to copy anything";
+  if (copying.length === 0) return "none";
   // Of buckets with fewer copies it is less.
   const atMost = holdings.length > 1 ? "up to " : "";
   // One more is named as soon as counted.

@@ -9,10 +9,10 @@ interface StepProps<S extends Step = Step> {
 }
 
 const TITLES: Readonly<Record<Step["kind"], string>> = {
-  join: "A node joins",
-  leave: "A member leaves",
-  place: "A member gets another place",
-  copies: "A bucket keeps more or fewer copies",
+  join: "Add node",
+  leave: "Remove member",
+  place: "Change zone or weight",
+  copies: "Change replica count",
 };
 
 /** One change of the plan that somebody is writing. */
@@ -31,7 +31,7 @@ export function StepFields({
       {step.kind === "place" && <Place step={step} onChange={onChange} />}
       {step.kind === "copies" && <Copies step={step} onChange={onChange} />}
       <button type="button" class="plain remove" onClick={onRemove}>
-        Leave out
+        Discard step
       </button>
     </fieldset>
   );
@@ -43,7 +43,12 @@ function Join({ onChange, step }: StepProps<Of<"join">>) {
   return (
     <>
       <div class="fields">
-        <Field label="Id" value={step.id} onInput={(id) => onChange({ ...step, id })} hint="n4" />
+        <Field
+          label="Node ID"
+          value={step.id}
+          onInput={(id) => onChange({ ...step, id })}
+          hint="n4"
+        />
         <Field
           label="Peer address"
           value={step.address}
@@ -55,7 +60,7 @@ function Join({ onChange, step }: StepProps<Of<"join">>) {
         <Weight value={step.weight} onInput={(weight) => onChange({ ...step, weight })} />
       </div>
       <p class="small soft">
-        Start it first, with a --peers list that names all members and itself.
+        Start the node first, with a --peers list that includes all members and the node itself.
       </p>
     </>
   );
@@ -76,12 +81,12 @@ function Leave({ onChange, step }: StepProps<Of<"leave">>) {
           checked={step.isDead}
           onChange={({ currentTarget }) => onChange({ ...step, isDead: currentTarget.checked })}
         />
-        It is dead and will never come back: nobody waits for it
+        The node is permanently dead: remove it without waiting for it
       </label>
       {isAway === true && !step.isDead && (
         <p class="small soft">
-          {step.id} is not reachable. Unless it is dead for good, it may have to come back before it
-          can leave.
+          {step.id} is unreachable. Unless you mark it as dead, it may have to come back online
+          before it can leave.
         </p>
       )}
     </>
@@ -120,7 +125,7 @@ function Copies({ onChange, step }: StepProps<Of<"copies">>) {
         </select>
       </label>
       <label>
-        <span>Copies of each key{now === undefined ? "" : ` (now ${now})`}</span>
+        <span>Replicas per key{now === undefined ? "" : ` (currently ${now})`}</span>
         <input
           type="number"
           min={1}

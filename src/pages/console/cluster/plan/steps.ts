@@ -64,15 +64,15 @@ function missingIn(step: Step): string | undefined {
     if (step.bucket === "") return "Choose a bucket.";
     return /^\d+$/.test(step.n.trim())
       ? undefined
-      : `Say how many copies '${step.bucket}' is to keep.`;
+      : `Enter the number of replicas for '${step.bucket}'.`;
   }
   const id = step.id.trim();
   if (step.kind === "join") {
-    if (id === "") return "Name the node that joins.";
-    if (step.address.trim() === "") return `Say where ${id} is: its host and peer port.`;
+    if (id === "") return "Enter the ID of the new node.";
+    if (step.address.trim() === "") return `Enter the peer address of ${id} as host:port.`;
   } else if (id === "") return "Choose a member.";
   const isWeight = step.kind === "leave" || /^\d{0,3}$/.test(step.weight.trim());
-  return isWeight ? undefined : `The weight of ${id} is a whole number from 1 to 100.`;
+  return isWeight ? undefined : `The weight of ${id} must be an integer from 1 to 100.`;
 }
 
 function adjustmentOf(

@@ -31,11 +31,11 @@ export function FindKey() {
         </select>
       </label>
       <label>
-        <span>Where is the key</span>
+        <span>Locate key</span>
         <input
           type="search"
           value={key}
-          placeholder="a key, written or not"
+          placeholder="Any key, existing or not"
           spellcheck={false}
           autocapitalize="off"
           onInput={({ currentTarget }) => find(bucket, currentTarget.value)}

@@ -37,7 +37,7 @@ function textOf(focus: Focus | undefined, { holders, slots }: Ring): readonly st
     const members = holders.filter(({ fate }) => fate !== "joins").length;
     return [
       members === 1 ? "1 member" : `${members} members`,
-      copies === 1 ? "one copy each" : `${copies} copies each`,
+      copies === 1 ? "1 replica per key" : `${copies} replicas per key`,
     ];
   }
   if (focus.kind === "partition") {

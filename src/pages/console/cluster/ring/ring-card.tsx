@@ -11,20 +11,20 @@ export function RingCard() {
   const [focus, shown] = [shownFocus.value, ring.value];
   if (shown === undefined) {
     return (
-      <Card title="Who holds what">
+      <Card title="Partition map">
         {shownBucket.value === undefined ? (
-          <p class="soft">There is no bucket that you may use.</p>
+          <p class="soft">You have no access to any bucket.</p>
         ) : (
           <Notice tone="warn">
-            This node places keys differently from the newest members, so it cannot draw who holds
-            what. Open the console of a node that runs their release.
+            This node computes key placement differently from the newest members, so it cannot draw
+            the partition map. Open the console on a node that runs their release.
           </Notice>
         )}
       </Card>
     );
   }
   return (
-    <Card title="Who holds what" class="ring-card">
+    <Card title="Partition map" class="ring-card">
       <FindKey />
       <RingPicture
         ring={shown}
@@ -36,7 +36,7 @@ export function RingCard() {
       <p class="caption small soft" aria-live="polite">
         {captionOf(focus, shown, standings.value)}{" "}
         {focus?.kind === "partition" && focus.key !== undefined && (
-          <a href={linkTo("keys", shownBucket.value?.name ?? "", focus.key)}>Look at the key</a>
+          <a href={linkTo("keys", shownBucket.value?.name ?? "", focus.key)}>Open key</a>
         )}
       </p>
     </Card>
@@ -51,12 +51,12 @@ function Trouble() {
     ).length;
   const counts = [
     {
-      text: "can be neither read nor written",
+      text: "cannot be read or written",
       mark: "unreadable",
       partitions: count(false, false),
     },
     { text: "cannot be read", mark: "unreadable", partitions: count(false, true) },
-    { text: "can be read, but not written", mark: "unwritable", partitions: count(true, false) },
+    { text: "can be read but not written", mark: "unwritable", partitions: count(true, false) },
   ];
   return (
     <ul class="trouble">
@@ -64,8 +64,8 @@ function Trouble() {
         .filter(({ partitions }) => partitions > 0)
         .map(({ mark, partitions, text }) => (
           <li key={text} class={mark}>
-            {partitions === 1 ? "1 partition" : `${partitions} partitions`} {text}: too few of their
-            members are there
+            {partitions === 1 ? "1 partition" : `${partitions} partitions`} {text}: too few replicas
+            are available
           </li>
         ))}
     </ul>

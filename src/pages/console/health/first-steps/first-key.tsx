@@ -22,8 +22,7 @@ export function FirstKey({ onStored }: { onStored: (stored: Stored) => void }) {
   return (
     <form class="stack" onSubmit={(event) => void send(event)}>
       <p class="soft">
-        Quorate keeps values under keys, with copies on several nodes. If a node fails, the others
-        go on.
+        Quorate replicates each key to several nodes. If one node fails, the others keep serving it.
       </p>
       <label>
         <span>Key</span>
@@ -44,7 +43,7 @@ export function FirstKey({ onStored }: { onStored: (stored: Stored) => void }) {
       </label>
       {error !== undefined && <ErrorNotice error={error} />}
       <button class="primary" type="submit" disabled={isBusy}>
-        Store
+        Save
       </button>
     </form>
   );

@@ -11,7 +11,7 @@ export function ReadAgain({ bucketKey }: { bucketKey: string }) {
     setError(undefined);
     try {
       const value = await read(bucketKey);
-      setResponse(`“${value}” after ${Math.round(performance.now() - begun)} ms`);
+      setResponse(`“${value}” in ${Math.round(performance.now() - begun)} ms`);
     } catch (raised) {
       setResponse(undefined);
       setError(raised);
@@ -21,7 +21,7 @@ export function ReadAgain({ bucketKey }: { bucketKey: string }) {
     <>
       <div class="row">
         <button type="button" class="primary" onClick={() => void again()}>
-          Read it
+          Read key
         </button>
         <output>{answer}</output>
       </div>

@@ -13,15 +13,15 @@ export function StoredKey({ stored: { key, n, replicas } }: { stored: Stored }) 
         <strong>{key}</strong> is stored
         {replicas === undefined
           ? "."
-          : `, on ${replicas.length} of ${n} replicas: ${new Intl.ListFormat("en").format(replicas)}.`}
-        {isDev && " Kill one of them, then read the key again: it is still there."}
+          : ` on ${replicas.length} of ${n} replicas: ${new Intl.ListFormat("en").format(replicas)}.`}
+        {isDev && " Kill one of them, then read the key again: it stays available."}
       </p>
       <ReadAgain bucketKey={key} />
       <p>
-        <a href={linkTo("keys", BUCKET, key)}>Open it in Keys</a>
+        <a href={linkTo("keys", BUCKET, key)}>Open in Keys</a>
       </p>
       <div class="small soft">
-        <p>Your service can read it, too:</p>
+        <p>Read it over HTTP:</p>
         <pre>curl {new URL(pathOf(key), document.baseURI).href}</pre>
       </div>
     </div>

@@ -18,7 +18,7 @@ export function factsOf(nodes: readonly NodeReport[]): Facts {
   const facts = nodes.map(({ node, status }) => {
     const told = [
       zones.get(node),
-      status?.role === "coordinator" ? "no data" : undefined,
+      status?.role === "coordinator" ? "coordinator-only" : undefined,
       release === undefined ? status?.version : undefined,
     ];
     return [node, told.filter((fact) => typeof fact === "string").join(" · ")] as const;

@@ -24,9 +24,7 @@ export function NodeCards() {
         <>Nodes {release !== undefined && <span class="small soft">release {release}</span>}</>
       }
       aside={
-        dev !== null && (
-          <span class="small soft">They run on this machine: kill one and see what happens</span>
-        )
+        dev !== null && <span class="small soft">Local cluster: kill a node to test failover</span>
       }
     >
       <ul

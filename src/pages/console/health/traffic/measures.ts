@@ -34,7 +34,7 @@ function speeds(colour: "reads" | "writes", kind: "read" | "write"): readonly Me
 /** One chart each. */
 export const GROUPS: readonly Group[] = [
   {
-    title: "Requests a second",
+    title: "Requests/s",
     textOf: (value) => rateText(value ?? 0),
     axisText: (value) => SHORT.format(value),
     measures: [
@@ -44,13 +44,13 @@ export const GROUPS: readonly Group[] = [
     ],
   },
   {
-    title: "Time to read",
+    title: "Read latency",
     textOf: timeText,
     axisText: roundTime,
     measures: speeds("reads", "read"),
   },
   {
-    title: "Time to write",
+    title: "Write latency",
     textOf: timeText,
     axisText: roundTime,
     measures: speeds("writes", "write"),

@@ -8,13 +8,13 @@ export function TrafficTable({ told }: { told: Requests }) {
   const rows = told.figures.flatMap((figures) => figures ?? []).toReversed();
   return (
     <details>
-      <summary>The same as a table</summary>
+      <summary>Show as table</summary>
       <div class="scrolls">
         <table>
           <thead>
             <tr>
               <th rowSpan={2} scope="col">
-                Up to
+                Time
               </th>
               {GROUPS.map(({ measures, title }) => (
                 <th key={title} colSpan={measures.length} scope="colgroup">

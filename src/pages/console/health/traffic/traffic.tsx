@@ -13,11 +13,7 @@ export function Traffic() {
   const told = requests.value;
   return (
     <Card title="Requests" aside={<WhichNode />} class="traffic">
-      {told === undefined ? (
-        <p class="soft">No node has counted requests yet.</p>
-      ) : (
-        <Charts told={told} />
-      )}
+      {told === undefined ? <p class="soft">No request data yet.</p> : <Charts told={told} />}
     </Card>
   );
 }
@@ -25,7 +21,7 @@ export function Traffic() {
 function WhichNode() {
   return (
     <select
-      aria-label="Requests of"
+      aria-label="Filter requests by node"
       value={shownNode.value ?? ""}
       onChange={({ currentTarget: { value } }) => {
         shownNode.value = value === "" ? undefined : value;
@@ -52,7 +48,7 @@ function Charts({ told }: { told: Requests }) {
   return (
     <div class="stack">
       <p class="small soft">
-        In the {seconds} seconds before {TIME.format(endsAtMs - (last - at) * intervalMs)}
+        {seconds} s interval ending at {TIME.format(endsAtMs - (last - at) * intervalMs)}
       </p>
       <div class="charts">
         {GROUPS.map((group) => (

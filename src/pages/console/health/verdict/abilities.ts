@@ -48,13 +48,11 @@ function badness({ unreadable, unwritable }: Trouble): number {
 /** Both as one sentence. */
 export function abilitiesText({ reads, writes }: Abilities): string {
   const [read, write] = [howMany(reads), howMany(writes)];
-  if (read !== write) return `Clients can read ${read}, and write ${write}.`;
-  return reads === 0
-    ? "Clients can neither read nor write."
-    : `Clients can read and write ${read}.`;
+  if (read !== write) return `Clients can read ${read} and write ${write}.`;
+  return reads === 0 ? "Clients cannot read or write." : `Clients can read and write ${read}.`;
 }
 
 function howMany(share: number): string {
-  if (share === 1) return "every key";
-  return share === 0 ? "none" : "only some keys";
+  if (share === 1) return "all keys";
+  return share === 0 ? "no keys" : "only some keys";
 }

@@ -17,7 +17,7 @@ export function Clients() {
       </div>
       <p role="status">
         {abilitiesText(known)}
-        {isPart && " That is so for the buckets that you may use."}
+        {isPart && " This covers only the buckets that you can access."}
       </p>
       {known.troubles.length > 0 && <Troubles troubles={known.troubles} />}
     </div>

@@ -23,6 +23,6 @@ export const isStale = computed(() => nodesError.value instanceof NoResponse);
 
 /** undefined: nobody knows yet. */
 export const verdict = computed<Verdict | undefined>(() => {
-  if (isStale.value) return { tone: "bad", text: "No answer" };
+  if (isStale.value) return { tone: "bad", text: "No response" };
   return health.value && verdictOf(health.value, abilities.value);
 });

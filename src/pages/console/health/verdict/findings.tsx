@@ -15,7 +15,7 @@ export function Findings() {
   return (
     <>
       {problems.length > 0 && (
-        <Card title="What to do" class="findings">
+        <Card title="Problems" class="findings">
           <ul>
             {problems.map((problem) => (
               <Finding key={problem.what} problem={problem} />
@@ -24,12 +24,11 @@ export function Findings() {
         </Card>
       )}
       {(transfer !== null || notes.length > 0) && (
-        <Card title="Good to know" class="findings">
+        <Card title="Notes" class="findings">
           <ul>
             {transfer !== null && (
               <li>
-                <Prose text={sentence(transfer)} />.{" "}
-                <a href={linkTo("cluster")}>Follow it in Cluster</a>
+                <Prose text={sentence(transfer)} />. <a href={linkTo("cluster")}>View progress</a>
               </li>
             )}
             {notes.map((note) => (
@@ -65,13 +64,11 @@ function Stopped({ dev: { node, state } }: { dev: DevNode }) {
   return (
     <li>
       <h3>
-        {node} {state === "paused" ? "is paused" : "does not run"}
+        {node} {state === "paused" ? "is paused" : "is stopped"}
       </h3>
       <p>
-        {state === "paused"
-          ? "Let it go on with the button on its card."
-          : "Start it again with the button on its card."}{" "}
-        It then gets by itself what it has missed.
+        {state === "paused" ? "Click Resume on its card." : "Click Start on its card."} It catches
+        up automatically.
       </p>
     </li>
   );

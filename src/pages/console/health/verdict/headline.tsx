@@ -15,7 +15,7 @@ export function Headline() {
       <Mark tone={found.tone} />
       <div>
         <h1>{found.text}</h1>
-        <p>{isStale.value ? "This is how it was before" : readyText(all)}</p>
+        <p>{isStale.value ? "Showing the last known state" : readyText(all)}</p>
       </div>
     </div>
   );

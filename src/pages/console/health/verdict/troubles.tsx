@@ -9,7 +9,7 @@ export function Troubles({ troubles }: { troubles: readonly Trouble[] }) {
     <table class="small">
       <thead>
         <tr>
-          <th scope="col">Partitions out of reach</th>
+          <th scope="col">Unavailable partitions</th>
           <th scope="col">Read</th>
           <th scope="col">Write</th>
         </tr>

@@ -9,8 +9,8 @@ export interface Verdict {
 }
 
 export function verdictOf({ problems, verdict }: Health, abilities?: Abilities): Verdict {
-  if (verdict === "unreachable") return { tone: "bad", text: "No node answers" };
-  if (problems.length === 0) return { tone: "good", text: "All is well" };
+  if (verdict === "unreachable") return { tone: "bad", text: "Cluster unreachable" };
+  if (problems.length === 0) return { tone: "good", text: "Healthy" };
   const isServed = abilities?.reads === 1 && abilities.writes === 1;
   return {
     tone: isServed ? "warn" : "bad",

@@ -30,11 +30,11 @@ export function Browser({ bucket, place }: BrowserProps) {
   return (
     <div class={`keys ${isOpen ? "open" : ""}`}>
       <section class="card browser" aria-label="Folder">
-        <h1 class="unseen">Keys of {bucket.name}</h1>
+        <h1 class="unseen">Keys in {bucket.name}</h1>
         <Crumbs bucket={bucket.name} folder={folder} />
         <SearchField
-          label="Find a key in this folder and below it"
-          placeholder="Find a key"
+          label="Search keys in this folder and its subfolders"
+          placeholder="Search keys"
           value={wanted}
           onValue={setWanted}
         />
@@ -43,10 +43,10 @@ export function Browser({ bucket, place }: BrowserProps) {
             New key
           </a>
           <a class="button" href={linkToFolder(bucket.name, folder, "changes")}>
-            Follow changes
+            Change feed
           </a>
           <button type="button" class="plain small end" onClick={listChanged}>
-            Read again
+            Refresh
           </button>
         </div>
         <div class="list">

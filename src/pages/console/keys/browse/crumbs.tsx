@@ -10,7 +10,7 @@ export function Crumbs({ bucket, folder }: { bucket: string; folder: ByteText })
   const folders = foldersOf(folder, separatorOf(folder, []));
   const parts = folders.at(-1) === folder || folder === "" ? folders : [...folders, folder];
   return (
-    <nav class="crumbs" aria-label="Where the folder is">
+    <nav class="crumbs" aria-label="Breadcrumb">
       {(buckets.value?.length ?? 0) > 1 && <a href={linkTo("keys")}>Buckets</a>}
       <a href={linkToFolder(bucket, "")} aria-current={folder === "" ? "location" : undefined}>
         {bucket}

@@ -28,12 +28,12 @@ export function Folder({ bucket, folder, open }: FolderProps) {
         folder={folder}
         open={open}
         listing={listing}
-        nothing={folder === "" ? "This bucket has no keys yet." : "No key is in this folder."}
+        nothing={folder === "" ? "This bucket has no keys yet." : "This folder is empty."}
         isEndless
       />
       {(separator !== undefined || hasBoth(listing.listed.value.rows, folder)) && (
         <label class="separator small">
-          <span>Folders end at</span>
+          <span>Folder separator</span>
           <select
             value={separator ?? ""}
             onChange={({ currentTarget: { value } }) =>

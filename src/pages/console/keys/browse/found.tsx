@@ -34,7 +34,7 @@ export function Found({ wanted, ...where }: FoundProps) {
         <Anywhere {...where} wanted={text} />
       ) : (
         <button type="button" class="more" onClick={() => setThorough(true)}>
-          Look for “{text}” anywhere in the names
+          Search for keys containing “{text}”
         </button>
       )}
     </div>
@@ -46,13 +46,13 @@ function Beginning({ bucket, folder, wanted, open }: FoundProps) {
   const listing = useListing(() => [pagesOf(bucket, prefix), each], [bucket, prefix]);
   return (
     <section>
-      <h3>Begin with “{wanted}”</h3>
+      <h3>Keys starting with “{wanted}”</h3>
       <Rows
         bucket={bucket}
         folder={folder}
         open={open}
         listing={listing}
-        nothing="None does."
+        nothing="No matches"
         isEndless
       />
     </section>
@@ -66,8 +66,8 @@ function Anywhere({ bucket, folder, wanted, open }: FoundProps) {
   );
   return (
     <section>
-      <h3>Have “{wanted}” elsewhere</h3>
-      <Rows bucket={bucket} folder={folder} open={open} listing={listing} nothing="None has." />
+      <h3>Other keys containing “{wanted}”</h3>
+      <Rows bucket={bucket} folder={folder} open={open} listing={listing} nothing="No matches" />
     </section>
   );
 }

@@ -27,7 +27,7 @@ export function More({ listing, isEndless }: { listing: Listing; isEndless: bool
   if (isComplete || isBusy) return null;
   return (
     <button ref={button} type="button" class="more" onClick={() => void listing.more()}>
-      {error !== undefined ? "Try again" : isFull ? "Show the next ones" : "Read on"}
+      {error !== undefined ? "Retry" : isFull ? "Next page" : "Load more"}
     </button>
   );
 }

@@ -18,7 +18,7 @@ export function RowLink({ bucket, folder, row, isOpen }: RowLinkProps) {
   return (
     <li>
       <a class={row.kind} href={href} title={label} aria-current={isOpen ? "true" : undefined}>
-        <span class="name">{label === "" ? `${labelOf(folder)} itself` : label}</span>
+        <span class="name">{label === "" ? `${labelOf(folder)} (exact key)` : label}</span>
         {row.kind === "folder" && <span class="soft small">{keysText(row)}</span>}
       </a>
     </li>

@@ -69,13 +69,13 @@ function Group({ bucket, folder, rows, open }: GroupProps) {
 }
 
 function countText({ rows, rowsBefore, keysRead, isBusy, isComplete }: Listed): string {
-  const read = `${keysRead.toLocaleString("en")} ${keysRead === 1 ? "key" : "keys"} read`;
-  if (isBusy) return keysRead === 0 ? "Reading…" : `${read} so far…`;
+  const read = `${keysRead.toLocaleString("en")} ${keysRead === 1 ? "key" : "keys"} scanned`;
+  if (isBusy) return keysRead === 0 ? "Loading…" : `${read} so far…`;
   if (keysRead === 0) return "";
   const last = rowsBefore + rows.length;
   const first = rowsBefore === 0 ? "" : `${(rowsBefore + 1).toLocaleString("en")} to `;
   const shown = `${first}${last.toLocaleString("en")} shown, ${read}`;
-  return isComplete ? `${shown}: that is all` : `${shown}, and there is more`;
+  return isComplete ? `${shown} (end of list)` : `${shown} (more available)`;
 }
 
 /** The arrows go from row to row, as in any list of files. */

@@ -11,24 +11,19 @@ export function AboutBucket({ bucket }: { bucket: Bucket }) {
   return (
     <Card
       title={`Bucket ${name}`}
-      aside={<a href={linkTo("cluster", "buckets", name)}>What it promises</a>}
+      aside={<a href={linkTo("cluster", "buckets", name)}>Guarantees and settings</a>}
     >
       <div class="stack">
         <Facts
           facts={[
-            ["Concurrent writes", modeText(mode)],
-            ["Copies", quorumText(bucket)],
-            [
-              "Values expire",
-              ttlSeconds === null
-                ? "only if a write says so"
-                : `after ${spanText(ttlSeconds * 1_000)}`,
-            ],
-            ["Largest value", sizeText(valueBytesMax)],
-            ["Changes", changes === "on" ? "can be followed" : "cannot be followed"],
+            ["Mode", modeText(mode)],
+            ["Replication", quorumText(bucket)],
+            ["Default TTL", ttlSeconds === null ? "none" : spanText(ttlSeconds * 1_000)],
+            ["Max value size", sizeText(valueBytesMax)],
+            ["Change feed", changes === "on" ? "on" : "off"],
           ]}
         />
-        <p class="soft">Choose a key to see what it holds, and what each replica has of it.</p>
+        <p class="soft">Select a key to see its value and replicas.</p>
       </div>
     </Card>
   );

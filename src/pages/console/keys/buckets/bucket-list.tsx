@@ -18,13 +18,13 @@ export function BucketList({ buckets }: { buckets: readonly Bucket[] }) {
           Buckets <span class="soft small">{buckets.length}</span>
         </h1>
         <a class="end" href={linkTo("cluster", "buckets")}>
-          Create or change buckets
+          Manage buckets
         </a>
       </header>
       {buckets.length > 8 && (
         <SearchField
-          label="Find a bucket"
-          placeholder="Find a bucket"
+          label="Search buckets"
+          placeholder="Search buckets"
           value={wanted}
           onValue={setWanted}
         />
@@ -32,8 +32,8 @@ export function BucketList({ buckets }: { buckets: readonly Bucket[] }) {
       {found.length === 0 ? (
         <Empty>
           {buckets.length === 0
-            ? "There is no bucket that you may use."
-            : `No bucket has “${wanted.trim()}” in its name.`}
+            ? "You have no access to any bucket."
+            : `No buckets match “${wanted.trim()}”.`}
         </Empty>
       ) : (
         <ul class="buckets">
@@ -42,8 +42,8 @@ export function BucketList({ buckets }: { buckets: readonly Bucket[] }) {
               <a href={linkToFolder(name, "")}>
                 <strong>{name}</strong>
                 <span class="soft small">
-                  {modeText(mode)} · {n} {n === 1 ? "copy" : "copies"}
-                  {changes === "on" && " · changes can be followed"}
+                  {modeText(mode)} · {n} {n === 1 ? "replica" : "replicas"}
+                  {changes === "on" && " · change feed on"}
                 </span>
               </a>
             </li>

@@ -1,9 +1,9 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 
 const MODES: ReadonlyMap<string, string> = new Map([
-  ["lww", "the last write wins"],
-  ["siblings", "keeps concurrent writes"],
-  ["strong", "strong: conditional writes"],
+  ["lww", "lww (last write wins)"],
+  ["siblings", "siblings (keeps concurrent writes)"],
+  ["strong", "strong (linearizable)"],
 ]);
 
 /** What becomes of concurrent writes. */
@@ -12,7 +12,7 @@ export function modeText(mode: string): string {
 }
 
 export function quorumText({ mode, n, r, w }: Bucket): string {
-  const copies = `${n} ${n === 1 ? "copy" : "copies"} of each key`;
-  if (mode === "strong") return `${copies}; a majority decides each read and write`;
-  return `${copies}; a read asks ${r}, a write waits for ${w}`;
+  const replicas = `${n} ${n === 1 ? "replica" : "replicas"} per key`;
+  if (mode === "strong") return `${replicas}, majority quorum`;
+  return `${replicas}, read quorum ${r}, write quorum ${w}`;
 }

@@ -33,7 +33,7 @@ export function changeOf(item: NamedKey): Change {
     held === undefined
       ? ""
       : held.kind === "siblings"
-        ? `${held.siblings.length} values beside each other`
+        ? `${held.siblings.length} siblings`
         : previewOf(held.value);
   const newest = held?.kind === "siblings" ? held.siblings[0]?.lastModified : undefined;
   const at = textIn(fields, "lastModified") ?? newest;

@@ -32,17 +32,17 @@ function Followed({ bucket: { name }, prefix }: ChangesProps) {
   const isVisible = useVisible();
   const { follower, error } = useSubscriber(name, prefix, isVisible && !isPaused);
   const changes = follower.changes.value;
-  const where = prefix === "" ? name : `${name}, below ${labelOf(prefix)}`;
+  const where = prefix === "" ? name : `${name}, prefix ${labelOf(prefix)}`;
   return (
     <Card
-      title={`Changes in ${where}`}
+      title={`Change feed: ${where}`}
       aside={
         <div class="row">
           <Badge tone={isPaused ? "quiet" : error === undefined ? "good" : "bad"}>
             {isPaused ? "Paused" : error === undefined ? "Live" : "Interrupted"}
           </Badge>
           <button type="button" onClick={() => setPaused(!isPaused)}>
-            {isPaused ? "Go on" : "Pause"}
+            {isPaused ? "Resume" : "Pause"}
           </button>
         </div>
       }
@@ -56,11 +56,9 @@ function Followed({ bucket: { name }, prefix }: ChangesProps) {
           </Notice>
         )}
         {changes.length === 0 ? (
-          <Empty>
-            Nothing has changed since you opened this. It appears here as soon as it does.
-          </Empty>
+          <Empty>No changes yet. New changes appear here as they happen.</Empty>
         ) : (
-          <div role="log" aria-label="Changes, the newest first">
+          <div role="log" aria-label="Changes, newest first">
             <ol class="changes">
               {changes.map((change) => (
                 <ChangeRow key={change.number} bucket={name} folder={prefix} change={change} />
@@ -69,7 +67,7 @@ function Followed({ bucket: { name }, prefix }: ChangesProps) {
           </div>
         )}
         {changes.length === CHANGES_MAX && (
-          <p class="soft small">These are the last {CHANGES_MAX}.</p>
+          <p class="soft small">Showing the latest {CHANGES_MAX} changes.</p>
         )}
       </div>
     </Card>

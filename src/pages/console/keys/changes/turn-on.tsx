@@ -27,17 +27,17 @@ export function TurnOn({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucke
   };
   const isForbidden = error instanceof Refusal && error.status === 403;
   return (
-    <Card title={`Changes in ${name}`}>
+    <Card title={`Change feed: ${name}`}>
       <div class="stack">
         <p>
-          <strong>The nodes do not remember what changes in this bucket.</strong> Once they do, you
-          can watch it here, and programs can follow it.
+          <strong>The change feed is off for this bucket.</strong> Enable it to watch changes here
+          and to let clients subscribe.
         </p>
         <p class="soft">
-          It makes writes dearer: with each, a node also stores the name of the key. Deletes are
-          kept for {spanText(deletesKeptSeconds * 1_000)}. You can turn it off again.
+          It makes writes more expensive, because each write also logs its key. Tombstones are kept
+          for {spanText(deletesKeptSeconds * 1_000)}. You can disable it again.
         </p>
-        {isForbidden && <Notice tone="bad">Only operators change buckets.</Notice>}
+        {isForbidden && <Notice tone="bad">Only operators can edit buckets.</Notice>}
         {error !== undefined && !isForbidden && <ErrorNotice error={error} />}
         <div>
           <button
@@ -46,7 +46,7 @@ export function TurnOn({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucke
             disabled={isBusy || isForbidden}
             onClick={() => void turnOn()}
           >
-            Turn on changes
+            Enable change feed
           </button>
         </div>
       </div>

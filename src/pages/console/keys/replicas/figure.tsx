@@ -28,14 +28,12 @@ export function Figure({ explained, labels }: FigureProps) {
       style={{ "--replicas": replicas.length }}
       tabIndex={replicas.length < MANY ? undefined : 0}
     >
-      <figcaption class="soft small">
-        What a read returns now, by how many replicas it asks
-      </figcaption>
+      <figcaption class="soft small">Result of a read, by read quorum (R)</figcaption>
       {readLines(explained).map((line) => (
         <ReadLane key={line.r} line={line} explained={explained} labels={labels} />
       ))}
       <div class="holds">
-        <span class="asks soft small">Replicas hold</span>
+        <span class="asks soft small">Stored versions</span>
         <ul class="tiles">
           {replicas.map((replica) => (
             <Tile
@@ -71,15 +69,15 @@ function Tile({ replica, zone, labels }: TileProps) {
 }
 
 const RELATIONS: ReadonlyMap<string, string> = new Map([
-  ["equal", "has the newest"],
-  ["behind", "is behind"],
-  ["concurrent", "lacks a version"],
-  ["absent", "has nothing"],
+  ["equal", "up to date"],
+  ["behind", "stale"],
+  ["concurrent", "missing a version"],
+  ["absent", "no record"],
 ]);
 
 function stateText({ answer, reason, relation, inSync, record }: ExplainedReplica): string {
-  if (answer !== "ok") return reasonText(reason ?? "gave no answer");
-  if (record === null && inSync) return "has nothing";
-  if (relation === "equal" && !inSync) return "missed a later write of the same";
+  if (answer !== "ok") return reasonText(reason ?? "no response");
+  if (record === null && inSync) return "no record";
+  if (relation === "equal" && !inSync) return "missed a rewrite of this version";
   return RELATIONS.get(relation ?? "") ?? "differs";
 }

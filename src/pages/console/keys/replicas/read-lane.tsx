@@ -18,7 +18,7 @@ export function ReadLane({ line, explained, labels }: ReadLaneProps) {
     <div class={`read ${isOwn ? "own" : ""}`}>
       <div class="asks">
         <strong>R={r}</strong>
-        {isOwn && <span class="soft small"> this bucket</span>}
+        {isOwn && <span class="soft small"> bucket default</span>}
       </div>
       <div class="lanes" aria-hidden="true">
         {lanes.map((lane, index) => (
@@ -32,7 +32,7 @@ export function ReadLane({ line, explained, labels }: ReadLaneProps) {
             ))}
           </div>
         ))}
-        {setsLeftOut > 0 && <span class="soft small">and {setsLeftOut} more like these</span>}
+        {setsLeftOut > 0 && <span class="soft small">and {setsLeftOut} more combinations</span>}
       </div>
       <ul class="returns">
         {results.map((result, index) => (
@@ -68,14 +68,14 @@ function Drawn({ bracket: { places }, colour }: { bracket: Bracket; colour: stri
 
 const OUTCOMES: ReadonlyMap<string, string> = new Map([
   ["found", ""],
-  ["siblings", "beside each other"],
+  ["siblings", "siblings"],
   ["deleted", "not found: deleted"],
   ["expired", "not found: expired"],
   ["absent", "not found"],
-  ["read-unavailable", "an error: too few replicas answer"],
-  ["read-timeout", "an error: too few replicas answer in time"],
+  ["read-unavailable", "error: too few replicas available"],
+  ["read-timeout", "error: too few replicas respond in time"],
 ]);
-const REPAIRS = { all: "and repairs", some: "and may repair", none: "" } as const;
+const REPAIRS = { all: "with read repair", some: "possibly with read repair", none: "" } as const;
 /** More sets of replicas than these are counted. */
 const SETS_MAX = 3;
 
@@ -84,8 +84,8 @@ function returnsText({ outcome, repairs, from }: ReadResult, { results, r }: Rea
   const who =
     results.length === 1
       ? sets === 1
-        ? `if all ${r} answer`
-        : "whichever answer"
+        ? `if all ${r} respond`
+        : "from any replicas"
       : from.length > SETS_MAX
         ? `in ${from.length} of ${sets} cases`
         : `from ${from.map((nodes) => nodes.join("+")).join(" or ")}`;

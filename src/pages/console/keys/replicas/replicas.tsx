@@ -32,14 +32,13 @@ export function Replicas({ bucket, keyName: key }: { bucket: string; keyName: By
   if (isForbidden) {
     return (
       <Notice tone="quiet">
-        <strong>Only operators see what each replica holds.</strong> You are logged in as a user who
-        is none.
+        <strong>Only operators can inspect replicas.</strong> Log in with an operator token.
       </Notice>
     );
   }
   if (value === undefined) {
     return error === undefined ? (
-      <p class="soft">Asking the replicas…</p>
+      <p class="soft">Querying replicas…</p>
     ) : (
       <ErrorNotice error={error} />
     );
@@ -66,7 +65,7 @@ function Verdict({ bucket, keyName: key, explained, onRepaired }: VerdictProps) 
   const [isBusy, setBusy] = useState(false);
   const [outcome, setOutcome] = useState("");
   const [error, setError] = useState<unknown>();
-  const problems = findings(explained, "press Repair.");
+  const problems = findings(explained, "click Repair.");
   const canRepair = ["read", "propose"].includes(repairOf(explained).kind);
   const repair = async (): Promise<void> => {
     setBusy(true);
@@ -107,8 +106,9 @@ function Verdict({ bucket, keyName: key, explained, onRepaired }: VerdictProps) 
 }
 
 function agreementText({ replicas }: KeyExplanation): string {
-  if (replicas.every(({ record }) => record === null)) return "No replica knows this key.";
+  if (replicas.every(({ record }) => record === null))
+    return "No replica has a record of this key.";
   return replicas.length === 1
     ? "The only replica has the key."
-    : `All ${replicas.length} replicas hold the same.`;
+    : `All ${replicas.length} replicas agree.`;
 }

@@ -33,21 +33,21 @@ export function Versions({ explained: { newest, node, partition }, labels }: Ver
                 )}
               </p>
               <p class="soft small">
-                version <code>{version.dot}</code>, write <code>{version.writeId}</code>
+                version <code>{version.dot}</code>, write ID <code>{version.writeId}</code>
               </p>
             </div>
           </li>
         ))}
       </ul>
       <p class="soft small">
-        As {node} sees it. The key is in partition {partition}.
+        Reported by {node}. The key is in partition {partition}.
       </p>
     </>
   );
 }
 
 function whatText({ tombstone, valueBytes, contentType, expiresAt }: ExplainedVersion): string {
-  if (tombstone) return expiresAt === null ? "delete" : "value that has expired";
+  if (tombstone) return expiresAt === null ? "tombstone" : "expired value";
   const type = contentType === null ? "" : `, ${contentType}`;
   return `value of ${sizeText(valueBytes ?? 0)}${type}`;
 }

@@ -44,8 +44,8 @@ export function MergeValues({ conflict, ...about }: MergeValuesProps) {
         {...about}
         seen={conflict}
         text={proposal}
-        label={`Proposed merge of the ${siblings.length} values. Edit it as needed.`}
-        action="Save in place of all"
+        label={`Proposed merge of the ${siblings.length} siblings. Edit it as needed.`}
+        action="Save merged value"
       />
     </>
   );

@@ -32,7 +32,7 @@ export function SiblingCard(props: SiblingCardProps) {
   return (
     <article>
       <ValueFacts found={sibling} />
-      {value === null && <p class="soft">A delete, or a value that has expired.</p>}
+      {value === null && <p class="soft">Tombstone: a delete or an expired value.</p>}
       {value !== null && lines === undefined && <Content {...sibling} value={value} />}
       {lines !== undefined && (
         <pre>
@@ -56,8 +56,8 @@ export function SiblingCard(props: SiblingCardProps) {
       )}
       {onKeep !== undefined && (
         <button type="button" disabled={isBusy || hasExpired} onClick={onKeep}>
-          {value === null ? "Keep the delete" : "Keep this one"}
-          {isNewest && ", the newest"}
+          {value === null ? "Keep the delete" : "Keep this value"}
+          {isNewest && " (newest)"}
         </button>
       )}
     </article>

@@ -30,9 +30,9 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
     <>
       <Notice tone="warn">
         <p>
-          <strong>{siblings.length} values stand beside each other.</strong> They were written at
-          the same time, by writers who had not seen each other’s. Keep one, or merge them: this
-          replaces exactly what you see here.
+          <strong>This key has {siblings.length} siblings.</strong> Clients wrote them concurrently,
+          without seeing each other’s writes. Keep one or merge them. Either action replaces only
+          the siblings shown here.
         </p>
       </Notice>
       <WriteProblem writing={writing} />
@@ -41,7 +41,7 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
           <div class="row">
             {canMerge && (
               <button type="button" class="primary" onClick={() => onAction("merge")}>
-                Merge them
+                Merge
               </button>
             )}
             <button type="button" class="danger end" onClick={() => onAction("delete")}>

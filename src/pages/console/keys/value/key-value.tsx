@@ -39,7 +39,7 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
   }, [name, keyName, value, isVisible]);
   if (value === undefined) {
     return error === undefined ? (
-      <p class="soft">Reading…</p>
+      <p class="soft">Loading…</p>
     ) : (
       <Failed error={error} onAgain={again} />
     );
@@ -48,7 +48,7 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
     <div class="stack">
       {error !== undefined && <ErrorNotice error={error} />}
       {begun !== undefined && !isSame(begun.seen, value) && (
-        <Notice tone="warn">This key has changed since you began.</Notice>
+        <Notice tone="warn">This key has changed since you started editing.</Notice>
       )}
       <Shown
         bucket={bucket}

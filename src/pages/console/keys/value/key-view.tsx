@@ -23,7 +23,7 @@ export function KeyView({ bucket, keyName, pane }: KeyViewProps) {
   return (
     <section class="card key-view" aria-label={`Key ${labelOf(keyName)}`}>
       <h2 class="mono">{labelOf(keyName)}</h2>
-      <nav class="tabs" aria-label="About this key">
+      <nav class="tabs" aria-label="Key details">
         {TABS.map(([tab, title]) => (
           <a
             key={tab}

@@ -16,7 +16,7 @@ export function NoValue(props: AboutValue & { readonly absent: Absent }) {
       {action === undefined ? (
         <div>
           <button type="button" onClick={() => onAction("replace")}>
-            Write a value
+            Set value
           </button>
         </div>
       ) : (

@@ -44,6 +44,7 @@ export async function readKey(
     return absentOf(refusalOfProblem(problem, status).error, textIn(fields, "context"));
   }
   const reading = readingIn(fields, { needed: 0, acked: 0, epoch: 0 });
-  if (reading === undefined) throw new Error("the node's answer makes no sense");
+  if (reading === undefined)
+    throw new Error("The node returned an invalid response. Reload the page.");
   return reading;
 }

@@ -7,10 +7,10 @@ import type { Kind } from "./content/kind.ts";
 import { sizeText, whenText } from "./words.ts";
 
 const KINDS: Readonly<Record<Kind, string>> = {
-  empty: "nothing",
+  empty: "empty",
   json: "JSON",
   text: "text",
-  image: "an image",
+  image: "image",
   binary: "binary",
 };
 
@@ -22,10 +22,10 @@ export function ValueFacts({ found }: { found: Found | Sibling }) {
   if (value !== null) {
     const kind =
       contentEncoding === undefined ? KINDS[seen(value, contentType).kind] : contentEncoding;
-    facts.push(["Holds", `${kind}, ${sizeText(value.length)}`]);
-    facts.push(["Stored as", contentType ?? "no type"]);
+    facts.push(["Content", `${kind}, ${sizeText(value.length)}`]);
+    facts.push(["Content type", contentType ?? "none"]);
   }
-  if (lastModified !== undefined) facts.push(["Changed", <When iso={lastModified} now={now} />]);
+  if (lastModified !== undefined) facts.push(["Modified", <When iso={lastModified} now={now} />]);
   facts.push(["Expires", expiresAt === undefined ? "never" : <When iso={expiresAt} now={now} />]);
   if ("etag" in found && found.etag !== undefined) {
     facts.push(["ETag", <code class="small">{found.etag}</code>]);

@@ -21,7 +21,7 @@ export function ContentTypeField({ value, previous, onChange }: ContentTypeField
       </label>
       {previous !== undefined && previous !== value.trim() && (
         <p class="small warning" role="status">
-          This changes the content type, which is {previous} now.
+          This changes the content type from {previous}.
         </p>
       )}
     </div>

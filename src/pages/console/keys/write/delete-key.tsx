@@ -30,8 +30,8 @@ export function DeleteKey({ bucket, keyName, seen, onDone, onClose }: DeleteKeyP
       <p class="mono">{labelOf(keyName)}</p>
       <p>
         {mode === "siblings"
-          ? "This deletes the values that you see. What somebody else writes meanwhile stays."
-          : "Its value cannot be brought back from here."}
+          ? "This deletes the values shown. Concurrent writes by other clients are kept."
+          : "This cannot be undone."}
       </p>
     </Dialog>
   );

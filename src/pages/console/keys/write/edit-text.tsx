@@ -59,7 +59,7 @@ function JsonWarning({ before, now }: { before: string; now: string }) {
   if (problem === undefined || jsonProblem(before) !== undefined) return null;
   return (
     <p class="small warning" role="status">
-      This was JSON, and is no longer: {problem}
+      The value is no longer valid JSON: {problem}
     </p>
   );
 }

@@ -19,7 +19,7 @@ export function JsonField({ label, text, onChange }: JsonFieldProps) {
       <TextField isFirst label={label} text={text} onChange={onChange} />
       {formatted !== text && (
         <button type="button" class="plain small" onClick={() => onChange(formatted)}>
-          Put the JSON into lines
+          Format
         </button>
       )}
     </div>

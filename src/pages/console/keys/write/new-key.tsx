@@ -73,14 +73,14 @@ export function NewKey({ bucket, folder }: { bucket: Bucket; folder: ByteText })
         </label>
         {isLong && (
           <p class="warning" role="alert">
-            A key has at most {KEY_BYTES_MAX} bytes; this one has {key.length}.
+            A key can be at most {KEY_BYTES_MAX} bytes; this one is {key.length}.
           </p>
         )}
         {fields}
         {error !== undefined && <ErrorNotice error={error} />}
         {taken !== undefined && (
           <Notice tone="warn">
-            This key has a value already. <a href={linkToKey(name, taken)}>Open it</a>
+            This key already exists. <a href={linkToKey(name, taken)}>Open key</a>
           </Notice>
         )}
       </ValueForm>

@@ -27,7 +27,7 @@ export function ReplaceValue({ bucket, keyName, seen, onDone, onCancel }: Replac
       seen={seen}
       draft={draft}
       writing={writing}
-      action={seen.kind === "absent" ? "Save" : "Replace the value"}
+      action={seen.kind === "absent" ? "Save" : "Replace value"}
       isChanged={isChanged}
       onSave={(content, now = seen) =>
         void writing.write({ bucket: name, key: keyName, mode, seen: now, content })

@@ -51,7 +51,7 @@ export async function sendFromDialog(write: Write, button: string): Promise<void
     if (!write.isInDoubt) throw error;
     const why = error instanceof Error ? error.message : String(error);
     throw new Error(
-      `${why}. Nobody knows yet whether this was written. Press ${button} again to be certain: it counts once.`,
+      `${why}. The outcome of the write is unknown. Click ${button} again to retry; the retry is idempotent.`,
       { cause: error },
     );
   }

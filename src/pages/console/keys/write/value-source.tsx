@@ -44,12 +44,7 @@ export function useValueSource(bytesMax: number, previous?: Found): ValueSource 
   };
   const fields = (
     <div class="stack">
-      <Choice
-        label="Where the value comes from"
-        options={SOURCES}
-        chosen={source}
-        onChoose={choose}
-      />
+      <Choice label="Value source" options={SOURCES} chosen={source} onChoose={choose} />
       {source === "Text" ? (
         <TextField label="Value" text={text} onChange={setText} />
       ) : (
@@ -69,7 +64,7 @@ export function useValueSource(bytesMax: number, previous?: Found): ValueSource 
       />
       {file !== undefined && file.type !== "" && file.type !== contentType && (
         <p class="small warning" role="status">
-          The name of the file suggests {file.type}.{" "}
+          The file name suggests {file.type}.{" "}
           <button type="button" class="plain small" onClick={() => setTypedType(file.type)}>
             Use that type
           </button>
@@ -100,7 +95,7 @@ interface LoadedFile {
 
 async function loadFile(file: File, bytesMax: number): Promise<LoadedFile> {
   if (file.size > bytesMax) {
-    const value = `${file.name} has ${sizeText(file.size)}, and a value of this bucket at most ${sizeText(bytesMax)}.`;
+    const value = `${file.name} is ${sizeText(file.size)}, but this bucket limits values to ${sizeText(bytesMax)}. Choose a smaller file.`;
     return { file, value };
   }
   try {

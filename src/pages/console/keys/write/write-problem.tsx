@@ -20,12 +20,12 @@ export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
     return (
       <Notice tone="warn">
         <p>
-          <strong>{error.message}</strong> This is there now:
+          <strong>{error.message}</strong> Current value:
         </p>
         <Present now={error.now} />
         {onOverwrite !== undefined && (
           <button type="button" disabled={isBusy} onClick={() => onOverwrite(error.now)}>
-            Write mine over it
+            Overwrite
           </button>
         )}
       </Notice>
@@ -37,18 +37,18 @@ export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
         <ErrorNotice error={error} />
         <Notice tone="warn">
           <p>
-            <strong>Nobody knows yet whether this was written.</strong> It may be there, or still
-            come. To be certain, send it again: it counts once.
+            <strong>The outcome of the write is unknown.</strong> It may have been applied, or may
+            still be applied. Retrying is safe, because the retry is idempotent.
           </p>
           <button type="button" disabled={isBusy} onClick={() => void again()}>
-            Send it again
+            Retry
           </button>
         </Notice>
       </>
     );
   }
   if (error instanceof Refusal && error.status === 403) {
-    return <Notice tone="bad">You may read this bucket, but not write to it.</Notice>;
+    return <Notice tone="bad">You have read-only access to this bucket.</Notice>;
   }
   return <ErrorNotice error={error} />;
 }
@@ -56,7 +56,7 @@ export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
 function Present({ now }: { now: Reading }) {
   switch (now.kind) {
     case "absent":
-      return <p>Nothing: the key was deleted, or has expired.</p>;
+      return <p>None: the key was deleted or has expired.</p>;
     case "value":
       return (
         <div class="stack conflicting">
@@ -65,6 +65,6 @@ function Present({ now }: { now: Reading }) {
         </div>
       );
     case "siblings":
-      return <p>{now.siblings.length} values beside each other.</p>;
+      return <p>{now.siblings.length} siblings.</p>;
   }
 }

@@ -40,8 +40,8 @@ export class Overtaken extends Error {
   constructor(now: Reading, wasInDoubt: boolean) {
     super(
       wasInDoubt
-        ? "Somebody else has changed this key meanwhile. Yours may have been written before that, and is not there now."
-        : "Somebody else has changed this key since you read it, so nothing was written.",
+        ? "Another client has changed this key. Your write may have been applied before that, but it is not the current value."
+        : "Another client has changed this key since you read it, so nothing was written.",
     );
     this.now = now;
   }

@@ -45,25 +45,23 @@ export function parseAddress(hash: string): Address {
   const text = hash.replace(/^#/, "");
   if (text === "") return { kind: "nothing" };
   if (text.length > LENGTH_MAX)
-    return broken("This link is longer than any that the playground makes.");
+    return broken("This link is invalid: it is longer than any playground link.");
   const fields = new URLSearchParams(text);
   const id = fields.get("story");
   if (id !== null) {
     const story = STORIES.find((it) => it.id === id);
-    return story
-      ? { kind: "story", story }
-      : broken("This link leads to a story that is not here.");
+    return story ? { kind: "story", story } : broken("This link points to an unknown scenario.");
   }
   if (fields.get("v") !== VERSION) {
     return broken(
       fields.has("v")
-        ? "This link was made with another version of the playground, which this one cannot read."
-        : "This link does not lead to anything in the playground.",
+        ? "This link was created by another version of the playground and cannot be opened here."
+        : "This link is not a playground link.",
     );
   }
   const recording = recordingIn(fields);
   if (recording === undefined) {
-    return broken("This link is damaged: a part of it is missing, or was changed.");
+    return broken("This link is damaged: part of it is missing or was changed.");
   }
   return { kind: "recording", recording };
 }

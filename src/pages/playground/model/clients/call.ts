@@ -41,11 +41,13 @@ export function call<T>(cluster: Cluster, asked: Call<T>): Promise<T> {
       if (!isOver)
         travel(cluster, { from: machine.id, to: client, saying: said }, () => end(settle));
     };
-    const late = time.after(TIMEOUT_MS + PATIENCE_MS, () => fail("has not answered", "unknown"));
+    const late = time.after(TIMEOUT_MS + PATIENCE_MS, () =>
+      fail("did not respond in time", "unknown"),
+    );
     let forget = (): void => {};
     travel(cluster, { from: client, to: machine.id, saying }, () => {
-      if (machine.node === undefined) return fail("does not run", "not-applied");
-      forget = machine.mourn(() => fail("died before it answered", "unknown"));
+      if (machine.node === undefined) return fail("is down", "not-applied");
+      forget = machine.mourn(() => fail("crashed before it responded", "unknown"));
       // An event of the machine, so that it waits while the process is paused.
       machine.clock.soon(() => {
         if (machine.node === undefined) return;

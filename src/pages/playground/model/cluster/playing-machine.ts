@@ -44,7 +44,7 @@ export class PlayingMachine extends Machine {
     this.disk.pause = (work) => (work === "sync" ? sleep(this.clock, SYNC_MS) : Promise.resolve());
     const life = this.lives + 1;
     const fail = (error: unknown): void => {
-      this.telemetry.log.error({ err: messageOf(error) }, "the process ended itself");
+      this.telemetry.log.error({ err: messageOf(error) }, "the process exited after a fatal error");
       if (this.lives === life) this.kill();
     };
     this.run(async (options, equipment) => {

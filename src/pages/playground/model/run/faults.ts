@@ -18,10 +18,10 @@ export class Faults {
     switch (action) {
       case "pause":
         machine.pause();
-        return `${id} stands still`;
+        return `${id} is paused`;
       case "resume":
         machine.resume();
-        return `${id} goes on`;
+        return `${id} resumes`;
       case "kill":
         this.#cluster.kill(machine);
         return `${id} is killed`;
@@ -32,20 +32,20 @@ export class Faults {
         this.lostDisks.push({ node: id, values: held(machine.disk) });
         this.#cluster.kill(machine);
         machine.loseDisk();
-        return `The disk of ${id} breaks, and an empty one takes its place`;
+        return `The disk of ${id} fails and is replaced with an empty one`;
     }
   }
 
   toLink(action: LinkAction, [a, b]: readonly [PlayingMachine, PlayingMachine]): string {
     if (action === "cut") this.#cluster.cut(a, b);
     else this.#cluster.join(a, b);
-    return `${a.id} and ${b.id} ${action === "cut" ? "do not reach each other" : "reach each other again"}`;
+    return `The link between ${a.id} and ${b.id} is ${action === "cut" ? "down" : "restored"}`;
   }
 
   setClock(machine: PlayingMachine, aheadMs: number): string {
     machine.wallOffsetMs = aheadMs;
     const seconds = Math.abs(aheadMs) / 1_000;
-    if (aheadMs === 0) return `The clock of ${machine.id} is right`;
+    if (aheadMs === 0) return `The clock of ${machine.id} is correct`;
     return `The clock of ${machine.id} is ${seconds} s ${aheadMs > 0 ? "ahead" : "behind"}`;
   }
 }

@@ -129,11 +129,11 @@ export class Run {
         return this.#faults.setClock(this.#machine(step.node), step.aheadMs);
       case "sizes":
         this.#sizes = { r: step.r, w: step.w };
-        return `Clients ask for R = ${step.r} and W = ${step.w}`;
+        return `Clients now use R = ${step.r} and W = ${step.w}`;
       case "crowd":
         if (step.isRunning) this.crowd.run();
         else this.crowd.rest();
-        return step.isRunning ? "Clients read and write by themselves" : "The clients rest";
+        return step.isRunning ? "Random workload started" : "Random workload stopped";
       case "pause":
       case "resume":
       case "kill":
@@ -172,6 +172,6 @@ export class Run {
 function toldOf({ error, kind, node, values }: Deed): string {
   const what = named(values);
   if (kind === "write")
-    return `${node}: ${error === undefined ? "wrote" : "did not write"} ${what}`;
-  return `${node}: ${error === undefined ? `read ${what}` : "could not be read"}`;
+    return `${node}: ${error === undefined ? "wrote" : "failed to write"} ${what}`;
+  return `${node}: ${error === undefined ? `read ${what}` : "read failed"}`;
 }

@@ -19,17 +19,21 @@ const REJOIN_N3: readonly Step[] = [
 const staleRead: Story = {
   id: "stale-read",
   title: "A stale read",
-  question: "Can a read miss a write that was acknowledged before?",
+  question: "Can a read miss a write that was already acknowledged?",
   settings: { ...USUAL, r: 1, w: 1 },
   chapters: [
-    { sentence: "A client writes A through n1, and all three replicas get it.", steps: [write(1)] },
-    { sentence: "The link between n1 and n3 breaks.", steps: [{ kind: "cut", nodes: [1, 3] }] },
     {
-      sentence: "The client writes B. With W = 1 it is told “done” as soon as n1 has it.",
+      sentence: "A client writes A through n1, and all three replicas store it.",
+      steps: [write(1)],
+    },
+    { sentence: "The link between n1 and n3 goes down.", steps: [{ kind: "cut", nodes: [1, 3] }] },
+    {
+      sentence:
+        "The client writes B. With W = 1, the write is acknowledged as soon as n1 stores it.",
       steps: [write(1)],
     },
     {
-      sentence: "Somebody reads through n3. With R = 1 it asks nobody but itself.",
+      sentence: "A client reads through n3. With R = 1, n3 reads only its own replica.",
       steps: [read(3)],
     },
   ],
@@ -39,18 +43,22 @@ const staleRead: Story = {
 
 const quorum: Story = {
   id: "quorum",
-  title: "The same with a quorum",
-  question: "What changes when two of three replicas have to answer?",
+  title: "A quorum read",
+  question: "What changes when two of three replicas must respond?",
   settings: { ...USUAL, r: 2, w: 2 },
   chapters: [
-    { sentence: "A client writes A through n1, and all three replicas get it.", steps: [write(1)] },
-    { sentence: "The link between n1 and n3 breaks.", steps: [{ kind: "cut", nodes: [1, 3] }] },
     {
-      sentence: "The client writes B. With W = 2 it is told “done” once n1 and n2 have it.",
+      sentence: "A client writes A through n1, and all three replicas store it.",
+      steps: [write(1)],
+    },
+    { sentence: "The link between n1 and n3 goes down.", steps: [{ kind: "cut", nodes: [1, 3] }] },
+    {
+      sentence:
+        "The client writes B. With W = 2, the write is acknowledged once n1 and n2 store it.",
       steps: [write(1)],
     },
     {
-      sentence: "Somebody reads through n3. With R = 2 it has to ask n2 as well.",
+      sentence: "A client reads through n3. With R = 2, n3 must also query n2.",
       steps: [read(3)],
     },
   ],
@@ -60,19 +68,23 @@ const quorum: Story = {
 
 const carts: Story = {
   id: "carts",
-  title: "Two carts, merged",
-  question: "Two people add to one cart at the same moment. Is one item lost?",
+  title: "Concurrent writes",
+  question: "Two clients add to the same cart concurrently. Is one item lost?",
   settings: { ...USUAL, mode: "siblings", habit: "cart" },
   chapters: [
     {
-      sentence: "Two people find the cart empty. One puts in A through n1, the other B through n2.",
+      sentence:
+        "Two clients read an empty cart. One adds A through n1, the other adds B through n2.",
       steps: [write(1), write(2)],
     },
     {
-      sentence: "A third one looks into the cart through n3, and finds two of them.",
+      sentence: "A third client reads the cart through n3 and gets two siblings.",
       steps: [read(3)],
     },
-    { sentence: "That client adds C, to a cart that has what was in both.", steps: [write(3)] },
+    {
+      sentence: "That client merges the siblings, adds C and writes the cart back.",
+      steps: [write(3)],
+    },
     { sentence: "What is in the cart now?", steps: [read(1)] },
   ],
   ends: "merged",
@@ -81,22 +93,23 @@ const carts: Story = {
 
 const clocks: Story = {
   id: "clocks",
-  title: "The clock that won",
+  title: "Clock skew",
   question: "The last write wins. But which one was the last?",
   settings: { ...USUAL, r: 1, w: 1 },
   chapters: [
     {
-      sentence: "n3 is cut off, and its clock runs a minute ahead.",
+      sentence: "n3 is partitioned from the others, and its clock is one minute ahead.",
       steps: [...LOSE_N3, { kind: "clock", node: 3, aheadMs: 60_000 }],
     },
     { sentence: "A client writes A through n3.", steps: [write(3)] },
-    { sentence: "After that, another one writes B through n1.", steps: [write(1)] },
+    { sentence: "Later, another client writes B through n1.", steps: [write(1)] },
     {
-      sentence: "The network is mended, and the nodes tell each other what they have missed.",
+      sentence:
+        "The network partition heals, and the replicas exchange the writes that they missed.",
       steps: REJOIN_N3,
       lastsMs: REPAIR_MS,
     },
-    { sentence: "Which of the two is left?", steps: [read(1)] },
+    { sentence: "Which write wins?", steps: [read(1)] },
   ],
   ends: "wrong-order",
   contrast: { label: "R = W = 2", settings: { r: 2, w: 2 }, ends: "fresh" },
@@ -104,14 +117,14 @@ const clocks: Story = {
 
 const strong: Story = {
   id: "strong",
-  title: "A strong bucket, cut in two",
-  question: "The network falls apart. Who may still answer?",
+  title: "A network partition",
+  question: "The network splits. Which side can still serve a strong bucket?",
   settings: { ...USUAL, mode: "strong" },
   chapters: [
     { sentence: "A client writes A through n1.", steps: [write(1)] },
-    { sentence: "n3 is cut off from the two others.", steps: LOSE_N3 },
-    { sentence: "n1 and n2 are a majority, so they go on: B is written.", steps: [write(1)] },
-    { sentence: "n3 still has A. Does it say so?", steps: [read(3)] },
+    { sentence: "n3 is partitioned from the other two nodes.", steps: LOSE_N3 },
+    { sentence: "n1 and n2 are a majority, so writing B succeeds.", steps: [write(1)] },
+    { sentence: "n3 still has A. Does it return the stale value?", steps: [read(3)] },
   ],
   ends: "refused",
   contrast: {
@@ -123,17 +136,17 @@ const strong: Story = {
 
 const disk: Story = {
   id: "disk",
-  title: "A dead disk",
-  question: "A disk breaks, with all that was on it. What is lost?",
+  title: "A disk failure",
+  question: "A node loses its disk. Is any data lost?",
   settings: USUAL,
   chapters: [
     { sentence: "A client writes A through n1.", steps: [write(1)] },
     {
-      sentence: "The disk of n1 breaks, and its process ends.",
+      sentence: "The disk of n1 fails, and its process crashes.",
       steps: [{ kind: "break", node: 1 }],
     },
     {
-      sentence: "n1 starts with an empty disk, and copies back what it had from the others.",
+      sentence: "n1 restarts with an empty disk and resyncs from the other replicas.",
       steps: [{ kind: "start", node: 1 }],
     },
     { sentence: "Is A still there?", steps: [read(1)] },

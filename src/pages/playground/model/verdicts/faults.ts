@@ -22,8 +22,8 @@ export function faultOf(read: Deed, { name, isPromised }: Missed, scene: Scene):
 function brokenPromise(name: string): Fault {
   return {
     kind: "broken-promise",
-    title: "A broken promise",
-    sentence: `${name} had to be in this answer. That is a fault of Quorate: please report it with the link to this run.`,
+    title: "Guarantee violated",
+    sentence: `This read should have returned ${name}. This is a bug in Quorate: please report it with a link to this run.`,
   };
 }
 
@@ -35,8 +35,8 @@ function staleRead({ acked = 1, node, values }: Deed, name: string, { settings }
     kind: "stale-read",
     title: "Stale read",
     sentence:
-      `${node} answered ${named(values)} although ${name} was already acknowledged: it asked ${asked} had missed ` +
-      `${name}. With R = ${size} and W = ${size} one of those asked would have it.`,
+      `${node} returned ${named(values)} although ${name} was already acknowledged: it queried ${asked} had missed ` +
+      `${name}. With R = ${size} and W = ${size}, at least one queried replica would have it.`,
     instead: { r: size, w: size },
   };
 }
@@ -48,7 +48,7 @@ export function lostWrite(name: string, node: string, { settings }: Scene): Faul
   return {
     kind: "lost-write",
     title: "Lost write",
-    sentence: `${name} was acknowledged and is gone: only ${node} had it, and its disk is lost. With W = ${size} each write is on ${size} disks.`,
+    sentence: `${name} was acknowledged but is lost: only ${node} stored it, and that disk failed. With W = ${size}, each write is stored on ${size} disks.`,
     instead: { n, r: size, w: size },
   };
 }
@@ -57,7 +57,7 @@ function lostUpdate(name: string): Fault {
   return {
     kind: "lost-update",
     title: "Lost update",
-    sentence: `${name} was acknowledged and is gone: a client that had not seen ${name} wrote the cart as well, and mode lww keeps only one of the two. Mode siblings keeps both.`,
+    sentence: `${name} was acknowledged but is lost: another client wrote the cart without having seen ${name}, and lww mode keeps only one of the two writes. Siblings mode keeps both.`,
     instead: { mode: "siblings" },
   };
 }
@@ -68,11 +68,11 @@ function wrongOrder({ values }: Deed, name: string, { aheadMs, settings }: Scene
   const clock =
     ms > 0
       ? `the clock of ${node} is ${counted(Math.round(ms / 1_000), "second")} ahead`
-      : "its stamp is the greater one";
+      : "its timestamp is higher";
   return {
     kind: "wrong-order",
     title: "The older write won",
-    sentence: `${name} was written last and acknowledged, yet ${named(values)} counts as newer: ${clock}. With R = ${size} and W = ${size} no clock can change the order.`,
+    sentence: `${name} was written last and acknowledged, but ${named(values)} is treated as newer: ${clock}. With R = ${size} and W = ${size}, clock skew cannot change the order.`,
     instead: { r: size, w: size } satisfies Partial<Settings>,
   };
 }

@@ -37,8 +37,8 @@ function ofRead(read: Deed, deeds: readonly Deed[], scene: Scene): Fault {
   if (values.length > 1) return siblings(values);
   const [value] = values;
   if (value === undefined) {
-    const sentence = `${node} found nothing: no write was acknowledged yet.`;
-    return { kind: "fresh", title: "Nothing there", sentence };
+    const sentence = `${node} found no value: no write has been acknowledged yet.`;
+    return { kind: "fresh", title: "Not found", sentence };
   }
   const merge = deeds.find(
     (it) => it.kind === "write" && it.seen.length > 1 && it.values[0] === value,
@@ -51,7 +51,7 @@ function siblings(values: readonly string[]): Fault {
   return {
     kind: "siblings",
     title: "Siblings",
-    sentence: `${named(values)} stand side by side: neither client had seen the other's write, so mode siblings keeps both until a client that has read them writes.`,
+    sentence: `${named(values)} are siblings: neither client had seen the other's write, so the bucket keeps both until a client reads and merges them.`,
   };
 }
 
@@ -60,24 +60,24 @@ function survived({ sizes }: Deed, value: string, { lostDisks }: Scene): Fault |
   if (lost === undefined) return undefined;
   return {
     kind: "survived",
-    title: "Nothing is lost",
-    sentence: `${named([value])} is still there although the disk of ${lost.node} broke: W = ${sizes.w} had put it on another disk, too.`,
+    title: "No data lost",
+    sentence: `${named([value])} survived the disk failure of ${lost.node}: with W = ${sizes.w}, it was also stored on another disk.`,
   };
 }
 
 function fresh({ before, node, sizes, values }: Deed, value: string, { settings }: Scene): Fault {
   const title = "Up to date";
-  const answered = `${node} answered ${named(values)}, the newest write`;
+  const answered = `${node} returned ${named(values)}, the newest write`;
   const behind = [...before].filter(([, held]) => !held.includes(value)).map(([id]) => id);
   if (behind.length === 0) return { kind: "fresh", title, sentence: `${answered}.` };
   const who = behind.includes(node) ? "its own replica" : listed(behind);
   const { mode, n } = settings;
   const why =
     mode === "strong"
-      ? "it asked a majority"
+      ? "it queried a majority"
       : sizes.r + sizes.w > n
-        ? "R + W > N, so one of the replicas that it asked had it"
-        : "that was luck, because R + W is not more than N";
+        ? "R + W > N, so at least one queried replica had it"
+        : "this is not guaranteed, because R + W ≤ N";
   return { kind: "fresh", title, sentence: `${answered}, although ${who} had missed it: ${why}.` };
 }
 
@@ -85,7 +85,7 @@ function merged({ node, seen, values }: Deed): Fault {
   return {
     kind: "merged",
     title: "Merged",
-    sentence: `Nothing was lost: the client at ${node} had read ${named(seen)} before it wrote, so ${named(values)} took the place of both.`,
+    sentence: `Nothing was lost: the client at ${node} had read ${named(seen)} before it wrote, so ${named(values)} replaced both.`,
   };
 }
 
@@ -98,6 +98,6 @@ function ofWrite(write: Deed, scene: Scene): Fault {
   const sentence =
     count > 0
       ? `${name} is acknowledged, and ${count} of ${n} replicas ${count === 1 ? "has" : "have"} it.`
-      : `${name} is acknowledged, and another write has taken its place already.`;
+      : `${name} is acknowledged, but another write has already replaced it.`;
   return { kind: "stored", title: "Stored", sentence };
 }

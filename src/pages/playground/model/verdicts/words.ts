@@ -11,7 +11,7 @@ export function named(values: readonly string[]): string {
     values.map((value) => {
       const items = itemsIn([value]);
       return items.length > ITEMS_MAX
-        ? `a cart of ${items.length}`
+        ? `a cart of ${items.length} items`
         : value.replaceAll("+", "\u2009+\u2009");
     }),
   );

@@ -7,9 +7,9 @@ import { Options } from "./options.tsx";
 import { Sizes } from "./sizes.tsx";
 
 const MODE_WORDS: Readonly<Record<Mode, string>> = {
-  lww: "The last write wins.",
-  siblings: "Writes that did not see each other are all kept.",
-  strong: "Writes take place one after another, where a majority is.",
+  lww: "Last write wins.",
+  siblings: "Concurrent writes are all kept.",
+  strong: "Linearizable; needs a majority.",
 };
 const HABIT_WORDS: Readonly<Record<Habit, string>> = {
   value: "Each write replaces it.",
@@ -26,10 +26,10 @@ interface ChoicesProps {
 
 /** What the sizes come to. */
 function meaningOf({ r, w }: Chosen, { mode, n }: Settings): string {
-  if (mode === "strong") return "In a strong bucket a majority decides.";
+  if (mode === "strong") return "A strong bucket always uses a majority quorum.";
   return r + w > n
-    ? "R + W > N: a read sees every write before it."
-    : "R + W is not more than N: a read may miss a write.";
+    ? "R + W > N: a read sees every acknowledged write."
+    : "R + W ≤ N: a read may be stale.";
 }
 
 /** What the cluster and its bucket are like, and what clients do there. */
@@ -42,14 +42,14 @@ export function Choices({ chosen, session }: ChoicesProps) {
       <Sizes chosen={chosen} session={session} />
       <p class="small soft">{meaningOf(chosen, session.settings.value)}</p>
       <Options
-        name="Bucket"
+        name="Bucket mode"
         words={MODE_WORDS}
         all={MODES}
         chosen={mode}
         onChoose={(option) => void session.begin({ mode: option })}
       />
       <Options
-        name="What clients keep"
+        name="Data type"
         words={HABIT_WORDS}
         all={HABITS}
         chosen={habit}
@@ -57,13 +57,15 @@ export function Choices({ chosen, session }: ChoicesProps) {
       />
       <div class="row">
         <button type="button" onClick={() => session.do({ kind: "crowd", isRunning: !hasCrowd })}>
-          {hasCrowd ? "Stop the clients" : "Let clients run"}
+          {hasCrowd ? "Stop workload" : "Run workload"}
         </button>
         <button type="button" onClick={() => void session.begin()}>
-          Begin anew
+          Reset
         </button>
       </div>
-      <p class="small soft">R and W hold from the next request on. All else begins anew.</p>
+      <p class="small soft">
+        R and W apply from the next request. Other settings reset the cluster.
+      </p>
     </section>
   );
 }

@@ -11,7 +11,7 @@ interface GuideProps {
 export function Guide({ session }: GuideProps) {
   const { value: scene } = session.scene;
   return (
-    <section class="guide" aria-label="What to do">
+    <section class="guide" aria-label="Guide">
       {scene.kind === "story" ? (
         <Story session={session} telling={scene} />
       ) : (
@@ -46,21 +46,21 @@ function Story({ session, telling }: GuideProps & { telling: Telling }) {
               class="primary"
               onClick={() => void session.repeat(contrast.settings, contrast.label)}
             >
-              The same with {contrast.label}
+              Replay with {contrast.label}
             </button>
             {next !== undefined && (
               <button type="button" onClick={() => void session.tell(next)}>
-                Next story
+                Next scenario
               </button>
             )}
           </>
         ) : (
           <>
             <button type="button" class="primary" onClick={() => session.next()}>
-              {begun === 0 ? "Start" : hasEnded(telling) ? "Skip to the end" : "Next"}
+              {begun === 0 ? "Start" : hasEnded(telling) ? "Skip to end" : "Next"}
             </button>
             <button type="button" onClick={() => (isAuto ? session.wait() : session.letRun())}>
-              {isAuto ? "Wait for me" : "Let it run"}
+              {isAuto ? "Stop autoplay" : "Autoplay"}
             </button>
           </>
         )}
@@ -76,20 +76,22 @@ function Aside({ session, scene }: GuideProps & { scene: Exclude<Scene, Telling>
       <div class="words">
         {scene.kind === "variation" && (
           <>
-            <h1>The same steps with {scene.change}</h1>
-            <p>The same clients did the same, and the same things broke.</p>
+            <h1>Replay with {scene.change}</h1>
+            <p>The same requests and failures, with different settings.</p>
           </>
         )}
         {scene.kind === "recording" && (
           <>
             <h1>A recorded run</h1>
-            <p>It has come to this picture. Watch how, or play on from here.</p>
+            <p>This is the final state of the recording. Replay it, or continue from here.</p>
           </>
         )}
         {scene.kind === "free" && (
           <>
-            <h1>Your own cluster</h1>
-            <p>Press Write and Read. Click a link to cut it, or a node to break it.</p>
+            <h1>Sandbox</h1>
+            <p>
+              Click Write or Read. Click a link to disconnect it, or a node to inject a failure.
+            </p>
           </>
         )}
       </div>
@@ -100,12 +102,12 @@ function Aside({ session, scene }: GuideProps & { scene: Exclude<Scene, Telling>
             class={scene.kind === "recording" ? "primary" : ""}
             onClick={() => void session.repeat()}
           >
-            {scene.kind === "recording" ? "Watch" : "Watch again"}
+            Replay
           </button>
         )}
         {story !== undefined && (
           <button type="button" onClick={() => void session.tell(story)}>
-            Back to the story
+            Back to scenario
           </button>
         )}
       </div>

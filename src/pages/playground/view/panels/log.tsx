@@ -14,10 +14,10 @@ export function Log({ session }: { session: Session }) {
   }, [entries]);
   return (
     <section class="card history" aria-labelledby="history">
-      <h2 id="history">What happened</h2>
+      <h2 id="history">Event log</h2>
       <Sums entries={entries} />
       <div ref={list} role="log" tabIndex={0} aria-labelledby="history">
-        {entries.length === 0 && <p class="soft">Nothing yet.</p>}
+        {entries.length === 0 && <p class="soft">No events yet.</p>}
         <ol>
           {entries.map((entry) => (
             <Line key={entry.number} entry={entry} />
@@ -34,7 +34,7 @@ function Sums({ entries }: { entries: readonly Entry[] }) {
   if (reads + writes < SUMS_MIN) return null;
   return (
     <dl class="sums">
-      {Object.entries({ reads, stale, writes, lost, refused }).map(([name, count]) => (
+      {Object.entries({ reads, stale, writes, lost, failed: refused }).map(([name, count]) => (
         <div key={name} class={count > 0 ? name : ""}>
           <dd>{count}</dd>
           <dt>{name}</dt>

@@ -13,7 +13,7 @@ export function Sizes({ chosen, session }: { chosen: Pick<Picture, "r" | "w">; s
     <div class="sizes">
       <Size
         name="R"
-        meaning="replicas that must answer a read"
+        meaning="replicas that must respond to a read"
         value={r}
         {...quorum}
         onChange={(size) => ask({ r: size, w })}

@@ -14,7 +14,7 @@ export function StoryList({ session }: { session: Session }) {
     current?.scrollIntoView({ block: "nearest", inline: "center" });
   }, [told, scene.kind]);
   return (
-    <nav ref={list} class="stories" aria-label="Stories">
+    <nav ref={list} class="stories" aria-label="Scenarios">
       <ol>
         {STORIES.map((story, i) => (
           <li key={story.id}>
@@ -33,7 +33,7 @@ export function StoryList({ session }: { session: Session }) {
             aria-current={scene.kind === "free" ? "true" : undefined}
             onClick={() => void session.begin(USUAL)}
           >
-            <span class="number">∗</span> Play by yourself
+            <span class="number">∗</span> Sandbox
           </button>
         </li>
       </ol>

@@ -8,16 +8,16 @@ const COPIED_MS = 2_000;
 export function Transport({ session }: { session: Session }) {
   const { isMoving, isPaused, speed } = session.player;
   return (
-    <div class="transport" role="group" aria-label="Time">
+    <div class="transport" role="group" aria-label="Playback">
       <button
         type="button"
         onClick={() => (isPaused.value ? session.goOn() : session.player.pause())}
       >
-        {isPaused.value ? "▶ Go on" : "❚❚ Pause"}
+        {isPaused.value ? "▶ Resume" : "❚❚ Pause"}
       </button>
       <button
         type="button"
-        title="Go on to the next message, and pause"
+        title="Advance to the next message and pause"
         onClick={() => session.player.step()}
       >
         Step
@@ -39,7 +39,7 @@ export function Transport({ session }: { session: Session }) {
       </label>
       <span class="moment soft mono">
         <Moment session={session} />
-        {isPaused.value ? " paused" : isMoving.value ? "" : " at rest"}
+        {isPaused.value ? " paused" : isMoving.value ? "" : " idle"}
       </span>
       <CopyLink session={session} />
     </div>
@@ -66,7 +66,7 @@ function CopyLink({ session }: { session: Session }) {
   return (
     <button type="button" class="end" onClick={() => void copy()}>
       <span aria-live="polite">
-        {{ idle: "Copy link", copied: "Copied", refused: "It is in the address bar" }[state]}
+        {{ idle: "Copy link", copied: "Copied", refused: "Copy from the address bar" }[state]}
       </span>
     </button>
   );

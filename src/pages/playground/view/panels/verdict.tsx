@@ -15,14 +15,14 @@ export function VerdictPanel({ session }: { session: Session }) {
   // A story offers it by itself, when it is over.
   const isOffered = instead !== undefined && session.scene.value.kind !== "story";
   return (
-    <section class={`verdict ${tone}`} aria-label="Verdict">
+    <section class={`verdict ${tone}`} aria-label="Result">
       <div>
         <h2>{title}</h2>
         <p>{sentence}</p>
       </div>
       {isOffered && (
         <button type="button" onClick={() => void session.repeat(instead, wordsFor(instead))}>
-          The same with {wordsFor(instead)}
+          Replay with {wordsFor(instead)}
         </button>
       )}
     </section>
@@ -44,10 +44,10 @@ function Legend() {
 }
 
 const SIGNS = [
-  ["?", "asks", "asks for the value"],
-  ["A", "hue-0", "brings a value"],
-  ["✓", "agrees", "has stored it"],
-  ["✕", "refuses", "refuses"],
+  ["?", "asks", "read request"],
+  ["A", "hue-0", "carries a value"],
+  ["✓", "agrees", "acknowledged"],
+  ["✕", "refuses", "rejected"],
 ] as const;
 
 /** `mode lww, R = W = 1` */

@@ -140,7 +140,7 @@ export class Session {
       const { isSame, run } = await replay(recording, drain);
       if (!isSame) {
         this.trouble.value =
-          "This link was made with another version of Quorate. The same steps have gone another way here.";
+          "This link was created by another version of Quorate, so the same steps gave a different result here.";
       }
       return { run };
     });
@@ -189,6 +189,6 @@ export class Session {
 
   #fail(error: unknown): void {
     this.isOpening.value = false;
-    this.trouble.value = `The playground has met a fault of its own (${String(error)}). Please report it with the link to this run.`;
+    this.trouble.value = `The playground hit an internal error (${String(error)}). Please report it with a link to this run.`;
   }
 }

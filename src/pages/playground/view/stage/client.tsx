@@ -39,10 +39,10 @@ export function Client({ node, picture, session }: ClientProps) {
 function Told({ client, id }: { client: ClientPicture; id: string }) {
   const { doing, last } = client;
   if (doing !== undefined)
-    return <span class="soft">{doing === "read" ? "reads …" : "writes …"}</span>;
+    return <span class="soft">{doing === "read" ? "reading…" : "writing…"}</span>;
   if (last === undefined) return <span class="soft">client of {id}</span>;
   const { isFailed, kind, values } = last;
-  if (isFailed) return <>{kind === "read" ? "no answer" : "not stored"}</>;
+  if (isFailed) return <>{kind === "read" ? "read failed" : "write failed"}</>;
   return (
     <>
       {kind === "read" ? "read " : "wrote "}

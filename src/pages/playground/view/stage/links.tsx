@@ -29,7 +29,7 @@ function Link({ link, geometry, session }: Omit<LinksProps, "links"> & { link: L
   const turn = (): void => session.do({ kind: isCut ? "join" : "cut", nodes });
   return (
     <g class={isCut ? "link cut" : "link"} onClick={turn}>
-      <title>{`${isCut ? "Mend" : "Cut"} the link between n${nodes[0]} and n${nodes[1]}`}</title>
+      <title>{`${isCut ? "Reconnect" : "Disconnect"} n${nodes[0]} and n${nodes[1]}`}</title>
       <line class="reach" {...line} />
       <line class="wire" {...line} />
       <g class="mark" transform={`translate(${middle.x} ${middle.y})`}>

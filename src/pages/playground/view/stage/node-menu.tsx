@@ -30,7 +30,7 @@ export function NodeMenu({ node, picture, session, onClose }: NodeMenuProps) {
       ref={menu}
       class="menu"
       role="group"
-      aria-label={`What to do with ${id}`}
+      aria-label={`Actions for ${id}`}
       onKeyDown={({ key }) => key === "Escape" && onClose()}
     >
       <p class="small soft">
@@ -49,7 +49,7 @@ export function NodeMenu({ node, picture, session, onClose }: NodeMenuProps) {
             <button
               key={other}
               type="button"
-              aria-label={`${isCut ? "Mend" : "Cut"} the link to ${other}`}
+              aria-label={`${isCut ? "Reconnect to" : "Disconnect from"} ${other}`}
               onClick={() => act([{ kind: isCut ? "join" : "cut", nodes }])}
             >
               {isCut ? "✕ " : ""}
@@ -78,19 +78,19 @@ function actionsOf(
       ? [{ label: "Start", steps: [{ kind: "start", node }] }]
       : [
           state === "paused"
-            ? { label: "Let it go on", steps: [{ kind: "resume", node }] }
+            ? { label: "Resume", steps: [{ kind: "resume", node }] }
             : { label: "Pause", steps: [{ kind: "pause", node }] },
           { label: "Kill", steps: [{ kind: "kill", node }] },
         ];
   return [
     ...process,
-    { label: "Break its disk", steps: [{ kind: "break", node }] },
+    { label: "Fail disk", steps: [{ kind: "break", node }] },
     {
-      label: aheadMs === 0 ? "Clock 1 min ahead" : "Set its clock right",
+      label: aheadMs === 0 ? "Skew clock +1 min" : "Correct clock",
       steps: [{ kind: "clock", node, aheadMs: aheadMs === 0 ? AHEAD_MS : 0 }],
     },
     {
-      label: isIsolated ? "Mend its links" : "Cut it off",
+      label: isIsolated ? "Reconnect" : "Isolate",
       steps: concerned.map(({ nodes }) => ({ kind: isIsolated ? "join" : "cut", nodes })),
     },
   ];

@@ -46,7 +46,7 @@ function Label({ node, y }: { node: NodePicture; y: number }) {
 /** In a word or two; empty for a node that is as it should be. */
 export function stateText({ state }: NodePicture): string {
   if (state === "serving") return "";
-  return { copying: "copying back", down: "down", paused: "paused", starting: "starting" }[state];
+  return { copying: "resyncing", down: "down", paused: "paused", starting: "starting" }[state];
 }
 
 export function clockText(aheadMs: number): string {

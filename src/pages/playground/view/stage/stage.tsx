@@ -61,7 +61,7 @@ export function Stage({ picture, session }: { picture: Picture; session: Session
             data-node={node.number}
             style={{ ...placed(places[i]), width: `${2 * radius}px`, height: `${2 * radius}px` }}
             aria-expanded={node.number === open}
-            aria-label={`${node.id} holds ${node.values.join(" and ") || "nothing"}${stateText(node) && `, ${stateText(node)}`}`}
+            aria-label={`${node.id} stores ${node.values.join(" and ") || "nothing"}${stateText(node) && `, ${stateText(node)}`}`}
             onClick={() => setOpen(node.number === open ? undefined : node.number)}
           />
         ))}

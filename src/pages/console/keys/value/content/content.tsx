@@ -42,7 +42,7 @@ export function Content({ value, contentType, contentEncoding }: ContentProps) {
       isOver = true;
     };
   }, [value, contentEncoding]);
-  if (plain === undefined) return <p class="soft">Unpacking…</p>;
+  if (plain === undefined) return <p class="soft">Decompressing…</p>;
   return (
     <>
       {note !== "" && <p class="soft small">{note}</p>}
@@ -52,9 +52,9 @@ export function Content({ value, contentType, contentEncoding }: ContentProps) {
 }
 
 function noteOf(encoding: string, found: Awaited<ReturnType<typeof decompressed>>): string {
-  if (found === undefined) return `Its encoding is ${encoding}; this shows it as it is stored.`;
-  const part = found.isCut ? "the beginning of it" : "it";
-  return `It is stored with the encoding ${encoding}; this shows ${part} unpacked.`;
+  if (found === undefined) return `Content encoding: ${encoding}. Showing the stored bytes.`;
+  const part = found.isCut ? "the start of the" : "the";
+  return `Content encoding: ${encoding}. Showing ${part} decompressed value.`;
 }
 
 function Plain({ value, contentType }: Pick<ContentProps, "value" | "contentType">) {
@@ -63,15 +63,14 @@ function Plain({ value, contentType }: Pick<ContentProps, "value" | "contentType
   const [chosen, setChosen] = useState<Form>();
   const [isExpanded, setExpanded] = useState(false);
   const form = forms.find((one) => one === chosen) ?? forms[0] ?? "Bytes";
-  if (found.kind === "empty")
-    return <p class="nothing soft">The value is empty: it has no bytes.</p>;
+  if (found.kind === "empty") return <p class="nothing soft">The value is empty (0 bytes).</p>;
   return (
     <div class="content">
-      <Choice label="Show it as" options={forms} chosen={form} onChoose={setChosen} />
+      <Choice label="View as" options={forms} chosen={form} onChoose={setChosen} />
       <Shown form={form} found={found} value={value} isExpanded={isExpanded} />
       {!isExpanded && isLong(form, found, value) && (
         <p class="cut">
-          This is only the beginning.{" "}
+          Preview truncated.{" "}
           <button type="button" onClick={() => setExpanded(true)}>
             Show all {sizeText(value.length)}
           </button>

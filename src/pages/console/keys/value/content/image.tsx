@@ -10,7 +10,8 @@ export function Image({ value, type }: { value: Uint8Array; type: string }) {
     setBroken(false);
     return () => URL.revokeObjectURL(made);
   }, [value, type]);
-  if (isBroken) return <p class="soft">It begins like {type}, but the browser cannot show it.</p>;
+  if (isBroken)
+    return <p class="soft">The value looks like {type}, but the browser cannot display it.</p>;
   return (
     <div class="image">
       {url !== undefined && (

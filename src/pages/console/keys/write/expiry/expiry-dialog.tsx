@@ -26,13 +26,13 @@ export function ExpiryDialog({ bucket, keyName, seen, onDone, onClose }: ExpiryD
     return startWrite({ bucket: name, key: keyName, mode, seen, content });
   }, [name, keyName, mode, seen, expiry]);
   const act = async (): Promise<void> => {
-    await sendFromDialog(write, "Change");
+    await sendFromDialog(write, "Save");
     onDone();
   };
   return (
-    <Dialog title="When does this value expire?" action="Change" onAct={act} onClose={onClose}>
+    <Dialog title="Change expiry" action="Save" onAct={act} onClose={onClose}>
       <ExpiryFields bucket={bucket} presently={undefined} expiry={expiry} onChange={setExpiry} />
-      <p class="soft small">This writes the value anew, as it is.</p>
+      <p class="soft small">This rewrites the same value with the new expiry.</p>
     </Dialog>
   );
 }

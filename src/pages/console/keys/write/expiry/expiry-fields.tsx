@@ -16,7 +16,7 @@ export function ExpiryFields({ bucket, presently, expiry, onChange }: ExpiryFiel
   const now = useNow();
   const { ttlSeconds } = bucket;
   const byBucket =
-    ttlSeconds === null ? "Never" : `After ${spanText(ttlSeconds * 1_000)}, as the bucket says`;
+    ttlSeconds === null ? "Never" : `After ${spanText(ttlSeconds * 1_000)} (bucket default)`;
   const choose = (kind: string): void => {
     if (kind === "keep" && presently !== undefined) onChange({ kind, at: presently });
     else if (kind === "after") onChange({ kind, count: 1, unit: "hours" });
@@ -37,7 +37,7 @@ export function ExpiryFields({ bucket, presently, expiry, onChange }: ExpiryFiel
       {expiry.kind === "after" && (
         <>
           <label>
-            <span>How many</span>
+            <span>Duration</span>
             <input
               type="number"
               min="1"
