@@ -1,5 +1,5 @@
-# Kept by hand; test/unit/io/http/openapi.test.ts holds it against the server: its routes, its parameters, its
-# headers, and every status, each produced by a call.
+# Maintained by hand. test/unit/io/http/openapi.test.ts checks the routes, parameters and headers against the server,
+# and provokes every listed status with a real request.
 openapi: 3.1.0
 info:
   title: Quorate
@@ -7,25 +7,26 @@ info:
   license: { name: MIT, identifier: MIT }
   summary: A quorum-replicated key-value store.
   description: |
-    What you ask of a request is a query parameter; what a version is is a header. A query parameter or a
-    `KV-…` request header that is not described here is refused with 400, never ignored.
+    Request options are query parameters, and version metadata is in headers. A query parameter or `KV-…` request
+    header that is not described here is rejected with 400, never ignored.
 
-    Besides the statuses of each operation every path answers 405 `method-not-allowed` with `Allow` to other
-    methods, every other path 404 `route-not-found`. Where nginx stands in front it adds 502
-    `gateway-unavailable` and 504 `gateway-timeout` in the same form, and passes on alone the paths of keys,
-    batches and errors.
+    In addition to the statuses listed for each operation, a path returns 405 `method-not-allowed` with an `Allow`
+    header for other methods, and an unknown path returns 404 `route-not-found`. The supplied nginx configuration adds
+    502 `gateway-unavailable` and 504 `gateway-timeout` in the same format. It forwards only the data paths, not those
+    that administer the cluster.
 
-    The headers under `x-headers-anywhere` may come with every request except a batch, so that a program can send
-    them always. Where an operation does not list them they have no effect.
+    The headers in `x-headers-anywhere` are accepted on every request except a batch, so a client can always send
+    them. They have no effect on operations that do not list them.
 
-    Answers with a body have the headers under `x-headers-of-bodies`, which keep a browser from running a stored
-    page. With `--cors-origins` a node also answers what browsers ask for pages of these origins (CORS).
+    Responses with a body have the headers in `x-headers-of-bodies`, which stop a browser from running scripts in a
+    stored value. With `--cors-origins`, a node also handles CORS requests from those origins.
 
-    An error is a problem document (RFC 9457). Its `outcome` says whether a write may become visible, its
-    `retry` what to do, and its `type` is the path that explains its code. HEAD answers like GET, without the body.
+    An error is a problem document (RFC 9457). `outcome` says whether a failed write may still become visible, `retry`
+    says whether and how to retry, and `type` is the path that explains the error code. HEAD returns the same as GET,
+    without the body.
 
-    This describes the answers of this version. Later ones may have more headers, fields and codes: ignore those that
-    you do not know, and go by the status, `outcome` and `retry` of an unknown code.
+    Later releases may add headers, fields and error codes. Ignore unknown headers and fields, and handle an unknown
+    code by its status, `outcome` and `retry`.
 x-headers-anywhere: [KV-Write-Id, KV-Attempt, KV-Context, KV-Session]
 x-headers-of-bodies:
   X-Content-Type-Options: nosniff
@@ -33,17 +34,17 @@ x-headers-of-bodies:
   Cross-Origin-Resource-Policy: same-origin
 servers:
   - url: http://127.0.0.1:7080
-# Neither is needed unless the operator says so: --users, --tls-clients verified.
+# Credentials are required only with --users or --tls-clients verified.
 security:
   - {}
   - token: []
   - certificate: []
 tags:
-  - { name: keys, description: Values and their versions. }
-  - { name: buckets, description: Properties that the keys of a bucket share. }
-  - { name: members, description: The nodes that keep the keys. }
-  - { name: errors, description: What their codes mean. }
-  - { name: operators, description: "For monitors and operators, of one node." }
+  - { name: keys, description: Read and write keys. }
+  - { name: buckets, description: Named sets of keys that share a mode and replication settings. }
+  - { name: members, description: "Cluster membership, rebalancing and upgrades." }
+  - { name: errors, description: Descriptions of error codes. }
+  - { name: operators, description: "Status, health checks and metrics." }
 paths:
   /v1/kv/{bucket}/:
     parameters:
@@ -53,14 +54,14 @@ paths:
     get:
       operationId: listKeys
       tags: [keys]
-      summary: A page of the bucket's keys, in byte order
+      summary: List a page of a bucket's keys, in byte order
       description: |
-        From the first page to the last the listing has each key once that had a value all the time, and none
-        whose delete was acknowledged before it began. Of keys that are written or deleted meanwhile it may have
-        either. A page may have fewer keys than asked for, even none, and still have a cursor.
+        A complete listing returns exactly once each key that had a value throughout, and no key whose delete was
+        acknowledged before the listing began. Keys that are written or deleted during the listing may or may not
+        appear. A page can have fewer keys than `limit`, or none, and still have a cursor.
 
-        With `values` each key comes with what it holds, as a read of the key would find it. Keys that have none by
-        then are left out. The values of a page have 4 MiB at most, unless a single key holds more.
+        With `values`, each key comes with the value or siblings that a read would return, and keys that no longer
+        have a value are omitted. The values in one page total at most 4 MiB, unless a single key has more.
       parameters:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/From"
@@ -87,7 +88,7 @@ paths:
     head:
       operationId: headKeys
       tags: [keys]
-      summary: Whether they can be listed
+      summary: Same as GET, without the body
       parameters:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/From"
@@ -120,11 +121,11 @@ paths:
     get:
       operationId: getKey
       tags: [keys]
-      summary: The value of a key (percent-encoded)
+      summary: Read a key (percent-encoded)
       description: |
-        In a bucket of siblings with several versions beside each other the answer is 300 with all of them,
-        or 200 if `Accept` names `application/vnd.kv.siblings+json`. With `explain` it is JSON about the
-        replicas instead, and takes no parameter but `timeout`.
+        If the key has concurrent versions (mode `siblings`), the response lists all of them with status 300, or with
+        200 if `Accept` includes `application/vnd.kv.siblings+json`. With `explain`, the response describes the key's
+        replicas instead, and `timeout` is the only other parameter allowed.
       parameters:
         - $ref: "#/components/parameters/R"
         - $ref: "#/components/parameters/Session"
@@ -153,7 +154,7 @@ paths:
     head:
       operationId: headKey
       tags: [keys]
-      summary: Its headers without its value; 404 with KV-Deleted for a tombstone
+      summary: Read a key's headers without its value; a tombstone returns 404 with KV-Deleted
       parameters:
         - $ref: "#/components/parameters/R"
         - $ref: "#/components/parameters/Session"
@@ -182,7 +183,7 @@ paths:
     put:
       operationId: putKey
       tags: [keys]
-      summary: Writes the value of a key
+      summary: Write a key (percent-encoded)
       parameters:
         - $ref: "#/components/parameters/W"
         - $ref: "#/components/parameters/Session"
@@ -198,8 +199,8 @@ paths:
       requestBody:
         required: true
         description: |
-          The value, any bytes, at most the bucket's `valueBytesMax`. Its `Content-Type` and `Content-Encoding`
-          (printable ASCII, at most 255 characters) are stored with it and come back with it.
+          The value: any bytes, up to the bucket's `valueBytesMax`. `Content-Type` and `Content-Encoding` (printable
+          ASCII, at most 255 characters) are stored with the value and returned by reads.
         content:
           "*/*": {}
       responses:
@@ -224,7 +225,7 @@ paths:
     delete:
       operationId: deleteKey
       tags: [keys]
-      summary: Deletes a key; of an absent one it writes a tombstone too
+      summary: Delete a key; writes a tombstone even if the key is absent
       parameters:
         - $ref: "#/components/parameters/W"
         - $ref: "#/components/parameters/Session"
@@ -262,11 +263,11 @@ paths:
     get:
       operationId: getKey64
       tags: [keys]
-      summary: The value of a key (base64url)
+      summary: Read a key (base64url)
       description: |
-        In a bucket of siblings with several versions beside each other the answer is 300 with all of them,
-        or 200 if `Accept` names `application/vnd.kv.siblings+json`. With `explain` it is JSON about the
-        replicas instead, and takes no parameter but `timeout`.
+        If the key has concurrent versions (mode `siblings`), the response lists all of them with status 300, or with
+        200 if `Accept` includes `application/vnd.kv.siblings+json`. With `explain`, the response describes the key's
+        replicas instead, and `timeout` is the only other parameter allowed.
       parameters:
         - $ref: "#/components/parameters/R"
         - $ref: "#/components/parameters/Session"
@@ -295,7 +296,7 @@ paths:
     head:
       operationId: headKey64
       tags: [keys]
-      summary: Its headers without its value; 404 with KV-Deleted for a tombstone
+      summary: Read a key's headers without its value; a tombstone returns 404 with KV-Deleted
       parameters:
         - $ref: "#/components/parameters/R"
         - $ref: "#/components/parameters/Session"
@@ -324,7 +325,7 @@ paths:
     put:
       operationId: putKey64
       tags: [keys]
-      summary: Writes the value of a key
+      summary: Write a key (base64url)
       parameters:
         - $ref: "#/components/parameters/W"
         - $ref: "#/components/parameters/Session"
@@ -340,8 +341,8 @@ paths:
       requestBody:
         required: true
         description: |
-          The value, any bytes, at most the bucket's `valueBytesMax`. Its `Content-Type` and `Content-Encoding`
-          (printable ASCII, at most 255 characters) are stored with it and come back with it.
+          The value: any bytes, up to the bucket's `valueBytesMax`. `Content-Type` and `Content-Encoding` (printable
+          ASCII, at most 255 characters) are stored with the value and returned by reads.
         content:
           "*/*": {}
       responses:
@@ -366,7 +367,7 @@ paths:
     delete:
       operationId: deleteKey64
       tags: [keys]
-      summary: Deletes a key; of an absent one it writes a tombstone too
+      summary: Delete a key; writes a tombstone even if the key is absent
       parameters:
         - $ref: "#/components/parameters/W"
         - $ref: "#/components/parameters/Session"
@@ -403,10 +404,10 @@ paths:
     post:
       operationId: batch
       tags: [keys]
-      summary: Independent reads and writes, in no order and as no transaction
+      summary: Run independent reads and writes; not ordered and not a transaction
       description: |
-        At most 256 operations and 4 MiB. The results stand in the operations' order, each with the status and
-        the facts that its request alone would have had.
+        A batch has at most 256 operations and 4 MiB. Results are in the order of the operations. Each has the status
+        and metadata that the operation would have had as a single request.
       parameters:
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/ContentDigest"
@@ -436,16 +437,17 @@ paths:
     get:
       operationId: getChanges
       tags: [keys]
-      summary: What has changed in a bucket since a cursor
+      summary: Read a bucket's change feed from a cursor
       description: |
-        For buckets whose property `changes` is `on`. Each key that changed appears at least once after its last
-        change, as it is now, deletes and expired values too. There is no order between keys, and of changes in quick
-        succession only the last may appear. Any node takes any cursor.
+        Requires the bucket property `changes` to be `on`. Each changed key appears at least once after its last
+        change, in its current state; this includes deletes and expiries. Changes to different keys are not ordered,
+        and of several changes in quick succession only the last may appear. A cursor is valid at every node.
 
-        With `Accept: text/event-stream` the answer is a stream of server-sent events without an end, which takes
-        neither `limit` nor `wait` nor `timeout`. The data of each event is an item of `changes`. An event `current`
-        says that nothing else had changed, and an event `problem` why the stream ends. A temporary failure is such an
-        event with status 200 even at the start, because any other status closes an `EventSource` for good.
+        With `Accept: text/event-stream`, the response is an endless stream of server-sent events, and `limit`, `wait`
+        and `timeout` are not allowed. The data of each event is one item of `changes`. A `current` event means that
+        the subscriber has caught up, and a `problem` event says why the stream ends. A temporary failure is sent as a
+        `problem` event with status 200 even at the start, because any other status closes an `EventSource`
+        permanently.
       parameters:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/Since"
@@ -472,7 +474,7 @@ paths:
     head:
       operationId: headChanges
       tags: [keys]
-      summary: Whether they can be followed
+      summary: Same as GET, without the body
       parameters:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/Since"
@@ -504,7 +506,7 @@ paths:
     get:
       operationId: listBuckets
       tags: [buckets]
-      summary: All buckets
+      summary: List buckets
       responses:
         "200": { $ref: "#/components/responses/Buckets" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -518,7 +520,7 @@ paths:
     head:
       operationId: headBuckets
       tags: [buckets]
-      summary: Whether they can be listed
+      summary: Same as GET, without the body
       responses:
         "200": { $ref: "#/components/responses/Buckets" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -538,7 +540,7 @@ paths:
     get:
       operationId: getBucket
       tags: [buckets]
-      summary: The properties of a bucket
+      summary: Get a bucket's properties
       responses:
         "200": { $ref: "#/components/responses/Bucket" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -553,7 +555,7 @@ paths:
     head:
       operationId: headBucket
       tags: [buckets]
-      summary: Whether there is such a bucket
+      summary: Check whether a bucket exists
       responses:
         "200": { $ref: "#/components/responses/Bucket" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -568,13 +570,14 @@ paths:
     put:
       operationId: putBucket
       tags: [buckets]
-      summary: Creates a bucket or changes some of its properties
+      summary: Create a bucket or change some of its properties
       parameters:
         - $ref: "#/components/parameters/BucketIfMatch"
         - $ref: "#/components/parameters/BucketIfNoneMatch"
         - $ref: "#/components/parameters/ContentDigest"
       requestBody:
-        description: Without one nothing is given. What is not given has its default, or stays as it is.
+        description: |
+          Optional. An omitted property gets its default in a new bucket, and is unchanged in an existing one.
         content:
           "*/*":
             schema: { $ref: "#/components/schemas/BucketProperties" }
@@ -596,7 +599,7 @@ paths:
     delete:
       operationId: deleteBucket
       tags: [buckets]
-      summary: Removes a bucket; its name is free again when its data has left all disks
+      summary: Remove a bucket; its name can be reused once its data is deleted from all disks
       responses:
         "204": { $ref: "#/components/responses/Removed" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -618,7 +621,7 @@ paths:
     get:
       operationId: listMembers
       tags: [members]
-      summary: All members, and whether they are changing
+      summary: List members and show whether a rebalance is in progress
       responses:
         "200": { $ref: "#/components/responses/Members" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -632,7 +635,7 @@ paths:
     head:
       operationId: headMembers
       tags: [members]
-      summary: Whether they can be listed
+      summary: Same as GET, without the body
       responses:
         "200": { $ref: "#/components/responses/Members" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -652,7 +655,7 @@ paths:
     put:
       operationId: addMember
       tags: [members]
-      summary: Begins to add a member, or keeps one that is leaving
+      summary: Start adding a member, or cancel its decommission
       parameters:
         - $ref: "#/components/parameters/ContentDigest"
       requestBody:
@@ -677,7 +680,7 @@ paths:
     delete:
       operationId: removeMember
       tags: [members]
-      summary: Begins to remove a member, or takes back one that is joining
+      summary: Start removing a member, or cancel its join
       parameters:
         - $ref: "#/components/parameters/Dead"
         - $ref: "#/components/parameters/AcceptDataLoss"
@@ -703,7 +706,7 @@ paths:
     get:
       operationId: getPlan
       tags: [members]
-      summary: The change of the cluster that is under way
+      summary: Get the rebalance in progress
       responses:
         "200": { $ref: "#/components/responses/Plan" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -717,7 +720,7 @@ paths:
     head:
       operationId: headPlan
       tags: [members]
-      summary: Whether it can be shown
+      summary: Same as GET, without the body
       responses:
         "200": { $ref: "#/components/responses/Plan" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -731,10 +734,10 @@ paths:
     post:
       operationId: makePlan
       tags: [members]
-      summary: Begins to change which nodes hold which keys, or shows what that would do
+      summary: Start or preview a rebalance
       description: |
-        Members join, leave, are dead for good or get another zone or weight, and buckets get another N, all in one
-        change. It is added to what is under way already. Repeating it does no harm.
+        One plan can add, decommission and remove members, change their zones and weights, and change the N of
+        buckets. It is merged into any rebalance in progress. The request is idempotent.
       parameters:
         - $ref: "#/components/parameters/ContentDigest"
       requestBody:
@@ -760,8 +763,9 @@ paths:
     delete:
       operationId: cancelPlan
       tags: [members]
-      summary: Takes back the change that is under way
-      description: Until its end all keys are still where they were. Without one it does nothing.
+      summary: Cancel the rebalance in progress
+      description: |
+        The previous replicas keep all keys until a rebalance completes. Does nothing if none is in progress.
       responses:
         "200": { $ref: "#/components/responses/Plan" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -784,8 +788,8 @@ paths:
     put:
       operationId: finaliseUpgrade
       tags: [members]
-      summary: Makes the upgrade to a release final, so that no member can go back
-      description: All members have to run the release. `GET /v1/cluster` tells how far the upgrade is.
+      summary: Finalise an upgrade, after which no member can roll back
+      description: All members must run the release. `GET /v1/cluster` shows the progress of the upgrade.
       responses:
         "200": { $ref: "#/components/responses/Upgrade" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -807,10 +811,10 @@ paths:
     post:
       operationId: actOnDevNode
       tags: [operators]
-      summary: Kills, pauses, resumes or starts a node that `kv dev` runs
+      summary: Kill, pause, resume or start a node that `kv dev` runs
       description: |
-        Nodes that `kv dev` has started have this path, and no others: there it is 404 like any unknown one. Each of
-        them takes it for all of them, itself included, and only an operator may ask for it.
+        Only nodes started by `kv dev` have this path; other nodes return 404. Any of them can act on any other, or on
+        itself. Requires the role `operator`.
       parameters:
         - $ref: "#/components/parameters/ContentDigest"
       requestBody:
@@ -839,7 +843,7 @@ paths:
     get:
       operationId: getError
       tags: [errors]
-      summary: What a code means and what to do
+      summary: Explain an error code and what to do about it
       responses:
         "200": { $ref: "#/components/responses/Error" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -850,7 +854,7 @@ paths:
     head:
       operationId: headError
       tags: [errors]
-      summary: Whether there is such a code
+      summary: Check whether an error code exists
       responses:
         "200": { $ref: "#/components/responses/Error" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -865,7 +869,7 @@ paths:
     get:
       operationId: getCluster
       tags: [operators]
-      summary: The cluster as this node sees it
+      summary: Get this node's view of the cluster
       responses:
         "200": { $ref: "#/components/responses/Cluster" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -878,7 +882,7 @@ paths:
     head:
       operationId: headCluster
       tags: [operators]
-      summary: The same, without the body
+      summary: Same as GET, without the body
       responses:
         "200": { $ref: "#/components/responses/Cluster" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -895,10 +899,10 @@ paths:
     get:
       operationId: getNodes
       tags: [operators]
-      summary: All nodes, as each tells of itself
+      summary: Get the status report of every node
       description: |
-        This node asks the others, and answers within about a second, also without a quorum. The console in the browser
-        lives by it.
+        This node queries the others and responds within about a second, even without a quorum. The web console polls
+        this path.
       responses:
         "200": { $ref: "#/components/responses/Nodes" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -911,7 +915,7 @@ paths:
     head:
       operationId: headNodes
       tags: [operators]
-      summary: The same, without the body
+      summary: Same as GET, without the body
       responses:
         "200": { $ref: "#/components/responses/Nodes" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -928,7 +932,7 @@ paths:
     get:
       operationId: getLiveness
       tags: [operators]
-      summary: The process runs
+      summary: "Liveness probe: the process is running"
       responses:
         "200": { $ref: "#/components/responses/Live" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -938,7 +942,7 @@ paths:
     head:
       operationId: headLiveness
       tags: [operators]
-      summary: The same, without the body
+      summary: Same as GET, without the body
       responses:
         "200": { $ref: "#/components/responses/Live" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -952,7 +956,7 @@ paths:
     get:
       operationId: getReadiness
       tags: [operators]
-      summary: Clients need not ask another node instead
+      summary: "Readiness probe: clients can use this node"
       responses:
         "200": { $ref: "#/components/responses/Ready" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -964,7 +968,7 @@ paths:
     head:
       operationId: headReadiness
       tags: [operators]
-      summary: The same, without the body
+      summary: Same as GET, without the body
       responses:
         "200": { $ref: "#/components/responses/Ready" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -980,7 +984,7 @@ paths:
     get:
       operationId: getMetrics
       tags: [operators]
-      summary: Numbers for Prometheus
+      summary: Get Prometheus metrics
       responses:
         "200": { $ref: "#/components/responses/Metrics" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -993,7 +997,7 @@ paths:
     head:
       operationId: headMetrics
       tags: [operators]
-      summary: The same, without the body
+      summary: Same as GET, without the body
       responses:
         "200": { $ref: "#/components/responses/Metrics" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -1005,11 +1009,11 @@ paths:
         "500": { $ref: "#/components/responses/Problem500" }
 components:
   securitySchemes:
-    token: { type: http, scheme: bearer, description: "Of a user, made by `kv user add`." }
+    token: { type: http, scheme: bearer, description: "A user's token, created by `kv user add`." }
     certificate:
       {
         type: mutualTLS,
-        description: "Its common name is that of a user, if the node has `--users`.",
+        description: "With `--users`, the certificate's common name is the user name.",
       }
   parameters:
     Bucket:
@@ -1022,8 +1026,8 @@ components:
       in: path
       required: true
       description: |
-        The rest of the path, percent-decoded byte by byte, 1 to 1,024 bytes; slashes belong to it. A segment
-        `.` or `..` and the byte NUL can only be written on `/v1/kv64`.
+        The rest of the path, including slashes, percent-decoded to 1 to 1,024 bytes. Use `/v1/kv64` for a key with a
+        NUL byte or a path segment `.` or `..`.
       schema: { type: string, minLength: 1 }
     Key64:
       name: key
@@ -1047,64 +1051,66 @@ components:
       name: release
       in: path
       required: true
-      description: As `GET /v1/cluster` names it under `upgrade`.
+      description: The release in `upgrade.release` of `GET /v1/cluster`.
       schema: { type: string, pattern: "^\\d+\\.\\d+\\.\\d+" }
     Code:
       name: code
       in: path
       required: true
-      description: The `code` of a problem document, or one that `kv` ends with.
+      description: The `code` of a problem document, or an error code that `kv` prints.
       schema: { type: string, pattern: "^[a-z-]+$" }
     R:
       name: r
       in: query
-      description: Replicas that must answer; the bucket's unless given. Not in buckets of mode `strong`.
+      description: Number of replicas that must respond. Defaults to the bucket's R. Not allowed in mode `strong`.
       schema: { $ref: "#/components/schemas/Quorum" }
       example: quorum
     W:
       name: w
       in: query
-      description: Replicas that must acknowledge; the bucket's unless given. Not in buckets of mode `strong`.
+      description: Number of replicas that must acknowledge. Defaults to the bucket's W. Not allowed in mode `strong`.
       schema: { $ref: "#/components/schemas/Quorum" }
       example: quorum
     Timeout:
       name: timeout
       in: query
-      description: Milliseconds; the node's `requestTimeoutMs` unless given. More than its `requestTimeoutMaxMs` counts as that.
+      description: |
+        Timeout in milliseconds. Defaults to the node's `requestTimeoutMs`, and is capped at its
+        `requestTimeoutMaxMs`.
       schema: { type: integer, minimum: 1 }
       example: 1500
     Dead:
       name: dead
       in: query
       description: |
-        The member will never come back: nobody waits for it, and nothing is copied from it. Refused with `data-at-stake`
-        if acknowledged writes may be on no other member.
+        Declares the member permanently dead: the cluster neither waits for it nor copies from it. Rejected with
+        `data-at-stake` if acknowledged writes may exist on no other member.
       schema: { type: boolean }
       example: "true"
     AcceptDataLoss:
       name: acceptDataLoss
       in: query
-      description: With `dead=true`, goes on all the same.
+      description: With `dead=true`, proceed even if acknowledged writes may be lost.
       schema: { type: boolean }
       example: "true"
     Durability:
       name: durability
       in: query
       description: |
-        Whether the write is on disk before it is acknowledged; the bucket's unless given. Not in buckets of mode
-        `strong`, where it always is.
+        Whether the write is on disk before it is acknowledged. Defaults to the bucket's setting. Not allowed in mode
+        `strong`, which is always `sync`.
       schema: { enum: [sync, async] }
       example: async
     Ttl:
       name: ttl
       in: query
-      description: Seconds until the version counts as absent; the bucket's unless given.
+      description: Time to live in seconds. Defaults to the bucket's `ttlSeconds`.
       schema: { type: integer, minimum: 1, maximum: 316224000 }
       example: 3600
     Version:
       name: version
       in: query
-      description: One of the versions that an answer of siblings named; buckets of siblings only.
+      description: Reads one sibling, by its `version` in an earlier response. Mode `siblings` only.
       schema: { $ref: "#/components/schemas/Dot" }
       example: 00112233445566778899aabb-1a2b3c
     Wait:
@@ -1112,8 +1118,8 @@ components:
       in: query
       allowEmptyValue: true
       description: |
-        Not to be answered before there is news, or `timeout` is over. For a key that is, with `If-None-Match`,
-        something else than that, or nothing; without it any value.
+        Long poll: respond when there is a change, or when `timeout` expires. A key read with `If-None-Match` waits
+        until the key has a different version or no value. Without that header, it waits until the key has any value.
       schema: { const: "" }
       example: ""
     Prefix:
@@ -1126,127 +1132,130 @@ components:
       name: from
       in: query
       description: |
-        The first page begins with this key, encoded like `prefix`, or the next one after it. It begins with the prefix.
+        Start the first page at this key, or at the next one after it. Encoded like `prefix`, and must begin with the
+        prefix.
       schema: { type: string, minLength: 1 }
       example: user/m
     Limit:
       name: limit
       in: query
-      description: Most keys of the page.
+      description: Maximum number of keys in the page.
       schema: { type: integer, minimum: 1, maximum: 1000, default: 1000 }
       example: 100
     Cursor:
       name: cursor
       in: query
-      description: Of the page before, of the same bucket and prefix.
+      description: The cursor from the previous page of the same bucket and prefix.
       schema: { type: string, pattern: "^[A-Za-z0-9_-]+$" }
       example: AAAA
     Values:
       name: values
       in: query
       allowEmptyValue: true
-      description: Each key comes with what it holds.
+      description: Include each key's value or siblings.
       schema: { const: "" }
       example: ""
     Since:
       name: since
       in: query
       description: |
-        The cursor of an earlier answer for the same bucket and prefix. `now` begins with what changes from now on.
-        Without it the changes begin with all keys that are there.
+        The cursor from an earlier response for the same bucket and prefix, or `now` for future changes only. Without
+        `since`, the feed starts with an initial snapshot of all keys.
       schema: { type: string, pattern: "^[A-Za-z0-9_-]+$" }
       example: now
     LastEventId:
       name: Last-Event-ID
       in: header
-      description: The id of the last event that the client got. It counts more than `since`.
+      description: The id of the last event that the client received. Takes precedence over `since`.
       schema: { type: string, pattern: "^[A-Za-z0-9_-]*$" }
     Explain:
       name: explain
       in: query
       allowEmptyValue: true
       description: |
-        Empty, what each replica holds of the key (`Explanation`); `placement`, where it lives, and nobody is
-        asked (`Placement`).
+        Without a value, shows what each replica stores for the key (`Explanation`). `placement` shows which members
+        are its replicas, without querying them (`Placement`).
       schema: { enum: ["", placement] }
       example: placement
     RequestId:
       name: KV-Request-Id
       in: header
-      description: Stands in the answer and in the log; one is made if it is missing or has another form.
+      description: |
+        Returned in the response and written to the log. The node generates one if it is missing or malformed.
       schema: { $ref: "#/components/schemas/RequestId" }
       example: request-17
     Traceparent:
       name: traceparent
       in: header
-      description: W3C trace context. One that is malformed is ignored.
+      description: W3C trace context. Ignored if malformed.
       schema: { $ref: "#/components/schemas/Traceparent" }
       example: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01
     WriteId:
       name: KV-Write-Id
       in: header
       description: |
-        Identity of this logical write, the same on every attempt. The node makes one if it is missing.
+        The write id, which is the idempotency key: send the same one with every retry of a write. The node generates
+        one if it is missing.
       schema: { $ref: "#/components/schemas/WriteId" }
       example: import-17
     Attempt:
       name: KV-Attempt
       in: header
-      description: 2 or more says that an earlier attempt of this write may have reached a node.
+      description: The attempt number. 2 or more means that an earlier attempt of this write may have reached a node.
       schema: { type: integer, minimum: 1, maximum: 1000 }
       example: 2
     Context:
       name: KV-Context
       in: header
-      description: What an answer about this very key carried; buckets of siblings only.
+      description: The causal context from an earlier response for the same key. Mode `siblings` only.
       schema: { $ref: "#/components/schemas/Context" }
       example: bm90LWEtY29udGV4dA
     Session:
       name: KV-Session
       in: header
       description: |
-        `new`, then what the last answer carried, one request after the other: the answer shows no less than the
-        session has read or written, whichever node is asked and however small R is, and what it writes to a key
-        supersedes what it saw of it. What a list showed is not remembered. Not with `explain`.
+        The session token, for read-your-writes and monotonic reads at any node and with any R. Send `new` first, then
+        the token from the latest response, one request at a time. A write supersedes the versions of the key that the
+        session has seen. The session does not record listing results. Not supported with `explain`.
       schema: { $ref: "#/components/schemas/Session" }
       example: new
     IfNoneMatch:
       name: If-None-Match
       in: header
-      description: ETags, or `*`. If one is the current one the answer is 304.
+      description: ETags, or `*`. The response is 304 if one matches the current version.
       schema: { type: string }
       example: '"none"'
     IfModifiedSince:
       name: If-Modified-Since
       in: header
       description: |
-        A `Last-Modified`. If the version is no newer the answer is 304. It counts whole seconds, so that a second
-        change within one goes unnoticed: prefer `If-None-Match`, beside which it does not count.
+        A `Last-Modified` date. The response is 304 if the version is not newer. The resolution is one second, so a
+        second change within the same second is missed. Prefer `If-None-Match`, which takes precedence.
       schema: { type: string }
       example: Sun, 06 Nov 1994 08:49:37 GMT
     ContentDigest:
       name: Content-Digest
       in: header
       description: |
-        A body with another digest is refused (RFC 9530: `sha-256`, `sha-512`, `sha` and `md5`; others are ignored).
-        `Repr-Digest` and `Content-MD5` do the same.
+        The request is rejected if the body does not match this digest (RFC 9530). `sha-256`, `sha-512`, `sha` and
+        `md5` are checked; other algorithms are ignored. `Repr-Digest` and `Content-MD5` are checked too.
       schema: { type: string }
       example: "sha-256=:RK/0qy18MlBSVnWgjwz6lZEWjP/lF5HF9bvEF8FabDg=:"
     WriteIfMatch:
       name: If-Match
       in: header
       description: |
-        ETags, or `*` for any: the write takes place if the key has the version of one of them, in one step with the
-        write. Buckets of mode `strong` only. `"none"` alone, which no version has, repairs the key's replicas and
-        writes nothing: the answer is 412.
+        Compare-and-set: write only if the key's version matches one of these ETags (`*` matches any). The check and
+        the write are atomic. Mode `strong` only. `"none"` on its own matches no version: it repairs the key's
+        replicas, writes nothing and returns 412.
       schema: { type: string }
       example: '"107tdfeu0hs-170rg8p"'
     WriteIfNoneMatch:
       name: If-None-Match
       in: header
       description: |
-        `*`: the write takes place if the key has no value, so that of all who try at the same time one succeeds.
-        ETags: if its version has none of them. Buckets of mode `strong` only.
+        `*`: write only if the key has no value, so that exactly one of several concurrent writers succeeds. With
+        ETags: write only if the key's version matches none of them. Mode `strong` only.
       schema: { type: string }
       example: "*"
     BucketIfMatch:
@@ -1258,36 +1267,41 @@ components:
     BucketIfNoneMatch:
       name: If-None-Match
       in: header
-      description: The bucket must not exist, or have just these properties.
+      description: The bucket must not exist, or must already have exactly these properties.
       schema: { const: "*" }
       example: "*"
   headers:
     KV-Request-Id: { required: true, schema: { $ref: "#/components/schemas/RequestId" } }
     Server-Timing:
       description: |
-        Milliseconds: of the `body`'s arrival, of the wait for the replicas (`quorum`), of all (`total`). Of
-        what could not be parsed there is none.
+        Milliseconds spent receiving the request (`body`), waiting for replicas (`quorum`) and overall (`total`).
+        Absent if the request could not be parsed.
       schema: { type: string, pattern: "^((body|quorum);dur=\\d+\\.\\d, )*total;dur=\\d+\\.\\d$" }
     traceparent:
-      description: The request's, if it was well-formed.
+      description: Echoed from the request, if it was well-formed.
       schema: { $ref: "#/components/schemas/Traceparent" }
     KV-Write-Id: { required: true, schema: { $ref: "#/components/schemas/WriteId" } }
     KV-Quorum:
       required: true
-      description: How the answer came about, a structured field (RFC 9651).
+      description: The replica responses needed and received, and the layout epoch, as a structured field (RFC 9651).
       schema: { type: string, pattern: "^needed=\\d+, acked=\\d+, epoch=\\d+$" }
       example: needed=2, acked=3, epoch=1
     KV-Context:
-      description: Causal context; send it back with the write that follows. Buckets of siblings only.
+      description: The causal context; send it with the next write of this key. Mode `siblings` only.
       schema: { $ref: "#/components/schemas/Context" }
     KV-Session:
-      description: Of a request in a session; the next one sends it back.
+      description: The updated session token, if the request had one. Send it with the next request.
       schema: { $ref: "#/components/schemas/Session" }
-    KV-Deleted: { description: A tombstone is known., schema: { const: "true" } }
+    KV-Deleted: { description: The key has a tombstone., schema: { const: "true" } }
     KV-Expires-At:
-      description: The version counts as absent from then on.
+      description: When the value expires.
       schema: { $ref: "#/components/schemas/Time" }
-    ETag: { required: true, description: Strong., schema: { type: string, pattern: '^"[^"]+"$' } }
+    ETag:
+      {
+        required: true,
+        description: A strong ETag.,
+        schema: { type: string, pattern: '^"[^"]+"$' },
+      }
     Last-Modified:
       required: true
       schema:
@@ -1302,8 +1316,8 @@ components:
   responses:
     Value:
       description: |
-        The value under the content type that it was stored with (`application/octet-stream` if none). With
-        `explain` the headers of the version are missing.
+        The value, with its stored content type (`application/octet-stream` if it has none). With `explain`, the
+        version headers are absent.
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1312,7 +1326,7 @@ components:
         KV-Context: { $ref: "#/components/headers/KV-Context" }
         KV-Expires-At: { $ref: "#/components/headers/KV-Expires-At" }
         Content-Encoding: { $ref: "#/components/headers/Content-Encoding" }
-        ETag: { description: Strong., schema: { type: string, pattern: '^"[^"]+"$' } }
+        ETag: { description: A strong ETag., schema: { type: string, pattern: '^"[^"]+"$' } }
         KV-Write-Id: { schema: { $ref: "#/components/schemas/WriteId" } }
         KV-Quorum: { schema: { type: string } }
         Last-Modified: { schema: { type: string } }
@@ -1329,7 +1343,7 @@ components:
         application/vnd.kv.siblings+json:
           schema: { $ref: "#/components/schemas/Siblings" }
     Siblings:
-      description: Several versions stand beside each other
+      description: The key has several concurrent versions
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1369,14 +1383,14 @@ components:
         KV-Context: { $ref: "#/components/headers/KV-Context" }
     DevDone:
       description: |
-        It is done, or was so before. A node that was started takes requests, or needs longer than ten seconds for
-        that.
+        The action is complete, or the node was already in that state. After `start`, the response is sent when the
+        node accepts requests, or after ten seconds.
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
     Removed:
-      description: The bucket was removed, now or before
+      description: The bucket was removed, by this request or an earlier one
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1392,7 +1406,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Bucket" }
     BatchResults:
-      description: One result an operation
+      description: One result per operation
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1402,7 +1416,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/BatchResults" }
     Keys:
-      description: Some of the keys
+      description: A page of keys
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1414,7 +1428,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Keys" }
     Changes:
-      description: What has changed, and where to go on
+      description: A page of changes, and the cursor to resume from
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1437,7 +1451,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Buckets" }
     Members:
-      description: The members; a change goes on by itself
+      description: The members; any rebalance continues in the background
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1447,7 +1461,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Members" }
     Plan:
-      description: The change of the cluster that is under way; it goes on by itself
+      description: The rebalance in progress, which continues in the background
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1457,7 +1471,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Plan" }
     Upgrade:
-      description: It is final
+      description: The upgrade is finalised
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1467,7 +1481,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Upgrade" }
     Error:
-      description: The code
+      description: The description of the error code
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1497,7 +1511,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Nodes" }
     Live:
-      description: It runs
+      description: The process is running
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1507,7 +1521,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Live" }
     Ready:
-      description: It serves
+      description: The node is ready
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1525,7 +1539,7 @@ components:
       content:
         "*/*": { schema: { type: string } }
     Problem400:
-      description: "Nothing was done, the request is malformed or cannot be met by any bucket"
+      description: The request is malformed or invalid for every bucket; nothing was applied
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1534,18 +1548,20 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem400" }
     Problem401:
-      description: "The node has `--users`, and neither a token nor a certificate tells which of them asks"
+      description: The node has `--users`, and no token or certificate identifies a user
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
         WWW-Authenticate:
-          { description: How to prove it., schema: { const: 'Bearer realm="quorate"' } }
+          { description: The authentication scheme., schema: { const: 'Bearer realm="quorate"' } }
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem401" }
     Problem403:
-      description: "The node has `--users`, and this is beyond the user's role or buckets; or it has `--tls-clients verified`, and the client showed no certificate of its authority"
+      description: |
+        The user's role or buckets do not allow the request (`--users`), or the client sent no certificate signed by
+        the node's CA (`--tls-clients verified`)
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1559,7 +1575,7 @@ components:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
-        Cache-Control: { description: Of a key without value., schema: { const: no-cache } }
+        Cache-Control: { description: Sent when the key has no value., schema: { const: no-cache } }
         KV-Session: { $ref: "#/components/headers/KV-Session" }
         KV-Deleted: { $ref: "#/components/headers/KV-Deleted" }
         KV-Context: { $ref: "#/components/headers/KV-Context" }
@@ -1567,7 +1583,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem404" }
     Problem408:
-      description: "The request did not arrive in time; the connection ends"
+      description: The request did not arrive in time; the connection is closed
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1576,7 +1592,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem408" }
     Problem409:
-      description: "The state of the cluster, bucket or key does not allow it"
+      description: The request conflicts with the state of the cluster, bucket or key
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1585,7 +1601,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem409" }
     Problem410:
-      description: "What is asked for has been forgotten"
+      description: The cursor is too old; restart the change feed without one
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1594,13 +1610,13 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem410" }
     Problem412:
-      description: "The write's precondition failed; the present ETag, if the key has a value"
+      description: The write's precondition failed; ETag is the current version, if the key has a value
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
         KV-Write-Id: { $ref: "#/components/headers/KV-Write-Id" }
-        ETag: { description: Strong., schema: { type: string, pattern: '^"[^"]+"$' } }
+        ETag: { description: A strong ETag., schema: { type: string, pattern: '^"[^"]+"$' } }
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem412" }
@@ -1652,7 +1668,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem428" }
     Problem429:
-      description: "The node is at its limit; nothing was begun"
+      description: The node is overloaded; the request was not started
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1662,7 +1678,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem429" }
     Problem431:
-      description: "The headers are too large; the connection ends"
+      description: The headers are too large; the connection is closed
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1671,7 +1687,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem431" }
     Problem500:
-      description: "A bug of the node"
+      description: An internal error, which is a bug in the node
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1680,7 +1696,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem500" }
     Problem503:
-      description: "Nothing was applied"
+      description: The node or its replicas are unavailable; `outcome` says whether a write may still become visible
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1690,7 +1706,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem503" }
     Problem504:
-      description: "Not known in time; the outcome says what holds of a write"
+      description: The request timed out; `outcome` says whether a write may still become visible
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1701,7 +1717,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem504" }
     Problem507:
-      description: "No replica applied it, for lack of space"
+      description: No replica applied the write, because their disks are full
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1712,7 +1728,7 @@ components:
           schema: { $ref: "#/components/schemas/Problem507" }
   schemas:
     Quorum:
-      description: 1 to N, or a word.
+      description: A number from 1 to N, or `one`, `quorum` or `all`.
       oneOf:
         - { enum: [one, quorum, all] }
         - { type: integer, minimum: 1, maximum: 999 }
@@ -1724,14 +1740,14 @@ components:
     Context: { type: string, pattern: "^[A-Za-z0-9_-]+$", maxLength: 8192 }
     Session: { type: string, pattern: "^[A-Za-z0-9_-]+$", maxLength: 1000 }
     Dot:
-      description: One version of a key; its actor and stamp.
+      description: Identifies one version of a key by its actor and HLC timestamp.
       type: string
       pattern: "^[0-9a-f]{24}-[0-9a-z]{1,11}$"
     Time: { type: string, pattern: "^\\d{4}-\\d\\d-\\d\\dT\\d\\d:\\d\\d:\\d\\d\\.\\d{3}Z$" }
     Mode: { enum: [lww, siblings, strong] }
     ReadRepair: { enum: [blocking, background] }
     Siblings:
-      description: Every value, newest first.
+      description: All concurrent values, newest first.
       type: array
       minItems: 2
       items:
@@ -1741,7 +1757,7 @@ components:
         properties:
           version: { $ref: "#/components/schemas/Dot" }
           value:
-            description: Base64. Older nodes also list deletes and what has expired, with null.
+            description: Base64. Older nodes also list tombstones and expired values, as null.
             type: [string, "null"]
             pattern: "^[A-Za-z0-9+/]*=*$"
           contentType: { type: string }
@@ -1750,7 +1766,7 @@ components:
           lastModified: { $ref: "#/components/schemas/Time" }
           expiresAt: { $ref: "#/components/schemas/Time" }
     BucketProperties:
-      description: "`kv bucket create --help` tells what each does."
+      description: "`kv bucket create --help` describes each property."
       type: object
       properties:
         mode: { $ref: "#/components/schemas/Mode" }
@@ -1789,8 +1805,8 @@ components:
           items: { $ref: "#/components/schemas/BatchOperation" }
     BatchOperation:
       description: |
-        `key` or `key64`, and of a put `value` or `value64`. All else may be left out, and means what the
-        parameter or header of the request alone does.
+        Requires `key` or `key64`; a put also requires `value` or `value64`. The other fields are optional, and mean
+        the same as the corresponding parameter or header of a single request.
       type: object
       required: [op]
       additionalProperties: false
@@ -1799,19 +1815,19 @@ components:
         bucket: { type: string, default: default }
         key: { type: string }
         key64: { description: Unpadded base64url., type: string }
-        r: { $ref: "#/components/schemas/Quorum", description: Of get. }
-        w: { $ref: "#/components/schemas/Quorum", description: Of put and delete. }
-        durability: { enum: [sync, async], description: Of put and delete. }
-        ttl: { type: integer, minimum: 1, maximum: 316224000, description: Of put. }
-        writeId: { $ref: "#/components/schemas/WriteId", description: Of put and delete. }
-        attempt: { type: integer, minimum: 1, maximum: 1000, description: Of put and delete. }
-        context: { $ref: "#/components/schemas/Context", description: Of put and delete. }
-        ifMatch: { type: string, description: Of put and delete. }
-        ifNoneMatch: { type: string, description: Of put and delete. }
+        r: { $ref: "#/components/schemas/Quorum", description: For get. }
+        w: { $ref: "#/components/schemas/Quorum", description: For put and delete. }
+        durability: { enum: [sync, async], description: For put and delete. }
+        ttl: { type: integer, minimum: 1, maximum: 316224000, description: For put. }
+        writeId: { $ref: "#/components/schemas/WriteId", description: For put and delete. }
+        attempt: { type: integer, minimum: 1, maximum: 1000, description: For put and delete. }
+        context: { $ref: "#/components/schemas/Context", description: For put and delete. }
+        ifMatch: { type: string, description: For put and delete. }
+        ifNoneMatch: { type: string, description: For put and delete. }
         value: { type: string }
         value64: { description: Base64., type: string }
-        contentType: { type: string, description: Of put. }
-        contentEncoding: { type: string, description: Of put. }
+        contentType: { type: string, description: For put. }
+        contentEncoding: { type: string, description: For put. }
     BatchResults:
       type: object
       required: [results]
@@ -1834,7 +1850,7 @@ components:
                   { needed: { type: integer }, acked: { type: integer }, epoch: { type: integer } }
               error: { $ref: "#/components/schemas/Problem" }
     Held:
-      description: What a key holds; either a value or siblings.
+      description: The content of a key, either one value or siblings.
       type: object
       properties:
         value: { type: string }
@@ -1863,7 +1879,7 @@ components:
               key: { type: string }
               key64: { description: Unpadded base64url of a key that is not UTF-8., type: string }
         cursor:
-          description: For the next page; null after the last one.
+          description: The cursor for the next page; null on the last page.
           type: [string, "null"]
     Changes:
       type: object
@@ -1871,7 +1887,7 @@ components:
       additionalProperties: false
       properties:
         changes:
-          description: Each key once. There may be none, and yet more behind them.
+          description: Each key appears at most once. The list can be empty even if more changes follow.
           type: array
           items:
             type: object
@@ -1881,13 +1897,13 @@ components:
             properties:
               key: { type: string }
               key64: { description: Unpadded base64url of a key that is not UTF-8., type: string }
-              deleted: { description: The key has no value any more., const: true }
-              expired: { description: Its time to live is over., const: true }
-        cursor: { description: For `since` of the next request., type: string }
+              deleted: { description: The key was deleted., const: true }
+              expired: { description: The value has expired., const: true }
+        cursor: { description: Pass it as `since` in the next request., type: string }
         startCursor:
           description: Only for a request without `since`. The cursor before these changes, to resume from if only some of them were applied.
           type: string
-        current: { description: Nothing else had changed by then., type: boolean }
+        current: { description: The subscriber has caught up., type: boolean }
     Buckets:
       type: object
       required: [documentVersion, buckets, removed]
@@ -1900,11 +1916,11 @@ components:
             $ref: "#/components/schemas/NamedBucket"
             unevaluatedProperties: false
         removed:
-          description: Names that cannot be used again yet.
+          description: Names of removed buckets that cannot be reused yet.
           type: array
           items: { type: string }
     DocumentVersion:
-      description: Counts changes of the buckets and of the members.
+      description: The version of the cluster configuration, which increases with each change to buckets or members.
       type: integer
       minimum: 1
     DevAction:
@@ -1914,8 +1930,8 @@ components:
       properties:
         action:
           description: |
-            `kill` ends the process at once, as a crash does (SIGKILL). `pause` stops it until `resume` (SIGSTOP), as
-            when a machine hangs. `start` begins a new process on the data of one that has ended.
+            `kill` simulates a crash (SIGKILL). `pause` simulates a hung machine (SIGSTOP) until `resume`. `start`
+            restarts a stopped node on its data directory.
           enum: [kill, pause, resume, start]
     NewMember:
       type: object
@@ -1923,18 +1939,18 @@ components:
       additionalProperties: false
       properties:
         address:
-          description: Where its peer port is reached.
+          description: The address of the node's peer port.
           type: string
           example: 10.0.0.4:7180
         zone: { $ref: "#/components/schemas/Zone" }
         weight: { $ref: "#/components/schemas/Weight" }
     NewPlan:
-      description: At least one change. Each member is named once.
+      description: Must contain at least one change, and name each member at most once.
       type: object
       additionalProperties: false
       properties:
         join:
-          description: Nodes that become members; they run already.
+          description: Nodes to add as members. They must already be running.
           type: array
           items:
             type: object
@@ -1943,23 +1959,23 @@ components:
             properties:
               id: { type: string }
               address:
-                description: Where its peer port is reached.
+                description: The address of the node's peer port.
                 type: string
                 example: 10.0.0.4:7180
               zone: { $ref: "#/components/schemas/Zone" }
               weight: { $ref: "#/components/schemas/Weight" }
         leave:
-          description: Members that leave once others have copied what they hold.
+          description: Members to decommission. They leave after their partitions have been copied.
           type: array
           items: { type: string }
         dead:
           description: |
-            Members that leave and will never come back. Nobody waits for them, and nothing is copied from them. One that
-            is connected is refused.
+            Permanently dead members to remove. The cluster neither waits for them nor copies from them. A member that
+            is still connected is rejected.
           type: array
           items: { type: string }
         adjust:
-          description: Members that get another zone or weight. What is not given stays.
+          description: Members whose zone or weight changes. Omitted fields are unchanged.
           type: array
           items:
             type: object
@@ -1970,7 +1986,7 @@ components:
               zone: { $ref: "#/components/schemas/Zone" }
               weight: { $ref: "#/components/schemas/Weight" }
         sizes:
-          description: Buckets that get another N, by name. R and W follow it unless they are given.
+          description: The new N of buckets, by bucket name. R and W are derived from N unless they are given.
           type: object
           additionalProperties:
             type: object
@@ -1981,10 +1997,10 @@ components:
               r: { type: integer, minimum: 1 }
               w: { type: integer, minimum: 1 }
         acceptDataLoss:
-          description: Goes on even if acknowledged writes are lost that only the dead members had.
+          description: Proceed even if this loses acknowledged writes that only the dead members had.
           type: boolean
         dryRun:
-          description: Changes nothing, and answers what would be under way.
+          description: Return the resulting plan without applying it.
           type: boolean
     Plan:
       type: object
@@ -1994,7 +2010,7 @@ components:
         documentVersion: { $ref: "#/components/schemas/DocumentVersion" }
         epoch: { $ref: "#/components/schemas/Epoch" }
         plan:
-          description: All that is under way, whoever asked for it; null if nothing is.
+          description: The rebalance in progress, combining all requested changes; null if there is none.
           type: [object, "null"]
           required: [stage, join, leave, dead, adjust, sizes, from, to, holdings]
           additionalProperties: false
@@ -2008,15 +2024,15 @@ components:
               type: object
               additionalProperties: { $ref: "#/components/schemas/Sizes" }
             from:
-              description: All members now, without those that join.
+              description: The current members, excluding joining ones.
               type: array
               items: { $ref: "#/components/schemas/MemberFacts" }
             to:
-              description: All members afterwards.
+              description: The members after the rebalance.
               type: array
               items: { $ref: "#/components/schemas/MemberFacts" }
             holdings:
-              description: What each member holds now and afterwards, for each N.
+              description: Partition ownership before and after the rebalance, for each N.
               type: array
               items:
                 type: object
@@ -2024,7 +2040,7 @@ components:
                 additionalProperties: false
                 properties:
                   n: { type: integer }
-                  nextN: { description: N afterwards., type: integer }
+                  nextN: { description: N after the rebalance., type: integer }
                   buckets: { type: array, items: { type: string } }
                   members:
                     type: array
@@ -2034,13 +2050,10 @@ components:
                       additionalProperties: false
                       properties:
                         id: { type: string }
-                        now: { description: Partitions that it holds now., type: integer }
-                        next: { description: Partitions that it holds afterwards., type: integer }
+                        now: { description: Partitions that the member owns now., type: integer }
+                        next: { description: Partitions that it will own., type: integer }
                         toCopy:
-                          {
-                            description: Partitions that it has to copy or to compare.,
-                            type: integer,
-                          }
+                          { description: Partitions that it must copy or compare., type: integer }
     MemberFacts:
       type: object
       required: [id, zone, weight, peerAddress]
@@ -2070,31 +2083,31 @@ components:
               peerAddress: { type: string }
               state: { enum: [member, joining, leaving] }
         transfer:
-          description: Null unless members join or leave.
+          description: Null unless a rebalance is in progress.
           type: [object, "null"]
           required: [stage]
           additionalProperties: false
           properties: { stage: { $ref: "#/components/schemas/TransferStage" } }
     Zone: { type: [string, "null"], pattern: "^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$" }
     Weight:
-      description: Its share of the keys, compared with the other members'. 1 unless given.
+      description: The member's share of the keys, relative to the other members. Defaults to 1.
       type: integer
       minimum: 1
       maximum: 100
     Epoch:
-      description: Counts the steps by which keys were placed on other members.
+      description: The version of the layout, which increases with each step of a rebalance.
       type: integer
       minimum: 1
     KeptPartitions:
       description: |
-        Partitions that a transfer leaves where they are, because a member that is away would gain them. Each has the ids
-        of all members, in the order in which they hold it.
+        Partitions that a rebalance does not move, because their new owner is down. Each maps to its preference list
+        of all member ids.
       type: object
       additionalProperties: { type: array, items: { type: string } }
     TransferStage:
       description: |
-        `planned`: it begins as soon as all members are up and have done what the last change left them to do.
-        `moving`: partitions are copied to their next replicas.
+        `planned`: the rebalance starts when all members are up and have finished the work of the previous one.
+        `moving`: partitions are being copied to their new replicas.
       enum: [planned, moving]
     Live:
       type: object
@@ -2118,14 +2131,14 @@ components:
       additionalProperties: false
       properties:
         node:
-          description: The one that answers.
+          description: The node that responded.
           type: string
         nodes:
-          description: All members, and the nodes without data that are connected to this one.
+          description: All members, and the coordinator-only nodes that are connected to this node.
           type: array
           items: { $ref: "#/components/schemas/NodeReport" }
         dev:
-          description: The nodes that `kv dev` runs on this machine; null unless it runs these.
+          description: The nodes that `kv dev` runs on this machine; null if the cluster was not started by `kv dev`.
           type: [array, "null"]
           items:
             type: object
@@ -2143,10 +2156,10 @@ components:
         node: { type: string }
         state: { enum: [ready, not-ready, unreachable] }
         reason:
-          description: Why it is not ready or not reached, or why it tells no more.
+          description: Why the node is not ready or unreachable, or why its report is missing.
           type: [string, "null"]
         status:
-          description: What it tells of itself at /v1/cluster. The buckets stand only with the node that answers.
+          description: The node's own `/v1/cluster` response. Buckets are included only for the node that responded.
           anyOf:
             - allOf:
                 - $ref: "#/components/schemas/ClusterFacts"
@@ -2156,7 +2169,7 @@ components:
         traffic:
           anyOf: [{ $ref: "#/components/schemas/Traffic" }, { type: "null" }]
     Traffic:
-      description: What clients asked of the node in the last five minutes.
+      description: The node's client traffic in the last five minutes.
       type: object
       required: [intervalMs, endedAtMs, boundsMs, samples]
       additionalProperties: false
@@ -2166,11 +2179,11 @@ components:
           description: When the newest sample ended, in milliseconds since 1970.
           type: integer
         boundsMs:
-          description: Upper bounds of the counts in each sample.
+          description: The upper bounds of the latency histogram buckets in each sample.
           type: array
           items: { type: number }
         samples:
-          description: One for each interval, the oldest first.
+          description: One sample per interval, oldest first.
           type: array
           maxItems: 30
           items:
@@ -2181,10 +2194,10 @@ components:
               reads: { $ref: "#/components/schemas/Latencies" }
               writes: { $ref: "#/components/schemas/Latencies" }
               failed:
-                description: Requests that failed for a reason of the node or the cluster, not of the client.
+                description: Requests that failed because of the node or the cluster, excluding client errors.
                 type: integer
     Latencies:
-      description: How many requests took how long; one count for each bound, and one for all that were slower.
+      description: A latency histogram, with one count per bound and a last count for slower requests.
       type: array
       items: { type: integer }
     ClusterFacts:
@@ -2218,21 +2231,23 @@ components:
         clusterId: { type: string }
         node: { type: string }
         role:
-          description: "`coordinator`: it takes requests, and holds no keys."
+          description: "`coordinator`: a coordinator-only node, which serves requests and stores no data."
           enum: [member, coordinator]
         version: { type: string }
         state: { enum: [ready, read-only, starting, draining, left] }
         access:
-          description: Whom this node lets in.
+          description: The node's authentication settings.
           type: object
           required: [clients, users]
           additionalProperties: false
           properties:
             clients:
-              description: "`verified`: clients need a certificate of the cluster's authority."
+              description: "`verified`: clients need a certificate signed by the cluster's CA."
               enum: [any, verified]
             users:
-              description: "The same on nodes with the same users; null: whoever asks may do anything."
+              description: |
+                A fingerprint that is equal on nodes with the same users; null if no users are configured and every
+                client has full access.
               type: [string, "null"]
         epoch: { $ref: "#/components/schemas/Epoch" }
         epochHash: { $ref: "#/components/schemas/EpochHash" }
@@ -2241,13 +2256,15 @@ components:
         clockProblem: { type: [string, "null"] }
         clockOffsetMaxMs: { type: integer }
         cutOff:
-          description: Set while the node is not ready because it is cut off from the others; what it hears of them.
+          description: |
+            Set while the node is not ready because it is isolated from the other members; describes its contact with
+            them.
           type: [string, "null"]
         diskLacks:
           description: Why this node is read-only.
           enum: [space, files, null]
         resync:
-          description: Why this node's own replica answers no questions in some partitions.
+          description: Set while this node is resyncing and its replica serves no reads in some partitions.
           type: [object, "null"]
           required: [cause, partitions, awaited]
           additionalProperties: false
@@ -2262,10 +2279,10 @@ components:
                 additionalProperties: false
                 properties: { node: { type: string }, what: { type: string } }
         damaged:
-          description: A part of this node's database cannot be read, and partitions not be copied from it.
+          description: Part of this node's database is corrupt, so the affected partitions cannot be copied from it.
           type: boolean
         transfer:
-          description: Null unless a change is under way; the ids of all members before and after it.
+          description: The rebalance in progress, with the member ids before and after it; null if there is none.
           type: [object, "null"]
           required: [stage, from, to, dead, kept, adjust, awaited]
           additionalProperties: false
@@ -2274,16 +2291,16 @@ components:
             from: { type: array, items: { type: string } }
             to: { type: array, items: { type: string } }
             dead:
-              description: Those that leave and are taken for dead.
+              description: Leaving members that were declared dead.
               type: array
               items: { type: string }
             kept: { $ref: "#/components/schemas/KeptPartitions" }
             adjust:
-              description: Those that stay and get another zone or weight, as they will be.
+              description: Remaining members whose zone or weight changes, with the new values.
               type: array
               items: { $ref: "#/components/schemas/MemberFacts" }
             awaited:
-              description: Whom the present stage waits for, as far as this node can see, and why.
+              description: The members that the current stage is waiting for, as seen by this node, and why.
               type: array
               items:
                 type: object
@@ -2293,12 +2310,12 @@ components:
                   node: { type: string }
                   why: { enum: [unreachable, outdated, resynchronising, dropping, copying] }
         arriving:
-          description: Partitions that move to this node and are not copied yet.
+          description: Partitions in inbound transfer that this node has not copied yet.
           type: integer
           minimum: 0
         kept: { $ref: "#/components/schemas/KeptPartitions" }
         arrivingMs:
-          description: How long the copies of these partitions will take; null if that is not known.
+          description: Estimated milliseconds until the inbound transfer completes; null if unknown.
           type: [integer, "null"]
           minimum: 0
         upgrade: { $ref: "#/components/schemas/Upgrade" }
@@ -2330,26 +2347,29 @@ components:
                 description: The release that the member runs; null if this node is not connected to it.
                 type: [string, "null"]
               releaseSince:
-                description: Since when no earlier release has run there; null if that is not known, or none ever did.
+                description: |
+                  When the member last upgraded from an earlier release; null if unknown, or if it never ran one.
                 anyOf: [{ $ref: "#/components/schemas/Time" }, { type: "null" }]
               state: { $ref: "#/components/schemas/MemberState" }
               reason: { type: [string, "null"] }
               refusal:
-                description: Why the process at the member's address refuses the connection; null if it does not, or for another reason.
+                description: |
+                  Why the process at the member's address rejects the connection; null if it does not, or for any
+                  other reason.
                 enum: [secret, other-cluster, other-node, peer-list, null]
               suspectMs:
-                description: For how long the member has been `suspect`; null if it is not.
+                description: How long the member has been `suspect`, in milliseconds; null if it is not.
                 type: [integer, "null"]
                 minimum: 0
               clockOffsetMs: { type: [integer, "null"] }
         coordinators:
-          description: Nodes of that role that are connected to this one.
+          description: Coordinator-only nodes that are connected to this node.
           type: array
           items: { type: string }
     ClusterBuckets:
       properties:
         bucketsShown:
-          description: "`own`: those that the user may use."
+          description: "`own`: only the buckets that the user may access are listed."
           enum: [all, own]
         buckets:
           type: array
@@ -2359,7 +2379,7 @@ components:
               - properties:
                   name: { type: string }
                   next:
-                    description: What it has after the change that is under way; absent if the same.
+                    description: N, R and W after the rebalance in progress; absent if they do not change.
                     $ref: "#/components/schemas/Sizes"
                 required: [name]
             unevaluatedProperties: false
@@ -2372,36 +2392,39 @@ components:
         r: { type: integer }
         w: { type: integer }
     Upgrade:
-      description: How far the upgrade to the release of this node's program is.
+      description: The progress of the upgrade to the release that this node runs.
       type: object
       required: [release, final, identity, awaited, finalAt]
       additionalProperties: false
       properties:
         release: { type: string }
         final:
-          description: No earlier release than this one can join any more; null if release 0.1.0 still can.
+          description: |
+            The finalised release; nodes on earlier releases cannot join. Null if release 0.1.0 can still join.
           type: [string, "null"]
         identity:
-          description: Tells this cluster from all others, whatever their names; null until it is final.
+          description: |
+            The cluster identity, a random id that distinguishes clusters with the same name; null until finalisation.
           type: [string, "null"]
           pattern: "^[0-9a-f]{16}$"
         awaited:
-          description: What has to happen before the upgrade can become final; null if nothing, or if it is final.
+          description: What blocks finalisation; null if nothing does, or if the upgrade is finalised.
           type: [string, "null"]
         finalAt:
-          description: When it becomes final by itself; null if it does not, or not yet, or is final.
+          description: |
+            When the upgrade will be finalised automatically; null if that is not scheduled, or is already done.
           anyOf: [{ $ref: "#/components/schemas/Time" }, { type: "null" }]
     EpochHash: { type: string, pattern: "^[0-9a-f]{8}$" }
     MemberState: { enum: [self, connected, suspect, unreachable] }
     Placement:
-      description: Where a key lives.
+      description: The partition and replicas of a key.
       allOf: [{ $ref: "#/components/schemas/PlacementFacts" }]
       unevaluatedProperties: false
     PlacementFacts:
       type: object
       required: [node, partition, epoch, epochHash, mode, n, r, w, readRepair, preferenceList]
       properties:
-        node: { type: string, description: The one that answers. }
+        node: { type: string, description: The node that responded. }
         partition: { type: integer }
         epoch: { $ref: "#/components/schemas/Epoch" }
         epochHash: { $ref: "#/components/schemas/EpochHash" }
@@ -2423,14 +2446,16 @@ components:
               state: { $ref: "#/components/schemas/MemberState" }
               reason: { type: [string, "null"] }
     Explanation:
-      description: What each replica holds of a key, at slightly different moments; it promises nothing.
+      description: |
+        What each replica stores for a key. Replicas are read at slightly different times, so there is no consistency
+        guarantee.
       allOf:
         - $ref: "#/components/schemas/PlacementFacts"
         - required: [clock, newest, replicas, reads]
           properties:
             clock: { $ref: "#/components/schemas/Time" }
             newest:
-              description: Versions of the merge of all answers.
+              description: The versions that remain after merging all replica responses.
               type: array
               items: { $ref: "#/components/schemas/Dot" }
             replicas:
@@ -2438,8 +2463,8 @@ components:
               items: { $ref: "#/components/schemas/ExplainedReplica" }
             reads:
               description: |
-                What a read of R replicas may come to, for each R that can be asked for; null when the replicas are
-                too many.
+                The possible results of a read, for each valid R; null if there are too many replicas to enumerate
+                them.
               type: [array, "null"]
               items: { $ref: "#/components/schemas/Forecast" }
       unevaluatedProperties: false
@@ -2518,7 +2543,7 @@ components:
               repairs: { type: boolean }
               from: { type: array, items: { type: array, items: { type: string } } }
     Error:
-      description: What holds of every problem document with this code unless it says otherwise itself.
+      description: The defaults for an error code. An individual problem document may override them.
       type: object
       required: [code, title, status, outcome, retry, doc]
       additionalProperties: false
@@ -2526,11 +2551,11 @@ components:
         code: { type: string }
         title: { type: string }
         status:
-          description: Null if no node answers with it; it arises where a process starts, or in a client.
+          description: The HTTP status; null for codes that occur only at startup or in a client.
           type: [integer, "null"]
         outcome: { enum: [not-applied, unknown] }
         retry: { enum: ["no", same-write-id, after] }
-        doc: { description: What it means and what to do., type: string }
+        doc: { description: What the code means and what to do., type: string }
     Problem:
       description: What went wrong (RFC 9457).
       type: object
@@ -2559,11 +2584,11 @@ components:
         retryAfterMs: { type: integer }
         deleted: { type: boolean }
         siblings:
-          description: Versions that the write would not supersede.
+          description: The versions that the write would not supersede.
           type: array
           items: { $ref: "#/components/schemas/Dot" }
         etag:
-          description: Of the version that the key has instead of the expected one.
+          description: The ETag of the key's current version, when a condition is not met.
           type: string
       x-error-codes:
         request-invalid: { status: 400, outcome: not-applied, retry: "no" }

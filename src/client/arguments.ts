@@ -1,4 +1,4 @@
-/** What an option takes, in words, and how to tell it. */
+/** The type of an option: its description for error messages, and its check. */
 interface Kind {
   readonly takes: string;
   readonly fits: (value: unknown) => boolean;
@@ -7,9 +7,9 @@ interface Kind {
 const isNumber = (value: unknown): boolean => typeof value === "number" && !Number.isNaN(value);
 const isWord = (value: unknown): boolean => typeof value === "string" || isNumber(value);
 
-/** These travel as text, so a number can be given as text, and text that is a number as a number. */
+/** These options are sent as text, so strings and numbers are interchangeable. */
 const TEXT: Kind = { takes: "a string", fits: isWord };
-/** Where `null` has always meant that there is none, as with `headers.get("content-type")`. */
+/** For options where `null` means absent, as in the result of `headers.get("content-type")`. */
 const TEXT_OR_NONE: Kind = { takes: "a string", fits: (value) => value === null || isWord(value) };
 const COUNT: Kind = { takes: "a number", fits: isWord };
 const FLAG: Kind = {
@@ -48,10 +48,9 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
 ]);
 
 /**
- * Options of other methods do no harm, so that a program can keep one object of options for all its calls.
- *
- * @param unfit options that this method cannot heed, although the caller would rely on them
- * @throws TypeError that names an option which is unknown, unfit or of the wrong type
+ * Accepts the options of other methods too, so that a program can use one options object for all calls.
+ * @param unfit options that this method cannot honour and must not silently ignore
+ * @throws TypeError naming an option that is unknown, unsupported or of the wrong type
  */
 export function checkOptions(options: unknown, unfit: readonly string[] = []): void {
   checkNames(options, [...KINDS.keys()]);
@@ -67,7 +66,7 @@ export function checkOptions(options: unknown, unfit: readonly string[] = []): v
   }
 }
 
-/** @throws TypeError unless it is an object, and has only fields with these names */
+/** @throws TypeError unless `given` is an object with only `known` fields */
 export function checkNames(given: unknown, known: readonly string[]): void {
   if (typeof given !== "object" || given === null || Array.isArray(given)) {
     throw new TypeError(`options must be an object, not ${shown(given)}`);
@@ -86,7 +85,7 @@ export function checkWord(what: string, value: unknown): void {
   if (!isWord(value)) throw new TypeError(`${what} must be a string, not ${shown(value)}`);
 }
 
-/** How an error message shows a wrong argument. */
+/** Describes an invalid argument for an error message. */
 export function shown(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (typeof value === "string")

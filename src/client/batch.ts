@@ -25,17 +25,17 @@ interface Keyed {
 interface Writing extends Keyed {
   readonly w?: QuorumChoice | undefined;
   readonly durability?: Durability | undefined;
-  /** Identifies the write: writes with the same id and the same content are one write. Minted when absent. */
+  /** The idempotency key: writes with the same id and content count as one write. Generated if omitted. */
   readonly writeId?: string | undefined;
-  /** An earlier batch or call under `writeId` may have reached a node, so no failure says `not-applied`. */
+  /** Set this if an earlier batch or call with this `writeId` may have reached a node. See `DeleteOptions.repeats`. */
   readonly repeats?: boolean | undefined;
-  /** The `context` of an earlier answer about this key: the write supersedes what that answer showed, and no more. */
+  /** The causal context from an earlier response for this key. The write supersedes exactly the versions seen there. */
   readonly context?: string | undefined;
-  /** As in `put`: write only if the key still has the version with this ETag. For buckets of mode `strong`. */
+  /** As in `put`: write only if the key's current version has this ETag. Mode `strong` only. */
   readonly ifMatch?: string | undefined;
 }
 
-/** One of up to 256 operations of a batch. `BatchOperation<Value>` may also put what is written as JSON. */
+/** One of up to 256 operations in a batch. `BatchOperation<Value>` also accepts values that are stored as JSON. */
 export type BatchOperation<V extends Value = string | Uint8Array> =
   | ({ readonly op: "get"; readonly r?: QuorumChoice | undefined } & Keyed)
   | ({ readonly op: "delete" } & Writing)
@@ -45,44 +45,45 @@ export type BatchOperation<V extends Value = string | Uint8Array> =
       readonly contentType?: string | undefined;
       readonly contentEncoding?: string | undefined;
       readonly ttlSeconds?: number | undefined;
-      /** Write only if the key has no value. For buckets of mode `strong`. */
+      /** Write only if the key has no value. Mode `strong` only. */
       readonly ifAbsent?: boolean | undefined;
     } & Writing);
 
 interface Failed {
   readonly kind: "failed";
-  /** Its `outcome` and `data.writeId` are what a retry needs. */
+  /** Use its `outcome` and `data.writeId` to retry safely. */
   readonly error: KvError;
 }
 
-/** What became of one operation. A failure says nothing about the other operations. */
+/** The result of one operation. Operations succeed or fail independently. */
 export type BatchResult =
   | Reading
-  /** `attempts` are those of the whole batch. */
+  /** `attempts` counts the attempts of the whole batch. */
   | ({ readonly kind: "written" } & Written)
   | Failed;
 
-/** One operation, as a node reads it. */
+/** One operation in its wire format. */
 interface Item {
   readonly value64?: string;
   readonly [field: string]: unknown;
 }
 
 interface BatchBodies {
-  /** Makes the request body of an attempt. @throws KvError `batch-too-large`, before the first one */
+  /**
+   * Builds the request body for an attempt.
+   * @throws KvError `batch-too-large`, on the first attempt only
+   */
   readonly bodyOf: (attempt: number) => Uint8Array;
-  /** Of all values, as they are sent. */
+  /** The total size of the encoded values. */
   readonly bytes: number;
 }
 
-/** An answer does not tell how many attempts came before it. */
+/** A result as the node sends it, without the number of attempts, which only the client knows. */
 type AnsweredResult = Reading | ({ readonly kind: "written" } & Omit<Written, "attempts">) | Failed;
 
 /**
- * Gives every write a write id.
- *
- * @throws KvError when there are too many operations, or a key, value, bucket or write id is invalid; nothing is sent
- * then
+ * Validates the operations and gives every write a write id.
+ * @throws KvError if there are too many operations, or a key, value, bucket or write id is invalid; nothing is sent
  */
 export function batchBodies(
   operations: readonly BatchOperation<Value>[],
@@ -107,12 +108,12 @@ export function batchBodies(
   return { bodyOf, bytes: items.reduce((sum, { item }) => sum + (item.value64?.length ?? 0), 0) };
 }
 
-/** A node would refuse it too. But it does so before it has read all, and then the answer may get lost. */
+/** Checked locally: a node rejects an oversized body before reading all of it, and that response can get lost. */
 function tooLarge(bound: string): KvError {
   return new KvError("batch-too-large", `the batch has more than ${bound}`);
 }
 
-/** What an operation has beside its options. */
+/** The fields of an operation that are not options. */
 const PARTS = ["op", "key", "value"];
 
 /** @throws TypeError for an unknown operation or option */
@@ -160,7 +161,7 @@ export function interpretBatch(
   return value.length === count ? { value } : refusalOf(answer);
 }
 
-/** @returns undefined for anything that a node would not answer. */
+/** @returns undefined if the item is not a valid result. */
 function resultOf(item: unknown): AnsweredResult | undefined {
   const fields = fieldsOf(item);
   const status = fields?.get("status");

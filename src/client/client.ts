@@ -102,17 +102,19 @@ export type { KeyValue, ListPage, ValuesPage };
 type WithValues = { readonly values: true };
 
 /**
- * Reads and writes through any of several endpoints. Failures are {@link KvError}s: `code` names the
- * failure, and for a write `outcome` says whether it may become visible. The client has already retried
- * what can be retried, within the limits of {@link ClientOptions}, and always under the same write id.
+ * The Quorate client. It spreads requests over its endpoints and fails over between them.
  *
- * Keys are text or bytes. They travel as base64url, so no proxy or URL library can rewrite them.
+ * Failures are {@link KvError}s: `code` names the failure, and for a write `outcome` says whether it may still become
+ * visible. Before it fails, the client has already retried within the limits in {@link ClientOptions}. Retries are
+ * idempotent, because every attempt of a write has the same write id.
+ *
+ * Keys are strings or bytes. They are sent as base64url, so no proxy or URL library can rewrite them.
  */
 export class KvClient implements AsyncDisposable {
   readonly #means: Means;
   readonly #updates: KeyUpdates;
   readonly #underWay = new Set<Promise<unknown>>();
-  /** Aborts when the client is closed: it ends the watches and refuses further calls. */
+  /** Aborted by `close`, which ends the watches and rejects further calls. */
   readonly #closing = new AbortController();
 
   constructor(options: ClientSettings, modules: Partial<ClientModules> = {}) {
@@ -133,17 +135,16 @@ export class KvClient implements AsyncDisposable {
     };
   }
 
-  /** Finds one value or none; in a bucket of mode `siblings` perhaps several, for the caller to merge. */
+  /** Reads a key. The result's `kind` is `value`, `absent`, or `siblings` (concurrent values for you to merge). */
   async get(key: string | Uint8Array, options: GetOptions = {}): Promise<Reading> {
     const { bucket, r, version } = options;
     return this.#read(targetOf(key, bucket, { r, version }), options, interpretReading);
   }
 
   /**
-   * Yields what the key holds now, and again each time that it has changed, until the caller leaves the loop. Of
-   * changes in quick succession only the last may be yielded. Each watch occupies a connection while it waits.
-   *
-   * @throws KvError when no node could answer within the time of one request
+   * Yields the key's current state, and again after each change, until you leave the loop. Of several changes in quick
+   * succession, only the last may be yielded. Each watch uses one connection while it waits.
+   * @throws KvError if no node responds within the timeout of one request
    */
   async *watch(
     key: string | Uint8Array,
@@ -167,49 +168,48 @@ export class KvClient implements AsyncDisposable {
     }
   }
 
-  /** Repairs a key by reading it from R replicas: those that lack what others hold receive it. */
+  /** Triggers read repair: reads the key from R replicas, and updates those that are stale. */
   async repair(key: string | Uint8Array, options: RepairOptions = {}): Promise<void> {
     const target = targetOf(key, options.bucket, { r: options.r });
     await this.#read(target, options, interpretRepair);
   }
 
   /**
-   * Shows operators what each replica holds of the key and what reads would return. It needs no quorum
-   * and promises nothing. Proxies do not forward this call, so the endpoints must be nodes.
+   * Shows what each replica stores for the key and what reads would return. Requires the role `operator`. It needs no
+   * quorum and gives no consistency guarantee. The supplied proxies do not forward it, so the endpoints must be nodes.
    */
   async explain(key: string | Uint8Array, options: CallOptions = {}): Promise<KeyExplanation> {
     const target = targetOf(key, options.bucket, { explain: "" });
     return this.#read(target, options, interpretExplanation);
   }
 
-  /** Tells which nodes are the replicas of the key, without asking them. */
+  /** Returns the key's partition and replicas, without querying the replicas. */
   async locate(key: string | Uint8Array, options: CallOptions = {}): Promise<KeyPlacement> {
     const target = targetOf(key, options.bucket, { explain: "placement" });
     return this.#read(target, options, interpretPlacement);
   }
 
-  /** The value's bytes must stay as they are until the promise settles: a retry sends them again. */
+  /** Writes a key. Do not modify the value's bytes until the promise settles, because a retry sends them again. */
   async put(key: string | Uint8Array, value: Value, options: PutOptions = {}): Promise<Written> {
     checkOptions(options);
-    // Other values are not awaited: calls go in the order in which they are made.
+    // Only streams are awaited, so that other calls are queued in the order in which they were made.
     const whole = isStream(value) ? await streamBytes(value) : value;
     return this.#write(putCall(key, whole, { options, ...this.#identity(options) }));
   }
 
-  /** Deleting an absent key succeeds: it writes a tombstone. */
+  /** Deletes a key by writing a tombstone. Also succeeds if the key is absent. */
   async delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<Written> {
     checkOptions(options, ["ifAbsent"]);
     return this.#write(deleteCall(key, { options, ...this.#identity(options) }));
   }
 
   /**
-   * Reads the key, merges what it holds and writes the result, so that no concurrent update is lost. For buckets of
-   * mode `siblings` and of mode `strong`, where it reads and merges again each time that another write came first.
-   * `timeoutMs` is for all rounds together.
-   *
-   * @returns undefined when the merge left the key as it is.
-   * @throws KvError `bucket-mode-unfit` in other buckets, before anything is written; else what get, put and delete
-   * throw.
+   * Read-modify-write without lost updates: reads the key, calls `merge` and writes the result. Requires mode
+   * `siblings` or `strong`. In mode `strong` it reads and merges again whenever another write came first. `timeoutMs`
+   * covers all rounds.
+   * @returns undefined if `merge` left the key unchanged.
+   * @throws KvError `bucket-mode-unfit` in other modes, before anything is written; otherwise the errors of `get`,
+   * `put` and `delete`.
    */
   async update(
     key: string | Uint8Array,
@@ -226,10 +226,11 @@ export class KvClient implements AsyncDisposable {
   }
 
   /**
-   * Runs up to 256 operations in one request. They are independent: they run in no particular order and
-   * are no transaction. Each has one result, in the order of the operations. If no node has answered, the
-   * client sends the batch again, every write under its write id. Retrying a single operation that failed
-   * is up to the caller. Rejects only when nothing is known of any operation.
+   * Runs up to 256 independent operations in one request. A batch is not a transaction, and its operations run in no
+   * particular order. There is one result per operation, in the order given.
+   *
+   * If no node responds, the client resends the batch with the same write ids. It does not retry individual operations
+   * that failed. The promise rejects only if there is no result for any operation.
    */
   async batch(
     operations: readonly BatchOperation<Value>[],
@@ -253,9 +254,9 @@ export class KvClient implements AsyncDisposable {
   }
 
   /**
-   * Yields the keys of a bucket, page by page, each with its own attempts and timeout. A key that exists
-   * all the time is listed once. A key that is written or deleted meanwhile may be listed or not. An empty
-   * page need not be the last one. With `values` each key comes with what it holds.
+   * Yields the keys of a bucket, page by page. Each page has its own retries and timeout. A key that exists throughout
+   * is listed exactly once; a key that is written or deleted during the listing may or may not appear. An empty page is
+   * not necessarily the last. With `values`, each page also has the values.
    */
   list(options: ListOptions & WithValues): AsyncGenerator<ValuesPage, void, undefined>;
   list(options?: ListOptions): AsyncGenerator<ListPage, void, undefined>;
@@ -268,7 +269,7 @@ export class KvClient implements AsyncDisposable {
     } while (next !== undefined);
   }
 
-  /** One page of the keys of a bucket, from the cursor on. */
+  /** Returns one page of a bucket's keys, starting at `cursor`. */
   listPage(options: ListOptions & WithValues): Promise<ValuesPage>;
   listPage(options?: ListOptions): Promise<ListPage>;
   async listPage(options: ListOptions = {}): Promise<ListPage> {
@@ -280,11 +281,10 @@ export class KvClient implements AsyncDisposable {
   }
 
   /**
-   * Yields each key of the bucket that changes, from the cursor on, and waits for the next until the caller leaves the loop.
-   * Each change has the `cursor` to go on from. Of changes in quick succession only the last may be yielded, deletes and
-   * expired values too. It outlives whatever passes, however long that takes. Each loop occupies a connection.
-   *
-   * @throws KvError only what does not pass by itself: `cursor-too-old`, `changes-off`, `forbidden` and the like
+   * Subscribes to the bucket's change feed: yields each changed key, including deletes and expiries, until you leave
+   * the loop. Each change has a `cursor` to resume from. Of several changes to a key in quick succession, only the last
+   * may be yielded. Temporary failures are retried indefinitely. Each loop uses one connection.
+   * @throws KvError for permanent failures only, such as `cursor-too-old`, `changes-off` or `forbidden`
    */
   changes(
     bucket: string,
@@ -302,7 +302,7 @@ export class KvClient implements AsyncDisposable {
     return subscribe(options, (asked) => this.#idempotent(changesCall(bucket, asked), lasting));
   }
 
-  /** What has changed since the cursor, as much as one answer holds. */
+  /** Returns one page of the bucket's change feed, starting at `since`. */
   changesPage(
     bucket: string,
     options: ChangesPageOptions & { readonly values: true },
@@ -315,20 +315,23 @@ export class KvClient implements AsyncDisposable {
     return this.#idempotent(call, { timeoutMs: timeoutMs + waitMs, signal });
   }
 
-  /** All buckets, as one node knows them. Proxies do not forward this call, so the endpoints must be nodes. */
+  /** Lists all buckets. The supplied proxies do not forward this call, so the endpoints must be nodes. */
   async buckets(options: RequestOptions = {}): Promise<BucketList> {
     return this.#idempotent(LIST_BUCKETS, options);
   }
 
-  /** @throws KvError `bucket-not-found` */
+  /**
+   * Returns a bucket's properties.
+   * @throws KvError `bucket-not-found`
+   */
   async bucket(name: string, options: RequestOptions = {}): Promise<Bucket> {
     return this.#idempotent(showBucketCall(name), options);
   }
 
   /**
-   * Creates a bucket, or changes the properties that are given; repeating the call does no harm. A majority of the
-   * members has to be up (else `members-missing`). `mode` never changes, and another `n` only once all keys have as many
-   * copies: `plan` tells how far that is.
+   * Creates a bucket, or changes the given properties. Idempotent. Requires a majority of the members (otherwise
+   * `members-missing`). `mode` cannot be changed. A new `n` takes effect after a rebalance, whose progress `plan`
+   * shows.
    */
   async putBucket(
     name: string,
@@ -338,19 +341,19 @@ export class KvClient implements AsyncDisposable {
     return this.#idempotent(putBucketCall(name, given, expect), options);
   }
 
-  /** Removes a bucket for good: its keys are gone, and its name cannot be used again before they have left all disks. */
+  /** Permanently removes a bucket and its keys. The name can be reused once the data is deleted from all disks. */
   async removeBucket(name: string, options: RequestOptions = {}): Promise<void> {
     await this.#idempotent(removeBucketCall(name), options);
   }
 
-  /** All members, as one node knows them. Proxies do not forward this call, so the endpoints must be nodes. */
+  /** Lists all members. The supplied proxies do not forward this call, so the endpoints must be nodes. */
   async members(options: RequestOptions = {}): Promise<MemberList> {
     return this.#idempotent(LIST_MEMBERS, options);
   }
 
   /**
-   * Begins to add a member, whose node has to run already; the rest happens by itself. A member that is leaving stays
-   * if it is added again at the same place.
+   * Starts adding a member, whose node must already be running. The rebalance continues in the background. Adding a
+   * leaving member again at the same place cancels its decommission.
    */
   async addMember(
     id: string,
@@ -360,7 +363,7 @@ export class KvClient implements AsyncDisposable {
     return this.#idempotent(addMemberCall(id, place), options);
   }
 
-  /** Begins to remove a member, which serves until it has left. A member that is still joining does not join then. */
+  /** Starts removing a member, which serves requests until it has left. For a joining member, cancels the join. */
   async removeMember(
     id: string,
     { acceptDataLoss, dead, ...options }: RequestOptions & Removal = {},
@@ -368,33 +371,33 @@ export class KvClient implements AsyncDisposable {
     return this.#idempotent(removeMemberCall(id, { acceptDataLoss, dead }), options);
   }
 
-  /** The change of the cluster that is under way. For operators, as the next two are. */
+  /** Returns the rebalance in progress. Requires the role `operator`, as do `makePlan` and `cancelPlan`. */
   async plan(options: RequestOptions = {}): Promise<PlanStatus> {
     return this.#idempotent(SHOW_PLAN, options);
   }
 
   /**
-   * Begins to change which nodes hold which keys; the rest happens by itself. The plan is added to what is under way
-   * already. With `dryRun` it changes nothing, and tells what each member would hold.
+   * Starts a rebalance, which continues in the background. The changes are merged into any rebalance in progress. With
+   * `dryRun`, it only returns what each member would own.
    */
   async makePlan(given: PlanGiven, options: RequestOptions = {}): Promise<PlanStatus> {
     return this.#idempotent(makePlanCall(given), options);
   }
 
-  /** Takes back whatever change of the cluster is under way. Until its end all keys are still where they were. */
+  /** Cancels the rebalance in progress. The previous replicas keep all keys until a rebalance completes. */
   async cancelPlan(options: RequestOptions = {}): Promise<PlanStatus> {
     return this.#idempotent(CANCEL_PLAN, options);
   }
 
   /**
-   * Makes the upgrade to a release final, which `cluster` names: no member can go back to an earlier one. All members
-   * have to run it (else `upgrade-incomplete`).
+   * Finalises the upgrade to a release (`upgrade.release` in the result of `cluster`). Afterwards no member can roll
+   * back. All members must run the release (otherwise `upgrade-incomplete`).
    */
   async finaliseUpgrade(release: string, options: RequestOptions = {}): Promise<UpgradeStatus> {
     return this.#idempotent(finaliseUpgradeCall(release), options);
   }
 
-  /** What the node at this endpoint knows of its cluster. One attempt. */
+  /** Returns the cluster status as the node at this endpoint sees it. Not retried. */
   cluster(endpoint: string, options: RequestOptions = {}): Promise<ClusterStatus> {
     return this.#ask(endpoint, "/v1/cluster", options, (answer) => {
       const status = answer.status === 200 ? clusterStatusOf(answer.body) : undefined;
@@ -403,12 +406,12 @@ export class KvClient implements AsyncDisposable {
     });
   }
 
-  /** Whether the node at this endpoint takes requests. One attempt. */
+  /** Checks whether the node at this endpoint is ready for requests. Not retried. */
   ready(endpoint: string, options: RequestOptions = {}): Promise<Readiness> {
     return this.#ask(endpoint, "/readyz", options, interpretReady);
   }
 
-  /** Refuses further calls, ends the watches, waits for all other calls to end, then closes the connections. */
+  /** Rejects further calls, ends the watches, waits for the calls in flight, then closes the connections. */
   async close(): Promise<void> {
     this.#closing.abort(new KvError("unreachable", "the client is closed"));
     await Promise.allSettled(this.#underWay);
@@ -420,7 +423,7 @@ export class KvClient implements AsyncDisposable {
     return this.close();
   }
 
-  /** For calls that wait for news: closing the client ends them. */
+  /** The signal for a long poll, which closing the client also aborts. */
   #untilClosed(signal: AbortSignal | undefined): AbortSignal {
     const closing = this.#closing.signal;
     return signal ? AbortSignal.any([signal, closing]) : closing;
@@ -435,7 +438,7 @@ export class KvClient implements AsyncDisposable {
     return this.#idempotent(call, options);
   }
 
-  /** Performs a call that writes no key: repeating it does no harm, so it needs no write id. */
+  /** Performs a call that writes no key. It is safe to repeat, so it needs no write id. */
   async #idempotent<T>(
     call: Omit<Call<T>, "writeId" | "timeoutMs" | "signal" | "session">,
     options: RequestOptions & Pick<Call<T>, "session">,
@@ -478,7 +481,7 @@ export class KvClient implements AsyncDisposable {
     signal?.throwIfAborted();
     const endpoint = this.#means.endpoints.named(url);
     const request = { method: "GET", path, headers: {}, body: undefined } as const;
-    // Beside all other calls, because the answer tells whether the node is well.
+    // Uses the watch pool, so that a health check does not queue behind other calls.
     const { headers, watchPool: pool } = endpoint;
     const exchanged = await this.#tracked(() =>
       exchange({ pool, headers }, request, { timeoutMs, signal }),

@@ -1,66 +1,66 @@
 import { checkNames, shown } from "./arguments.ts";
 import { onAbort } from "./shared-signal.ts";
 
-/** What a user may set; every bound has a name and a default. */
+/** The client's settings. Only `endpoints` is required. Times are in milliseconds. */
 export interface ClientOptions {
   /** `http://host:port` or `https://host:port` of nodes or of a proxy in front of them; `host:port` means http. */
   readonly endpoints: readonly string[];
-  /** Certificates (PEM) of the authorities that are trusted behind `https://`. Default: those that Node.js trusts. */
+  /** CA certificates (PEM) to trust for `https://` endpoints. Default: the CAs that Node.js trusts. */
   readonly ca?: string | undefined;
-  /** The client's own certificate (PEM), for endpoints that ask for one, and its private key. */
+  /** The client certificate (PEM), for endpoints that require one, and its private key. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** Identifies the user to nodes that have a list of users. */
+  /** The user's bearer token, for nodes that run with `--users`. */
   readonly token?: string | undefined;
-  /** Longest time of one call, all attempts and pauses together. Default 5,000. */
+  /** The timeout of one call, including all attempts and backoff. Default 5,000. */
   readonly timeoutMs?: number;
   /**
-   * Longest wait for one attempt, so that a hung node leaves time for another. Default: half of the time that the call
-   * has left, at least 1,000, and all of it for the last endpoint. The node is asked to answer a little earlier.
+   * The timeout of one attempt, so that a hung node leaves time to try another. Default: half of the call's remaining
+   * time, at least 1,000, and all of it for the last endpoint. The node is given a slightly shorter timeout.
    */
   readonly attemptTimeoutMs?: number;
   /**
-   * Attempts of one call; moving on from an endpoint that cannot be reached does not count. Watches have no such bound.
+   * Maximum attempts per call. Failing over from an unreachable endpoint does not count. Does not apply to watches.
    * Default 4.
    */
   readonly attemptsMax?: number;
-  /** Upper bound of the first pause between attempts. It doubles each time; pauses are random below it. Default 50. */
+  /** Upper limit of the first backoff. The limit doubles with each attempt, with full jitter. Default 50. */
   readonly backoffMs?: number;
-  /** The doubling ends at this bound. Default 1,000. */
+  /** Maximum backoff. Default 1,000. */
   readonly backoffMaxMs?: number;
   /**
-   * Retries that each call adds to the budget, so that retries stay below this share of all calls. Each second adds one
-   * more. Watches retry without it. Default 0.1.
+   * The retries that each call adds to the retry budget, which keeps retries below this share of all calls. The budget
+   * also gains one retry per second. Watches do not use it. Default 0.1.
    */
   readonly retryRatio?: number;
-  /** Retries that may be saved up, for the moment when a node dies during many calls. Default 100. */
+  /** The size of the retry budget, for bursts such as a node failing with many calls in flight. Default 100. */
   readonly retryBurst?: number;
-  /** How long an endpoint that failed is asked last; up to ten times as long while it keeps failing. Default 1,000. */
+  /** How long a failed endpoint is tried last; up to ten times as long if it keeps failing. Default 1,000. */
   readonly endpointRestMs?: number;
-  /** Calls that one endpoint works on at the same time, each on a connection; further ones wait. Default 64. */
+  /** Maximum concurrent calls per endpoint, one per connection. Further calls are queued. Default 64. */
   readonly connectionsMax?: number;
   /**
-   * Bytes of requests over 64 KiB on their way to one endpoint, unless a single one is larger. Default 8 MiB. Smaller
-   * ones do not count.
+   * Maximum bytes in flight per endpoint, counting only requests over 64 KiB. A single request may exceed it. Default 8
+   * MiB.
    */
   readonly bytesInFlightMax?: number;
   /**
-   * Calls that wait in the client until an endpoint is free. Their time does not pass while they wait, unless no endpoint
-   * answers anything for as long. One call more is refused with `overloaded`. Default 250,000, for which they take about 1 GB.
+   * Maximum calls queued in the client; further calls fail with `overloaded`. Queueing does not count towards a call's
+   * timeout, unless no endpoint responds at all for that long. Default 250,000, which takes about 1 GB.
    */
   readonly waitingMax?: number;
-  /** Watches of one endpoint, each on a connection beside the others. Default 1,000. */
+  /** Maximum concurrent watches per endpoint. They have their own connection pool. Default 1,000. */
   readonly watchesMax?: number;
-  /** Longest body of an answer. Default 64 MiB. */
+  /** Maximum size of a response body. Default 64 MiB. */
   readonly answerBytesMax?: number;
 }
 
-/** What a client takes: its endpoints may also be one text, with commas between them. */
+/** {@link ClientOptions}, where `endpoints` may also be one comma-separated string. */
 export interface ClientSettings extends Omit<ClientOptions, "endpoints"> {
   readonly endpoints: string | readonly string[];
 }
 
-/** By which a client and its endpoints authenticate each other. */
+/** The options with which a client and its endpoints authenticate each other. */
 export type ClientCredentials = Pick<ClientOptions, "ca" | "cert" | "key" | "token">;
 
 type Unlimited = "endpoints" | "attemptTimeoutMs" | keyof ClientCredentials;
@@ -94,7 +94,7 @@ const NAMES = [
   ...Object.keys(LIMITS),
 ];
 
-/** @throws TypeError for an unknown option, and for one that is no number */
+/** @throws TypeError if an option is unknown, or a limit is not a number */
 export function limitsOf(options: ClientSettings): ClientLimits {
   checkNames(options, NAMES);
   const given: ReadonlyMap<string, unknown> = new Map(Object.entries(options));
@@ -110,7 +110,7 @@ export function limitsOf(options: ClientSettings): ClientLimits {
   return Object.fromEntries(limits) as ClientLimits;
 }
 
-/** @throws TypeError unless they are text */
+/** @throws TypeError unless the endpoints are strings or URLs */
 export function endpointsOf(options: ClientSettings | undefined): readonly string[] {
   const endpoints = options?.endpoints;
   const urls: unknown = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
@@ -130,7 +130,7 @@ export function endpointsOf(options: ClientSettings | undefined): readonly strin
 
 /** Time, randomness and write ids, which tests replace. */
 export interface ClientModules {
-  /** Milliseconds on a clock that never goes back. */
+  /** Milliseconds on a monotonic clock. */
   readonly now: () => number;
   /** 0 ≤ x < 1. */
   readonly random: () => number;

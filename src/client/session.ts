@@ -2,17 +2,17 @@ import type { HttpResponse } from "./responses/response.ts";
 import { onAbort } from "./shared-signal.ts";
 
 /**
- * What a client has seen so far. A read shows no less than earlier calls of the same session did, through
- * whichever node and however few replicas it asks. A write supersedes what the session has seen of its key.
+ * Gives read-your-writes and monotonic reads, through any node and with any R. A write supersedes the versions of its
+ * key that the session has seen.
  *
- * A session runs one call at a time: a call waits for those before it, and its timeout counts from its turn.
- * The token holds all of the session, so it can go on in another process, for example from a user's cookie.
+ * A session runs one call at a time, and a call's timeout starts when the previous call ends. All of the session's
+ * state is in its token, so another process can continue it, for example from a user's cookie.
  */
 export class Session {
   #token: string;
   #last = Promise.resolve();
 
-  /** @param token of a session that began elsewhere */
+  /** @param token the token of an existing session to continue */
   constructor(token = "new") {
     this.#token = token;
   }
@@ -21,18 +21,21 @@ export class Session {
     return this.#token;
   }
 
-  /** Takes over the token of an answer. Errors may carry one too. */
+  /** Stores the session token from a response. Error responses may have one too. */
   note({ headers }: HttpResponse): void {
     this.#token = headers.get("kv-session") ?? this.#token;
   }
 
-  /** Rejects as soon as the signal aborts. If the call has begun by then, the next one still waits for it. */
+  /**
+   * Runs `call` after all earlier calls. Rejects as soon as the signal aborts; if the call has started by then, the
+   * next one still waits for it.
+   */
   inTurn<T>(call: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     const turn = this.#last.then(() => {
       signal?.throwIfAborted();
       return call();
     });
-    // Without the result, which may be large.
+    // Does not retain the result, which may be large.
     const end = (): void => {};
     this.#last = turn.then(end, end);
     if (signal === undefined) return turn;

@@ -1,6 +1,6 @@
 import { setMaxListeners } from "node:events";
 
-/** One signal may end any number of calls, for example all those of a service. Node.js takes eleven for a leak. */
+/** Adds an abort listener, and disables Node.js's leak warning at 11 listeners: many calls may share one signal. */
 export function onAbort(signal: AbortSignal, listener: () => void): void {
   setMaxListeners(0, signal);
   signal.addEventListener("abort", listener, { once: true });
@@ -12,8 +12,8 @@ interface Group<T> {
 }
 
 /**
- * What each signal is to end. It takes one listener for any number of items, because Node.js compares each new listener
- * with all others of the signal.
+ * Groups items by their abort signal, with one listener per signal. A listener per item would take quadratic time,
+ * because Node.js compares each new listener with all existing ones.
  */
 export class SignalGroups<T> {
   readonly #groups = new Map<AbortSignal, Group<T>>();

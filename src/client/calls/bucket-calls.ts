@@ -5,7 +5,7 @@ import { refusalOf } from "../responses/response.ts";
 import { interpretObject } from "./config-call.ts";
 import type { ConfigCall } from "./config-call.ts";
 
-/** A bucket as nodes describe it. */
+/** A bucket and its properties. */
 export interface Bucket {
   readonly name: string;
   readonly mode: string;
@@ -25,14 +25,14 @@ export interface Bucket {
 export interface BucketList {
   readonly documentVersion: number;
   readonly buckets: readonly Bucket[];
-  /** Names of removed buckets, which cannot be used again until the data has left all disks. */
+  /** Names of removed buckets. They cannot be reused until their data is deleted from all disks. */
   readonly removed: readonly string[];
 }
 
-/** Properties to create a bucket with, or to change; `ttlSeconds: null` removes the time to live. */
+/** The properties to set when creating or changing a bucket. `ttlSeconds: null` removes the time to live. */
 export type BucketGiven = Partial<Omit<Bucket, "name">>;
 
-/** `absent`: create it. `present`: change what exists. Without it: whichever applies. */
+/** `absent`: only create the bucket. `present`: only change an existing one. If omitted, do either. */
 export type BucketExpectation = "absent" | "present";
 
 export const LIST_BUCKETS: ConfigCall<BucketList> = {

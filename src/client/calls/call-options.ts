@@ -4,10 +4,10 @@ import type { Value } from "./content.ts";
 import type { SiblingContent } from "../responses/reading.ts";
 import type { Session } from "../session.ts";
 
-/** A quorum of the bucket's N replicas. */
+/** How many of the bucket's N replicas must respond. */
 export type QuorumChoice = number | "one" | "quorum" | "all";
 
-/** By which an update makes its reads and writes one course. */
+/** Internal option through which the reads and writes of one `update` share a deadline. */
 export const COURSE = Symbol("course");
 
 /** Options of every call. */
@@ -15,7 +15,7 @@ export interface RequestOptions {
   /** @internal */
   readonly [COURSE]?: Course | undefined;
   readonly timeoutMs?: number | undefined;
-  /** Rejects with the signal's reason. A write that was on its way may still be applied. */
+  /** Aborts the call, which rejects with the signal's reason. A write that is in flight may still be applied. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -26,7 +26,7 @@ export interface CallOptions extends RequestOptions {
 
 /** Options of calls that read or write keys. */
 interface InSession {
-  /** A read shows at least what earlier calls of the session saw; a write supersedes what they saw of the key. */
+  /** Gives read-your-writes and monotonic reads. A write supersedes the versions that the session has seen. */
   readonly session?: Session | undefined;
 }
 
@@ -35,41 +35,41 @@ export interface RepairOptions extends CallOptions {
 }
 
 export interface GetOptions extends RepairOptions, InSession {
-  /** Reads one of several siblings, by the `version` that an earlier answer gave for it. */
+  /** Reads one sibling, by its `version` in an earlier response. */
   readonly version?: string | undefined;
 }
 
 export interface WatchOptions extends RepairOptions {
   /**
-   * How long one request may wait for a change, retries included. Default 30,000, at least 2,000. The watch then goes
-   * on with the next request. To end it, abort `signal` or leave the loop.
+   * How long one long poll may wait for a change, including retries. Default 30,000, minimum 2,000. The watch then
+   * continues with the next request. To end the watch, abort `signal` or leave the loop.
    */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface ListOptions extends CallOptions, InSession {
   readonly r?: QuorumChoice | undefined;
-  /** What the keys begin with, text or bytes. */
+  /** Only keys that start with this string or these bytes. */
   readonly prefix?: string | Uint8Array | undefined;
-  /** Keys of one page, 1 to 1,000, which is the default. */
+  /** Maximum keys per page, 1 to 1,000. Default 1,000. */
   readonly pageLimit?: number | undefined;
   /** The `cursor` of an earlier page of the same bucket and prefix, to continue after that page. */
   readonly cursor?: string | undefined;
-  /** Each key comes with what it holds, as `entries` of the page. Pages may then be shorter. */
+  /** Also returns each key's value or siblings, in the page's `entries`. Pages may then be shorter. */
   readonly values?: boolean | undefined;
 }
 
 export interface ChangesOptions extends RequestOptions {
-  /** What the keys begin with, text or bytes. */
+  /** Only keys that start with this string or these bytes. */
   readonly prefix?: string | Uint8Array | undefined;
   /**
-   * Where to go on: the `cursor` of an earlier answer for the same bucket and prefix. `now` begins with what changes from
-   * now on. Without it the changes begin with all keys that are there.
+   * Where to resume: the `cursor` from an earlier response for the same bucket and prefix, or `now` for future changes
+   * only. If omitted, the feed starts with an initial snapshot of all keys.
    */
   readonly since?: string | undefined;
-  /** Changes of one page, 1 to 1,000, which is the default. */
+  /** Maximum changes per page, 1 to 1,000. Default 1,000. */
   readonly pageLimit?: number | undefined;
-  /** Each change comes with what the key holds now. Pages may then be shorter. */
+  /** Also returns each changed key's current value or siblings. Pages may then be shorter. */
   readonly values?: boolean | undefined;
 }
 
@@ -81,42 +81,44 @@ export interface ChangesPageOptions extends ChangesOptions {
 export interface DeleteOptions extends CallOptions, InSession {
   readonly w?: QuorumChoice | undefined;
   readonly durability?: Durability | undefined;
-  /** Identifies the write: calls with the same id and the same content are one write. Minted when absent. */
+  /** The idempotency key: calls with the same id and content count as one write. Generated if omitted. */
   readonly writeId?: string | undefined;
   /**
-   * An earlier call under `writeId` may have reached a node. No failure of this call then says
-   * `not-applied`, because that would be true of this call alone.
+   * Set this if an earlier call with this `writeId` may have reached a node. A failure then has the outcome `unknown`
+   * instead of `not-applied`, because the earlier call may have been applied.
    */
   readonly repeats?: boolean | undefined;
-  /** The `context` of an earlier answer about this key: the write supersedes what that answer showed, and no more. */
+  /** The causal context from an earlier response for this key. The write supersedes exactly the versions seen there. */
   readonly context?: string | undefined;
   /**
-   * Write only if the key still has the version with this ETag (`*`: any version). The check and the write are one
-   * atomic step. Otherwise the error is `condition-unmet`, and its `data.etag` is that of the present version. For
-   * buckets of mode `strong`.
+   * Compare-and-set: write only if the key's current version has this ETag (`*`: any version). The check and the write
+   * are atomic. On a mismatch the error is `condition-unmet`, with the current ETag in `data.etag`. Mode `strong` only.
    */
   readonly ifMatch?: string | undefined;
 }
 
 export interface PutOptions extends DeleteOptions {
-  /** Write only if the key has no value, likewise: of all callers that try at the same time, one succeeds. */
+  /** Write only if the key has no value, so that one of several concurrent callers succeeds. Mode `strong` only. */
   readonly ifAbsent?: boolean | undefined;
-  /** Default: that of text or JSON, and none for bytes. */
+  /**
+   * Defaults to `application/json` for an object or array, `text/plain` for a string (unless you set `writeId`), and
+   * none for bytes.
+   */
   readonly contentType?: string | undefined;
   readonly contentEncoding?: string | undefined;
-  /** Whole seconds until the value counts as absent; the bucket's unless given. */
+  /** Time to live in whole seconds. Defaults to the bucket's. */
   readonly ttlSeconds?: number | undefined;
 }
 
 /**
- * What becomes of a key: its new value; `null` deletes it; `undefined` leaves it as it is. `Merged<Value>` may also be
- * what is written as JSON.
+ * The result of a merge: the new value, `null` to delete the key, or `undefined` to leave it unchanged. `Merged<Value>`
+ * also accepts values that are stored as JSON.
  */
 export type Merged<V extends Value = string | Uint8Array> = V | null | undefined;
 
 /**
- * Merges what the key holds into one value. It is given no value, one, or several concurrent ones in no
- * particular order. It may be called several times.
+ * Computes a key's new value from its current ones. It receives zero, one or several concurrent values, in no
+ * particular order. It may be called more than once per update.
  */
 export type Merge<V extends Value = string | Uint8Array> = (
   siblings: readonly SiblingContent[],
@@ -126,6 +128,6 @@ type Untold = "writeId" | "repeats" | "context" | "ifMatch" | "ifAbsent";
 
 export interface UpdateOptions extends Omit<PutOptions, Untold> {
   readonly r?: QuorumChoice | undefined;
-  /** How often the key is read and merged, at most. Default 100. */
+  /** Maximum number of read-merge-write rounds. Default 100. */
   readonly roundsMax?: number | undefined;
 }

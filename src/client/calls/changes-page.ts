@@ -15,21 +15,21 @@ import { keyBytes, percentText } from "./target.ts";
 
 /** A key that has changed. */
 export interface Change {
-  /** Text where the key is UTF-8, else its bytes. */
+  /** A string if the key is valid UTF-8, otherwise its bytes. */
   readonly key: string | Uint8Array;
-  /** Of what the key holds now, also of a delete. undefined: the nodes remember nothing of the key. */
+  /** The ETag of the key's current state, including a tombstone. undefined if the nodes have no record of the key. */
   readonly etag: string | undefined;
-  /** Of the write that the key has now, a delete too. undefined: there are siblings, or nothing. */
+  /** The id of the key's latest write or delete. undefined if the key has siblings or no record. */
   readonly writeId: string | undefined;
-  /** When that was written, as ISO 8601. */
+  /** The time of that write, as ISO 8601. */
   readonly lastModified: string | undefined;
-  /** The key has no value any more: somebody has deleted it. */
+  /** The key was deleted. */
   readonly deleted: boolean;
-  /** The key has no value any more: its time to live is over. */
+  /** The key's value has expired. */
   readonly expired: boolean;
 }
 
-/** A key that has changed, with what it holds now: a value, siblings or nothing (`absent`). */
+/** A changed key with its current content: a value, siblings or nothing (`absent`). */
 export type ChangedValue = Change & (Held<Found> | Held<Conflict> | Gone);
 
 interface Gone extends HasNone {
@@ -37,20 +37,20 @@ interface Gone extends HasNone {
 }
 
 export interface ChangesPage<Item extends Change = Change> {
-  /** Each key once. There may be none, and yet more behind them. */
+  /** Each key appears at most once. The list can be empty even if more changes follow. */
   readonly changes: readonly Item[];
-  /** Goes on behind these changes, at any node. */
+  /** Pass it as `since` to resume after these changes. Valid at every node. */
   readonly cursor: string;
   /**
    * Only for a call without `since`: the cursor before these changes. Store it before you apply them one by one.
    * Nodes before 0.6.0 send none.
    */
   readonly startCursor?: string | undefined;
-  /** Nothing else had changed when the nodes were asked. */
+  /** The subscriber has caught up: there were no further changes when the nodes were queried. */
   readonly isCurrent: boolean;
 }
 
-/** @param options with `waitMs` the call is patient, and its connection is beside those of other calls */
+/** @param options with `waitMs` the call is a long poll, and uses the separate connection pool for watches */
 export function changesCall(
   bucket: string,
   options: ChangesPageOptions,
@@ -113,7 +113,7 @@ function interpretPage(
     return itemOf({ key, etag, writeId, lastModified, deleted, expired }, fields);
   });
   const known = changes.filter((change) => change !== undefined);
-  // Leaving out what cannot be read would be a gap that nobody notices.
+  // Skipping a malformed change would leave an unnoticed gap in the feed.
   if (known.length < changes.length) return refusalOf(answer);
   const startCursor = page && textIn(page, "startCursor");
   const isCurrent = page?.get("current") === true;

@@ -1,44 +1,44 @@
 import { jsonObject } from "../responses/response.ts";
 import type { Bucket } from "./bucket-calls.ts";
 
-/** A node's own view of its cluster, as `GET /v1/cluster` tells it. */
+/** One node's view of its cluster, from `GET /v1/cluster`. */
 export interface ClusterStatus {
   readonly clusterId: string;
   readonly node: string;
-  /** `member`, or `coordinator`: it holds no keys. Older nodes omit it, and are members. */
+  /** `member`, or `coordinator` for a coordinator-only node. Older nodes omit it, and are members. */
   readonly role?: string;
   readonly version: string;
   /** `ready`, `read-only` (its disk is nearly full), `starting`, `draining` or `left`; a newer node may know more. */
   readonly state: string;
-  /** `space` or `files`: what the disk has too little of; null: it takes writes. Older nodes omit it. */
+  /** What the disk is short of: `space` or `files` (inodes); null if it accepts writes. Older nodes omit it. */
   readonly diskLacks?: string | null;
-  /** Whom the node lets in. Older nodes omit it. */
+  /** The node's authentication settings. Older nodes omit it. */
   readonly access?: AccessStatus;
   readonly epoch: number;
   readonly epochHash: string;
   readonly documentVersion: number;
   readonly partitions: number;
-  /** Why the node coordinates nothing; null: its clock agrees with most members'. */
+  /** Why the node's clock is unsafe, so that it coordinates no requests; null if it agrees with most members. */
   readonly clockProblem: string | null;
   readonly clockOffsetMaxMs: number;
-  /** Why the node says that it is cut off from the others; null: it is not. Older nodes omit it. */
+  /** Why the node considers itself isolated from the other members; null if it does not. Older nodes omit it. */
   readonly cutOff?: string | null;
-  /** Why the node's own replica answers no reads in some partitions; null: it lacks nothing. */
+  /** Set while the node is resyncing and its replica serves no reads in some partitions; null if it is in sync. */
   readonly resync: ResyncStatus | null;
-  /** Part of the node's database cannot be read, so no node can copy those partitions from it. Older nodes omit it. */
+  /** Part of the node's database is corrupt, so those partitions cannot be copied from it. Older nodes omit it. */
   readonly damaged?: boolean;
-  /** Partitions that the last transfer left where they were, each with all members in order. Older nodes omit it. */
+  /** Partitions that the last rebalance did not move, each with its preference list. Older nodes omit it. */
   readonly kept?: Readonly<Record<string, readonly string[]>>;
-  /** Null unless members join or leave. Older nodes omit it. */
+  /** The rebalance in progress, or null. Older nodes omit it. */
   readonly transfer?: TransferStatus | null;
-  /** Partitions that move to the node and are not copied yet. */
+  /** Partitions in inbound transfer that the node has not copied yet. */
   readonly arriving?: number;
-  /** How long the copies of these partitions will take; null: that is not known. Older nodes omit it. */
+  /** Estimated time until the inbound transfer completes; null if unknown. Older nodes omit it. */
   readonly arrivingMs?: number | null;
-  /** How far the upgrade to the node's release is. Older nodes omit it. */
+  /** The progress of the upgrade to the node's release. Older nodes omit it. */
   readonly upgrade?: UpgradeStatus;
   readonly members: readonly MemberStatus[];
-  /** Nodes that hold no keys and are connected to this one. Older nodes omit it. */
+  /** Coordinator-only nodes that are connected to this node. Older nodes omit it. */
   readonly coordinators?: readonly string[];
   /** `own`: only the buckets that the caller may use are listed. Older nodes omit it, and list all. */
   readonly bucketsShown?: string;
@@ -46,9 +46,9 @@ export interface ClusterStatus {
 }
 
 interface AccessStatus {
-  /** `any`, or `verified`: clients need a certificate of the cluster's authority. */
+  /** `any`, or `verified`: clients need a certificate signed by the cluster's CA. */
   readonly clients: string;
-  /** The same on nodes with the same users; null: whoever asks may do anything. */
+  /** A fingerprint that is equal on nodes with the same users; null: no users, so every client has full access. */
   readonly users: string | null;
 }
 
@@ -62,29 +62,29 @@ interface ResyncStatus {
 export interface TransferStatus {
   /** `planned` or `moving`. */
   readonly stage: string;
-  /** Ids of all members before the transfer, and after it. */
+  /** The ids of all members before and after the rebalance. */
   readonly from: readonly string[];
   readonly to: readonly string[];
-  /** Those that leave and are taken for dead. Older nodes omit it, and what follows. */
+  /** Leaving members that were declared dead. Older nodes omit this and the following fields. */
   readonly dead?: readonly string[];
-  /** Partitions that it leaves where they are, because members are away, as in `kept` of the cluster. */
+  /** Partitions that the rebalance does not move because members are down; same format as `ClusterStatus.kept`. */
   readonly kept?: Readonly<Record<string, readonly string[]>>;
-  /** Those that stay and get another zone or weight, as they will be. */
+  /** Remaining members whose zone or weight changes, with the new values. */
   readonly adjust?: readonly Pick<MemberStatus, "id" | "zone" | "weight">[];
-  /** Whom the present stage waits for, as far as the node can see, and why. */
+  /** The members that the current stage is waiting for, as seen by this node, and why. */
   readonly awaited?: readonly { readonly node: string; readonly why: string }[];
 }
 
 export interface UpgradeStatus {
-  /** The node's release, without its patches. */
+  /** The node's release, ignoring its patch level. */
   readonly release: string;
-  /** No earlier release than this one can join any more; null: release 0.1.0 still can. */
+  /** The finalised release; nodes on earlier releases cannot join. null: release 0.1.0 can still join. */
   readonly final: string | null;
-  /** Tells the cluster from all others; null until it is final. */
+  /** The cluster identity, a random id; null until finalisation. */
   readonly identity: string | null;
-  /** What has to happen before the upgrade can become final; null: nothing, or it is final. */
+  /** What blocks finalisation; null if nothing does, or if the upgrade is finalised. */
   readonly awaited: string | null;
-  /** When it becomes final by itself, as an ISO 8601 time; null: it does not, or not yet, or is final. */
+  /** When the upgrade will be finalised automatically, as ISO 8601; null if not scheduled, or already done. */
   readonly finalAt: string | null;
 }
 
@@ -96,7 +96,7 @@ interface MemberStatus {
   readonly peerAddress: string;
   /** The release that the member runs; null: the node is not connected to it. Older nodes omit it. */
   readonly release?: string | null;
-  /** Since when no earlier release has run there, as an ISO 8601 time; null: unknown, or none ever did. */
+  /** When the member last upgraded from an earlier release, as ISO 8601; null if unknown, or if it never ran one. */
   readonly releaseSince?: string | null;
   /** `self`, `connected`, `suspect` or `unreachable`; a newer node may know more. */
   readonly state: string;
@@ -116,11 +116,11 @@ interface BucketStatus extends Pick<
   Bucket,
   "name" | "mode" | "n" | "r" | "w" | "durability" | "valueBytesMax"
 > {
-  /** What it has after the change that is under way; absent: the same. */
+  /** N, R and W after the rebalance in progress; absent if they do not change. */
   readonly next?: Pick<Bucket, "n" | "r" | "w"> | undefined;
 }
 
-/** @returns undefined for anything that a Quorate node would not say. */
+/** @returns undefined if the body is not a Quorate node's cluster status. */
 export function clusterStatusOf(body: Uint8Array): ClusterStatus | undefined {
   const fields = jsonObject(body);
   const looksRight =

@@ -2,13 +2,13 @@ import { jsonObject, refusalOf } from "../responses/response.ts";
 import type { HttpResponse, Refusal } from "../responses/response.ts";
 import type { Call } from "../sending/attempts.ts";
 
-/** A call about buckets or members. A change that is repeated is made once. */
+/** A call that reads or changes the cluster configuration. Such changes are idempotent. */
 export type ConfigCall<T> = Pick<
   Call<T>,
   "method" | "target" | "headers" | "body" | "changes" | "interpret"
 >;
 
-/** @param field a field that the object must have, because other servers may answer with JSON too */
+/** @param field a required field, which distinguishes a node's response from another server's JSON */
 export function interpretObject<T>(
   answer: HttpResponse,
   field: string,

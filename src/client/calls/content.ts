@@ -4,8 +4,8 @@ import { KvError } from "../../core/errors.ts";
 import { shown } from "../arguments.ts";
 
 /**
- * What a key can be given: text, bytes, or an object or array, which is stored as JSON. Text and JSON get their content
- * type, unless the caller names another one.
+ * A value to store: a string, bytes, or an object or array, which is stored as JSON. Strings and JSON get a default
+ * content type unless the caller sets one.
  */
 export type Value = string | Uint8Array | object;
 
@@ -23,10 +23,9 @@ const TEXT_TYPE = "text/plain; charset=utf-8";
 const JSON_TYPE = "application/json";
 
 /**
- * Text that is written under the caller's own `writeId` gets no type: other versions of this client may have written
- * it before, and only the same content makes both the same write.
- *
- * @throws TypeError for what no value can be; KvError `value-too-large`, `request-invalid`
+ * A string written with a caller-supplied `writeId` gets no default content type. An older client may have sent the
+ * first attempt without one, and a retry is only recognised if its content is identical.
+ * @throws TypeError for an unsupported type; KvError `value-too-large`, `request-invalid`
  */
 export function contentOf(value: unknown, { contentType, writeId }: ContentOptions): Content {
   if (typeof value === "string") {
@@ -70,7 +69,7 @@ function bytesOf(value: unknown): Uint8Array | undefined {
   return value instanceof ArrayBuffer ? new Uint8Array(value) : undefined;
 }
 
-/** Takes objects and arrays. A Map or a Promise would become `{}`, and its content would be lost. */
+/** Accepts objects and arrays only. A Map or a Promise would be serialised as `{}`, losing its content. */
 function jsonText(value: unknown): string {
   const tag = Object.prototype.toString.call(value).slice(8, -1);
   const hasJson =
@@ -89,14 +88,15 @@ function jsonText(value: unknown): string {
 }
 
 function checkedText(text: string): string {
-  // As with a key: a read would not return what was written.
+  // Lone surrogates cannot be encoded as UTF-8, so a read would not return what was written.
   if (!text.isWellFormed()) throw new KvError("request-invalid", "the value is not valid Unicode");
-  // A character takes three bytes at most. Text stays text until it is sent: many calls may wait with the same one.
+  // A UTF-16 code unit takes at most three bytes. The string stays unencoded until it is sent, because many queued
+  // calls may share it.
   if (text.length * 3 > VALUE_BYTES_MAX) checkedSize(utf8(text));
   return text;
 }
 
-/** A node would refuse it too. But it does so before it has read all, and then the answer may get lost. */
+/** Checked locally: a node rejects an oversized body before reading all of it, and that response can get lost. */
 function checkedSize(bytes: Uint8Array): Uint8Array {
   if (bytes.length > VALUE_BYTES_MAX) throw tooLarge();
   return bytes;

@@ -7,17 +7,17 @@ import { readingIn } from "../responses/value-fields.ts";
 
 /** A page of a bucket's keys, in byte order. */
 export interface ListPage {
-  /** Text where a key is UTF-8, else its bytes. Other calls take either form. */
+  /** Each key is a string if it is valid UTF-8, otherwise bytes. Other calls accept either form. */
   readonly keys: readonly (string | Uint8Array)[];
-  /** undefined: this was the last page. */
+  /** The cursor for the next page; undefined on the last page. */
   readonly cursor: string | undefined;
   readonly quorum: QuorumFacts;
 }
 
-/** A key and what `get` would find there: a value, or siblings. */
+/** A key with the value or siblings that `get` would return. */
 export type KeyValue = (Found | Conflict) & { readonly key: string | Uint8Array };
 
-/** A page of keys with what they hold. */
+/** A page of keys with their values. */
 export interface ValuesPage extends ListPage {
   /** In the order of the keys. */
   readonly entries: readonly KeyValue[];
@@ -62,7 +62,7 @@ function interpretPage<Content extends object>(
   return { value: { ...content, cursor: cursor ?? undefined, quorum } };
 }
 
-/** @returns undefined for an item in which this client finds no key. */
+/** @returns undefined if the item has no valid key. */
 export function keyOf(item: unknown): string | Uint8Array | undefined {
   if (typeof item !== "object" || item === null) return undefined;
   const { key, key64 } = item as { readonly key?: unknown; readonly key64?: unknown };

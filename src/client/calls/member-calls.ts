@@ -4,11 +4,11 @@ import { checkWord } from "../arguments.ts";
 import { interpretObject } from "./config-call.ts";
 import type { ConfigCall } from "./config-call.ts";
 
-/** A member of the cluster as nodes describe it. */
+/** A member of the cluster. */
 export interface Member {
   readonly id: string;
   readonly zone: string | null;
-  /** Its share of the keys, compared with the other members'. Older nodes omit it, and know no weights. */
+  /** The member's share of the keys, relative to the other members. Older nodes omit it. */
   readonly weight?: number;
   readonly peerAddress: string;
   /** `member`, `joining` or `leaving`. */
@@ -19,7 +19,7 @@ export interface MemberList {
   readonly documentVersion: number;
   readonly epoch: number;
   readonly members: readonly Member[];
-  /** Null unless members join or leave. `planned`: the transfer has yet to begin; `moving`: partitions are copied. */
+  /** The rebalance in progress, or null. Stage `planned`: not started yet; `moving`: partitions are being copied. */
   readonly transfer: { readonly stage: string } | null;
 }
 
@@ -28,15 +28,15 @@ export interface MemberPlace {
   /** `host:port` of its peer port. */
   readonly address: string;
   readonly zone?: string | null | undefined;
-  /** Its share of the keys, compared with the other members': 1 to 100, 1 unless given. */
+  /** The member's share of the keys, relative to the other members: 1 to 100. Default 1. */
   readonly weight?: number | undefined;
 }
 
-/** Why a member is removed that cannot be asked any more. */
+/** Options for removing a dead member. */
 export interface Removal {
-  /** It will never come back: nobody waits for it, and nothing is copied from it. */
+  /** Declares the member permanently dead: the cluster neither waits for it nor copies from it. */
   readonly dead?: boolean | undefined;
-  /** Goes on even if acknowledged writes are lost that only dead members had (else `data-at-stake`). */
+  /** Proceed even if this loses acknowledged writes that only dead members had. Otherwise: `data-at-stake`. */
   readonly acceptDataLoss?: boolean | undefined;
 }
 

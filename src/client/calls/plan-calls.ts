@@ -11,15 +11,15 @@ interface Sizes {
   readonly w: number;
 }
 
-/** Which nodes are to hold which keys: all changes that are given, in one. */
+/** The changes to make in one rebalance. */
 export interface PlanGiven {
-  /** Nodes that become members; they run already. */
+  /** Nodes to add as members. They must already be running. */
   readonly join?: readonly (MemberPlace & { readonly id: string })[] | undefined;
-  /** Members that leave once others have copied what they hold. */
+  /** Members to decommission. They leave after their partitions have been copied. */
   readonly leave?: readonly string[] | undefined;
-  /** Members that leave and will never come back: nobody waits for them. */
+  /** Permanently dead members to remove. The cluster does not wait for them. */
   readonly dead?: readonly string[] | undefined;
-  /** Members that get another zone (`null`: none) or weight. */
+  /** Members whose zone (`null`: none) or weight changes. */
   readonly adjust?:
     | readonly {
         readonly id: string;
@@ -27,13 +27,13 @@ export interface PlanGiven {
         readonly weight?: number | undefined;
       }[]
     | undefined;
-  /** Buckets that get another N, by name. R and W follow it unless they are given. */
+  /** The new N of buckets, by bucket name. R and W are derived from N unless they are given. */
   readonly sizes?:
     | Readonly<Record<string, Pick<Sizes, "n"> & Partial<Pick<Sizes, "r" | "w">>>>
     | undefined;
-  /** Goes on even if acknowledged writes are lost that only the dead members had. */
+  /** Proceed even if this loses acknowledged writes that only the dead members had. */
   readonly acceptDataLoss?: boolean | undefined;
-  /** Changes nothing: the answer tells what would be under way. */
+  /** Return the resulting plan without applying it. */
   readonly dryRun?: boolean | undefined;
 }
 
@@ -44,29 +44,29 @@ interface PlannedMember {
   readonly peerAddress: string;
 }
 
-/** What is under way, whoever asked for it. */
+/** The rebalance in progress, combining all requested changes. */
 export interface Plan {
-  /** `planned`: it has yet to begin; `moving`: partitions are copied. */
+  /** `planned`: not started yet; `moving`: partitions are being copied. */
   readonly stage: string;
   readonly join: readonly PlannedMember[];
-  /** Without the dead. */
+  /** Members being decommissioned, excluding dead ones. */
   readonly leave: readonly string[];
   readonly dead: readonly string[];
   readonly adjust: readonly PlannedMember[];
   readonly sizes: Readonly<Record<string, Sizes>>;
-  /** All members now, without those that join. */
+  /** The current members, excluding joining ones. */
   readonly from: readonly PlannedMember[];
-  /** All members afterwards. */
+  /** The members after the rebalance. */
   readonly to: readonly PlannedMember[];
-  /** What each member holds of the buckets with this N. */
+  /** Partition ownership per member, for each group of buckets with the same N. */
   readonly holdings: readonly {
     readonly n: number;
-    /** N afterwards. */
+    /** N after the rebalance. */
     readonly nextN: number;
     readonly buckets: readonly string[];
     readonly members: readonly {
       readonly id: string;
-      /** Partitions that it holds now, and afterwards. */
+      /** The number of partitions that the member owns now, and after the rebalance. */
       readonly now: number;
       readonly next: number;
       readonly toCopy: number;
@@ -77,7 +77,7 @@ export interface Plan {
 export interface PlanStatus {
   readonly documentVersion: number;
   readonly epoch: number;
-  /** Null: nothing is under way. */
+  /** Null if no rebalance is in progress. */
   readonly plan: Plan | null;
 }
 

@@ -15,7 +15,7 @@ interface Identity {
   readonly timeoutMs: number;
 }
 
-/** @param value what is no stream: text, bytes or what can be JSON */
+/** @param value a string, bytes or a JSON value; a stream must have been read already */
 export function putCall(
   key: Key,
   value: unknown,

@@ -8,7 +8,7 @@ const TLS_CODES = {
   protocol: "unreachable",
 } as const;
 
-/** The error of a request that got no answer and changed nothing: it was never sent, or it only reads. */
+/** The error for a request that got no response and had no effect, because it was never sent or only reads. */
 export function connectionError(url: string, cause: Error): KvError {
   return new KvError(codeOf(cause), `${url}: ${wordsOf(cause)}`, {}, { cause });
 }

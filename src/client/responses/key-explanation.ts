@@ -1,9 +1,9 @@
 import { jsonObject, refusalOf } from "./response.ts";
 import type { HttpResponse, Refusal } from "./response.ts";
 
-/** Where a key lives, as the node that was asked sees it. */
+/** A key's partition and replicas, as seen by the node that responded. */
 export interface KeyPlacement {
-  /** The node that was asked. */
+  /** The node that responded. */
   readonly node: string;
   readonly partition: number;
   readonly epoch: number;
@@ -22,33 +22,33 @@ export interface PlacedReplica {
   readonly peerAddress: string;
   /** `self`, `connected`, `suspect` or `unreachable`; a newer node may know more. */
   readonly state: string;
-  /** Why it is not simply reachable; null: it is. */
+  /** Why the replica is unreachable; null if there is no reason to report. */
   readonly reason: string | null;
 }
 
-/** What each replica holds, and what reads would return. No quorum vouches for it. */
+/** What each replica stores, and what reads would return. Not based on a quorum. */
 export interface KeyExplanation extends KeyPlacement {
-  /** Of the node that was asked, ISO 8601. */
+  /** The time on the node that responded, as ISO 8601. */
   readonly clock: string;
-  /** Dots of the newest versions that any replica holds. */
+  /** The dots of the newest versions on any replica. */
   readonly newest: readonly string[];
   /** In the order of the preference list. */
   readonly replicas: readonly ExplainedReplica[];
-  /** What reads would return, for R from 1 to N; null: there are too many replicas to tell. */
+  /** What reads would return, for R from 1 to N; null if there are too many replicas to enumerate the results. */
   readonly reads: readonly ExplainedReads[] | null;
 }
 
 export interface ExplainedReplica {
   readonly node: string;
-  /** `ok`, else `refused` or `unknown` for the `reason`. */
+  /** `ok`, or `refused` or `unknown` with a `reason`. */
   readonly answer: string;
   readonly reason: string | null;
   readonly clock: string | null;
-  /** `equal`, `behind`, `concurrent` or `absent`; null: it did not answer. */
+  /** `equal`, `behind`, `concurrent` or `absent`; null if the replica did not respond. */
   readonly relation: string | null;
-  /** It holds all that any replica holds, including what is remembered of superseded writes. */
+  /** The replica has everything that any replica has, including the metadata of superseded writes. */
   readonly inSync: boolean;
-  /** null: it holds nothing, or did not answer. */
+  /** null if the replica has no record or did not respond. */
   readonly record: ExplainedRecord | null;
 }
 
@@ -61,7 +61,7 @@ export interface ExplainedRecord {
 
 export interface ExplainedVersion {
   readonly dot: string;
-  /** When it was stamped, ISO 8601; `counter` tells versions of the same millisecond apart. */
+  /** The HLC timestamp's time, as ISO 8601. `counter` orders versions within one millisecond. */
   readonly time: string;
   readonly counter: number;
   readonly writeId: string;
@@ -71,7 +71,7 @@ export interface ExplainedVersion {
   readonly contentType: string | null;
   readonly contentEncoding: string | null;
   readonly expiresAt: string | null;
-  /** By whose clock it has expired: `replica`, `coordinator`. */
+  /** The nodes by whose clock the version has expired: `replica`, `coordinator`. */
   readonly expiredBy: readonly string[];
 }
 
@@ -85,7 +85,7 @@ export interface ExplainedRead {
   readonly outcome: string;
   readonly versions: readonly string[];
   readonly repairs: boolean;
-  /** The sets of R replicas whose answers give this result. */
+  /** The sets of R replicas whose responses give this result. */
   readonly from: readonly (readonly string[])[];
 }
 

@@ -1,16 +1,22 @@
 import { utf8Text } from "../../core/encoding/bytes.ts";
 
-/** Ways to read one value, as those of a `Response`. */
+/** Methods to decode a value, named as on a fetch `Response` but synchronous. */
 export interface HasValue {
-  /** @throws TypeError if the value is no UTF-8 text */
+  /**
+   * Decodes the value as UTF-8.
+   * @throws TypeError if it is not valid UTF-8
+   */
   text(): string;
-  /** @throws TypeError, SyntaxError if the value is no JSON */
+  /**
+   * Parses the value as JSON.
+   * @throws TypeError, SyntaxError if it is not valid JSON
+   */
   json<T = unknown>(): T;
 }
 
-/** The same where there may be no value. */
+/** Like {@link HasValue}, where the value may be absent. */
 export interface MayHaveValue {
-  /** undefined: there is none. */
+  /** undefined if there is no value. */
   text(): string | undefined;
   json<T = unknown>(): T | undefined;
 }
@@ -20,7 +26,7 @@ export interface HasNone {
   json(): undefined;
 }
 
-/** Concurrent values are no text: both methods throw a TypeError that says so. */
+/** Siblings have no single value, so both methods throw a TypeError. */
 export interface HasSeveral {
   text(): never;
   json(): never;
@@ -35,14 +41,14 @@ interface Data {
 }
 
 /**
- * Gives what was read its methods. They are hidden, so that it prints, compares and is copied to other threads like any
- * object with the same data.
+ * Adds `text` and `json` to a read result. They are non-enumerable, so the result prints, compares and is cloned to
+ * other threads like a plain object with the same data.
  */
 export function readable<Read extends object>(data: Omit<Read, Method>): Read {
   return Object.defineProperties(data, METHODS) as Read;
 }
 
-/** A program may put its own `text` in place of the method, and finds it wherever it finds the data. */
+/** A non-enumerable method. Assigning to it creates an ordinary enumerable property, as on a plain object. */
 function hidden(name: Method, method: (this: Data) => unknown): PropertyDescriptor {
   return {
     configurable: true,
@@ -68,7 +74,7 @@ function text(this: Data): string | undefined {
 }
 
 function json(this: Data): unknown {
-  // Some editors and programs begin a file with this mark.
+  // Strips the byte order mark that some editors write.
   const told = text.call(this)?.replace(/^\uFEFF/, "");
   return told === undefined ? undefined : JSON.parse(told);
 }

@@ -9,13 +9,13 @@ import type { HasNone, HasSeveral, HasValue, MayHaveValue } from "./readable.ts"
 /** The type of a value that was stored without one. */
 export const UNTYPED = "application/octet-stream";
 
-/** What a read found. Only buckets of mode `siblings` can answer `siblings`, and only they send a context. */
+/** The result of a read. Only buckets in mode `siblings` return the kind `siblings`, or a context. */
 export type Reading = Found | Conflict | Absent;
 
 interface Read {
   /**
-   * Opaque token of what this answer showed of the key: a write that sends it back supersedes exactly that.
-   * undefined in buckets that keep a single version.
+   * The causal context: an opaque token for the versions that this read returned. A write that sends it back supersedes
+   * exactly those versions. undefined unless the bucket's mode is `siblings`.
    */
   readonly context: string | undefined;
 }
@@ -27,7 +27,7 @@ export interface Found extends Read, HasValue {
   readonly contentType: string | undefined;
   readonly contentEncoding: string | undefined;
   readonly etag: string | undefined;
-  /** ISO 8601; from `get` only to the second. */
+  /** ISO 8601. From `get`, the resolution is one second. */
   readonly lastModified: string | undefined;
   /** ISO 8601; undefined: the value does not expire. */
   readonly expiresAt: string | undefined;
@@ -45,12 +45,12 @@ export interface Conflict extends Read, HasSeveral {
   readonly quorum: QuorumFacts;
 }
 
-/** R replicas answered and none holds a value. */
+/** R replicas responded, and none has a value. */
 export interface Absent extends Read, HasNone {
   readonly kind: "absent";
-  /** The key had a value that was deleted. False too once the nodes have forgotten the delete. */
+  /** The key was deleted. Becomes false once the tombstone is garbage-collected. */
   readonly deleted: boolean;
-  /** Why there is no value, as text for people. */
+  /** Why there is no value, in human-readable form. */
   readonly detail: string;
   /** Write id of the delete. */
   readonly writeId: string | undefined;
@@ -58,7 +58,7 @@ export interface Absent extends Read, HasNone {
 
 /** What one write stored, as a merge receives it. */
 export interface SiblingContent extends MayHaveValue {
-  /** null comes from older nodes only: it is a delete, or a value that has expired. */
+  /** null only from older nodes, for a tombstone or an expired value. */
   readonly value: Uint8Array | null;
   readonly contentType: string | undefined;
   readonly contentEncoding: string | undefined;
@@ -103,26 +103,26 @@ export function interpretReading(answer: HttpResponse): { readonly value: Readin
   return { value: absentOf(refusal.error, context) };
 }
 
-/** @returns undefined for what is no date. */
+/** @returns undefined if the text is not a date. */
 function isoOf(httpDate = ""): string | undefined {
   const ms = Date.parse(httpDate);
   return Number.isNaN(ms) ? undefined : new Date(ms).toISOString();
 }
 
-/** Makes a reading of an error that says that there is no value. */
+/** Converts a `key-not-found` error into a read result. */
 export function absentOf({ data, message }: KvError, context: string | undefined): Absent {
   const { deleted = false, writeId } = data;
   return readable({ kind: "absent", deleted, detail: message, writeId, context });
 }
 
-/** @throws KvError `answer-invalid` when there is none: nodes send an ETag with every value */
+/** @throws KvError `answer-invalid` if the ETag is missing: nodes send one with every value */
 export function etagOf({ etag }: Found | Conflict): string {
   if (etag !== undefined) return etag;
   const detail = "the response has a value but no ETag; check whether a proxy removes the header";
   throw new KvError("answer-invalid", detail);
 }
 
-/** What the key holds: nothing, one value, or several siblings. */
+/** The key's values: none, one, or several siblings. */
 export function contentsOf(reading: Reading): readonly (Found | Sibling)[] {
   switch (reading.kind) {
     case "siblings":
@@ -134,7 +134,7 @@ export function contentsOf(reading: Reading): readonly (Found | Sibling)[] {
   }
 }
 
-/** @returns undefined for anything that a Quorate node would not say. */
+/** @returns undefined unless `items` is a valid list of siblings. */
 export function siblingsOf(items: unknown): readonly Sibling[] | undefined {
   if (!Array.isArray(items) || items.length < 2) return undefined;
   const siblings = items.map(siblingOf);

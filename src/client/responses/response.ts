@@ -9,13 +9,13 @@ export interface HttpResponse {
   readonly body: Uint8Array;
 }
 
-/** An error as a node reported it. `retry` is the node's advice, which may be better than that of the error table. */
+/** An error response. `retry` is the node's advice, which takes precedence over the default for the error code. */
 export interface Refusal {
   readonly error: KvError;
   readonly retry: Retry;
 }
 
-/** How many replicas had to answer, and how many did. */
+/** How many replicas had to respond, and how many did. */
 export interface QuorumFacts {
   readonly needed: number;
   readonly acked: number;
@@ -31,7 +31,7 @@ export function quorumOf(answer: HttpResponse): QuorumFacts | undefined {
   return Number.isNaN(needed + acked + epoch) ? undefined : { needed, acked, epoch };
 }
 
-/** Reads the error from an answer that is not the expected success. */
+/** Parses the error in a response that is not the expected success. */
 export function refusalOf(answer: HttpResponse): Refusal {
   const problem = problemOf(answer);
   return problem === undefined ? foreignResponse(answer) : refusalOfProblem(problem, answer.status);
@@ -76,7 +76,10 @@ export function jsonOf(body: Uint8Array): unknown {
   }
 }
 
-/** An answer that no node sent. A proxy that lost its upstream may work a moment later; other servers will not. */
+/**
+ * Handles a response from something other than a node. Only statuses that suggest a temporary proxy failure are
+ * retried.
+ */
 function foreignResponse({ status, headers, body }: HttpResponse): Refusal {
   const type = headers.get("content-type") ?? "no content type";
   const begin = (utf8Text(body.subarray(0, 120)) ?? "").replace(/\s+/g, " ").trim();

@@ -5,8 +5,8 @@ export interface Written {
   readonly writeId: string;
   readonly etag: string | undefined;
   /**
-   * In buckets of mode `siblings`: a token of what the writer has seen by now, for its next write. It
-   * includes this write if the writer had seen every earlier one that the node knew.
+   * In mode `siblings`: the causal context for this writer's next write. It covers this write only if the writer had
+   * seen every earlier version that the node knew.
    */
   readonly context: string | undefined;
   readonly quorum: QuorumFacts;
@@ -18,7 +18,7 @@ export interface Readiness {
   readonly ready: boolean;
   /** Why the node is not ready. */
   readonly detail: string;
-  /** The clock of the node, as HTTP writes dates; a proxy may tell its own. undefined: the answer has none. */
+  /** The response's `Date` header: the clock of the node, or of a proxy. undefined if the header is missing. */
   readonly date?: string | undefined;
 }
 

@@ -7,12 +7,12 @@ import type { Conflict, Found } from "./reading.ts";
 
 type Fields = ReadonlyMap<string, unknown>;
 
-/** Without what only a read of the key tells. */
+/** A read result without the fields that only a quorum read provides. */
 export type Held<Read> = Omit<Read, "quorum" | "context" | "etag">;
 
 /**
- * What a key holds, as answers with several keys tell it.
- * @returns undefined for anything that a node would not answer
+ * Parses a key's value or siblings from a response with several keys.
+ * @returns undefined if the fields are invalid
  */
 export function heldIn(fields: Fields): Held<Found> | Held<Conflict> | undefined {
   const text = (name: string): string | undefined => textIn(fields, name);
@@ -34,7 +34,7 @@ export function heldIn(fields: Fields): Held<Found> | Held<Conflict> | undefined
   });
 }
 
-/** The same where each key was read. */
+/** Like {@link heldIn}, for responses in which each key was read with a quorum. */
 export function readingIn(fields: Fields, quorum: QuorumFacts): Found | Conflict | undefined {
   const held = heldIn(fields);
   const [etag, context] = [textIn(fields, "etag"), textIn(fields, "context")];

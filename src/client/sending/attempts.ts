@@ -11,13 +11,13 @@ import type { ClientLimits, ClientModules } from "../options.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 import type { Session } from "../session.ts";
 
-/** What one or more calls take together. */
+/** The start time that several calls share, so that one timeout covers them all. */
 export interface Course {
   /** When the first request was sent. */
   begunAt: number | undefined;
 }
 
-/** One call of the user's, before it is known how many attempts it takes. */
+/** One client call, which may take several attempts. */
 export interface Call<T> {
   readonly method: HttpRequest["method"];
   /** Path and query, without `timeout`. */
@@ -26,7 +26,7 @@ export interface Call<T> {
   readonly body: Uint8Array | string | undefined;
   /** Whether it changes the cluster; undefined: a PUT or DELETE without a write id does. */
   readonly changes?: boolean | undefined;
-  /** Size of what is sent, where it is not that of `body`. */
+  /** The size of the request body, if it differs from that of `body`. */
   readonly bytes?: number | undefined;
   /** Present on writes; the same on every attempt. */
   readonly writeId: string | undefined;
@@ -35,15 +35,15 @@ export interface Call<T> {
   /** Replaces `body` for a batch that writes: each write in it has its own id, and the number of the attempt. */
   readonly batchBody?: (attempt: number) => Uint8Array;
   readonly timeoutMs: number;
-  /** Neither the number of attempts nor the retry budget ends the call. */
+  /** A long poll: neither `attemptsMax` nor the retry budget ends the call. */
   readonly isPatient?: boolean;
-  /** How long a node may wait before it answers that there is no news; each attempt has so much more time. */
+  /** How long the node may wait for a change. Each attempt's timeout is extended by this much. */
   readonly waitMs?: number | undefined;
   readonly signal: AbortSignal | undefined;
-  /** Calls with the same one share their time, and go before those that were not sent yet. */
+  /** Calls with the same course share a deadline, and are queued ahead of calls that have not started. */
   readonly course?: Course | undefined;
   readonly session?: Session | undefined;
-  /** Takes the value from a success, or the error from any other answer. */
+  /** Parses the value from a successful response, or the error from any other. */
   readonly interpret: (answer: HttpResponse) => { readonly value: T } | Refusal;
 }
 
@@ -66,17 +66,17 @@ interface Failed extends Refusal {
 }
 
 const ATTEMPT_TIMEOUT_MIN_MS = 1_000;
-/** Longest timeout that a node grants unless its operator says otherwise. */
+/** The default of a node's `requestTimeoutMaxMs`. */
 const NODE_TIMEOUT_MAX_MS = 30_000;
-/** The node is asked to answer this long before the client gives up: an error tells more than silence. */
+/** The node's timeout is this much shorter than the client's, because its error is more informative than a timeout. */
 const ANSWER_MARGIN_MAX_MS = 100;
-/** Of the time that a node is given to wait for news, it keeps this much for its last look. */
+/** A node reserves this much of a long poll's timeout for its final read. */
 const LAST_LOOK_MS = 250;
 
-/** One for all calls, of which many may wait. */
+/** Shared by all calls to save memory, because many may be queued. */
 const NONE: ReadonlySet<Endpoint> = new Set();
 
-/** With these a node may say something of itself alone: its state, its clock, or whom it can reach. */
+/** Errors that may be specific to one node (its state, clock or connectivity), so that another node may succeed. */
 const NODE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
   "starting-or-draining",
   "clock-unsafe",
@@ -85,8 +85,8 @@ const NODE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * Makes attempts until one succeeds, no further one can, or the call's time, attempts or retry budget run out. The time
- * counts from the first attempt.
+ * Retries until an attempt succeeds, the error is permanent, or the timeout, `attemptsMax` or the retry budget runs
+ * out. The timeout starts with the first attempt.
  */
 export async function perform<T>(call: Call<T>, means: Means): Promise<Performed<T>> {
   const { limits, endpoints, budget, modules } = means;
@@ -109,7 +109,7 @@ export async function perform<T>(call: Call<T>, means: Means): Promise<Performed
       if (typeof place !== "string") place.end();
       throw finalError(told ?? noPlace(place, call, means), { writes, mayBeApplied, writeId });
     }
-    // Whoever is asked last may take all the time that is left.
+    // The last untried endpoint gets all the remaining time.
     const isLast = attempt > 1 && endpoints.untried(tried) <= 1;
     const timeoutMs = Math.min(remainingMs, attemptMs(call, { remainingMs, isLast }, limits));
     const nth = mayBeApplied ? earlier + attempt : 1;
@@ -117,15 +117,15 @@ export async function perform<T>(call: Call<T>, means: Means): Promise<Performed
     if ("value" in judged) return { value: judged.value, attempts: attempt };
 
     const { error, retry, unsent } = judged;
-    // Without an answer the write may have been applied. The answer `not-applied` is a promise that it never will be.
+    // Without a response, the write may have been applied. `not-applied` guarantees that it never will be.
     mayBeApplied ||= writes && error.outcome === "unknown";
-    // What one endpoint answered says more than that another one cannot be reached.
+    // An error from a request that was sent is more informative than a later connection failure.
     if (!unsent || told === undefined) told = error;
     tried = new Set([...tried, place.endpoint]);
 
     const hasUntried = endpoints.untried(tried) > 0;
     const freeFailover = unsent && hasUntried;
-    // The pause that a node in trouble asks for is no reason to keep another one waiting.
+    // One node's Retry-After does not apply to a different node.
     const wishedMs =
       NODE_TROUBLES.has(error.code) && hasUntried ? undefined : error.data.retryAfterMs;
     const pauseMs = freeFailover ? 0 : pauseAfter(attempt, wishedMs, means);
@@ -149,7 +149,7 @@ function attemptMs<T>(
   { remainingMs, isLast }: { readonly remainingMs: number; readonly isLast: boolean },
   limits: ClientLimits,
 ): number {
-  // A node that is asked to wait needs time to do so.
+  // A long poll needs its waiting time on top of the usual response time.
   if (waitMs !== undefined) {
     const responseMs = limits.attemptTimeoutMs ?? limits.timeoutMs / 2;
     return waitMs + Math.max(responseMs, ATTEMPT_TIMEOUT_MIN_MS);
@@ -159,7 +159,7 @@ function attemptMs<T>(
   return isPatient ? Math.max(cappedMs, ATTEMPT_TIMEOUT_MIN_MS) : cappedMs;
 }
 
-/** Waits for room, unless the call waits for a change: such calls stand in nobody's way. */
+/** Waits for capacity at an endpoint. Long polls skip the queue, because they have their own connection pool. */
 function placeFor<T>(
   call: Call<T>,
   { tried, hasBegun }: Pick<QueueRequest, "tried" | "hasBegun">,
@@ -175,7 +175,7 @@ function placeFor<T>(
   return queue.take({ bytes, tried, hasBegun, timeoutMs, signal });
 }
 
-/** Makes one attempt, and notes what it tells of the endpoint before another call takes the place. */
+/** Makes one attempt, and updates the endpoint's health before releasing its capacity to the next call. */
 async function attemptAt<T>(
   { endpoint, pool, begin, end }: Place,
   call: Call<T>,
@@ -225,7 +225,7 @@ function isWrite<T>(call: Call<T>): boolean {
   return call.writeId !== undefined || call.batchBody !== undefined || changesCluster(call);
 }
 
-/** Whether the call changes a bucket or the members. It needs no write id: repeated, it completes the same change. */
+/** Whether the call changes the cluster configuration. Such a change is idempotent, so it needs no write id. */
 function changesCluster<T>({ changes, method, writeId }: Call<T>): boolean {
   return writeId === undefined && (changes ?? (method === "PUT" || method === "DELETE"));
 }
@@ -281,7 +281,7 @@ function judge<T>(
   };
 }
 
-/** The pause that the node wished, with jitter, or else exponential backoff. */
+/** The node's Retry-After plus jitter, or else exponential backoff. */
 function pauseAfter(
   attempt: number,
   wishedMs: number | undefined,
@@ -292,8 +292,8 @@ function pauseAfter(
 }
 
 /**
- * An attempt's error tells the outcome of that attempt, but the caller has to know the outcome of the whole write.
- * `condition-unmet` tells it already, because the node knew of the earlier attempts.
+ * Converts the outcome of the last attempt into the outcome of the whole write. `condition-unmet` needs no conversion,
+ * because the node has taken the earlier attempts into account.
  */
 function finalError(
   error: KvError,

@@ -1,6 +1,6 @@
 /**
- * Exponential backoff. Each pause is random below a bound, so that clients do not all return at once. The bound of the
- * first pause is `first`; it doubles with each pause, up to `max`.
+ * Exponential backoff with full jitter, so that clients do not retry in step. The upper limit starts at `first` and
+ * doubles with each pause, up to `max`.
  * @param nth number of the pause, from 1
  */
 export function backoffMs(

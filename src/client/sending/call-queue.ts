@@ -5,11 +5,11 @@ import { SignalGroups } from "../shared-signal.ts";
 import { TIMER_MS_MAX } from "./timer.ts";
 
 /**
- * Larger requests wait in a line of their own, so that small ones can pass them. Only they count as bytes on their way:
- * otherwise small ones that never pause would leave no room for a large one.
+ * Larger requests have their own queue, so that small ones can overtake them. Only they count towards the bytes in
+ * flight; otherwise a steady stream of small requests would starve a large one.
  */
 const SMALL_BYTES_MAX = 64 * 1024;
-/** Pause between two looks for calls that have waited in vain: each look passes over all that wait. */
+/** Minimum interval between sweeps for timed-out calls, because each sweep visits every queued call. */
 const LOOK_MS_MIN = 10;
 
 /** What a call needs for its next attempt. */
@@ -18,30 +18,36 @@ export interface QueueRequest {
   readonly bytes: number;
   /** Endpoints to avoid if there is another. */
   readonly tried: ReadonlySet<Endpoint>;
-  /** The call, or what it is part of, was sent before: it goes before those that were not. */
+  /** The call, or the update it belongs to, has sent a request before. It goes ahead of new calls. */
   readonly hasBegun: boolean;
-  /** The call gives up when no endpoint has answered anybody for this long. */
+  /** The call fails if no endpoint has responded to any request for this long. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
-/** How an attempt ended that began at `from`. `unsent`: it says nothing of how much the endpoint can do. */
+/** How an attempt that started at `from` ended. `unsent` says nothing about the endpoint's capacity. */
 export interface AttemptEnd {
   readonly from: number;
   readonly end: "answered" | "overloaded" | "silent" | "unsent";
 }
 
-/** Room for one attempt. */
+/** Capacity reserved at an endpoint for one attempt. */
 export interface Place {
   readonly endpoint: Endpoint;
   readonly pool: Pool;
-  /** To be called when the request is sent. @returns the present instant */
+  /**
+   * Call it when the request is sent.
+   * @returns the current time
+   */
   readonly begin: () => number;
-  /** To be called once. @param attempt undefined: nothing has begun */
+  /**
+   * Releases the capacity; call it once.
+   * @param attempt undefined if `begin` was never called
+   */
   readonly end: (attempt?: AttemptEnd) => void;
 }
 
-/** Too many calls wait already, or no endpoint has answered anything for as long as the call may take. */
+/** The queue is full, or no endpoint has responded for the length of the call's timeout. */
 export type NoPlace = "too-many" | "silence";
 
 interface Waiting extends QueueRequest {
@@ -52,8 +58,8 @@ interface Waiting extends QueueRequest {
 }
 
 /**
- * Calls wait here until an endpoint has room for them. Their own time does not pass meanwhile, because that would end
- * all calls of a burst together; they go on waiting as long as the endpoints answer anything.
+ * The client's admission queue: calls wait here until an endpoint has capacity. Waiting does not count towards a call's
+ * timeout, or all calls of a burst would time out together. They keep waiting as long as any endpoint responds.
  */
 export class CallQueue {
   readonly #endpoints: EndpointSet;
@@ -61,16 +67,16 @@ export class CallQueue {
   readonly #now: () => number;
   readonly #small = new Line();
   readonly #large = new Line();
-  /** The line whose turn it is. */
+  /** The queue that is served next. */
   #next = this.#small;
   #count = 0;
   readonly #bySignal = new SignalGroups<Waiting>((waiting, reason) => {
     this.#leave(waiting);
     waiting.reject(reason);
   });
-  /** Requests that were sent and have not ended. */
+  /** The number of requests in flight. */
   #sent = 0;
-  /** When the last answer came, or the first request after it was sent; undefined: no answer is due. */
+  /** The time of the last response, or of the first request after it; undefined if no response is due. */
   #silentSince: number | undefined;
   #look: { readonly at: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
 
@@ -84,8 +90,7 @@ export class CallQueue {
   }
 
   /**
-   * Waits for room at an endpoint.
-   *
+   * Waits for capacity at an endpoint.
    * @throws the signal's reason
    */
   take(wish: QueueRequest): Promise<Place | NoPlace> {
@@ -129,7 +134,7 @@ export class CallQueue {
     this.#admit();
   }
 
-  /** Lets calls go while there is room, small and large ones by turns. */
+  /** Admits calls while there is capacity, alternating between small and large ones. */
   #admit(): void {
     for (;;) {
       const other = this.#next === this.#small ? this.#large : this.#small;
@@ -163,7 +168,7 @@ export class CallQueue {
     this.#look = undefined;
   }
 
-  /** When the call gives up, unless an endpoint answers somebody before. */
+  /** When the call times out, unless an endpoint responds to any request before then. */
   #endOf({ since, timeoutMs }: Waiting): number {
     return Math.max(since, this.#silentSince ?? this.#now()) + timeoutMs;
   }
@@ -172,7 +177,7 @@ export class CallQueue {
     if (this.#look !== undefined && this.#look.at <= at) return;
     clearTimeout(this.#look?.timer);
     const ms = Math.min(Math.max(at - this.#now(), LOOK_MS_MIN), TIMER_MS_MAX);
-    // As with a request's own timer, answers that have arrived are read first.
+    // `setImmediate` lets Node.js read responses that have already arrived, as with a request's own timer.
     const timer = setTimeout(() => setImmediate(() => this.#endVain()), ms);
     this.#look = { at, timer };
   }
@@ -195,7 +200,7 @@ export class CallQueue {
   }
 }
 
-/** Calls that have begun go first. */
+/** A queue in which calls that have already sent a request go first. */
 class Line {
   readonly #begun = new Fifo<Waiting>();
   readonly #fresh = new Fifo<Waiting>();
@@ -214,7 +219,7 @@ class Line {
   }
 }
 
-/** Removes those that have left the queue, here and nowhere else: that takes no search. */
+/** Finished calls are removed lazily, when they reach the front, which avoids a search. */
 function firstOf(calls: Fifo<Waiting>): Waiting | undefined {
   while (calls.first?.isOver === true) calls.shift();
   return calls.first;

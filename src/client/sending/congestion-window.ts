@@ -1,25 +1,25 @@
-/** Answers that take longer than this say that the endpoint has enough to do. */
+/** A slower response means that the endpoint is saturated, and halves the window. */
 const SLOW_MS = 1_000;
-/** Answers up to this leave room for more. */
+/** A response within this time widens the window. */
 const QUICK_MS = 500;
 
 interface WindowOptions {
-  /** The least and the most that the window may shrink and grow to, and where it begins. */
+  /** The minimum, maximum and initial size of the window. */
   readonly min: number;
   readonly max: number;
   readonly start: number;
 }
 
 /**
- * How much may be on its way to an endpoint at the same time. As in TCP (RFC 5681), quick answers widen the window, slow
- * or missing ones halve it: what an endpoint cannot do in time is better off in the client's queue.
+ * Limits the requests or bytes in flight to one endpoint. As in TCP (RFC 5681), fast responses widen the window, and
+ * slow or missing ones halve it. Excess load then waits in the client instead of timing out at the node.
  */
 export class CongestionWindow {
   readonly #min: number;
   readonly #max: number;
   #size: number;
   #used = 0;
-  /** Up to this size each answer lets one more go; beyond it a whole window of answers does. */
+  /** The slow-start threshold: below it the window grows by one request per response, above it by one per window. */
   #threshold: number;
   #halvedAt = -Infinity;
 
@@ -30,7 +30,7 @@ export class CongestionWindow {
     this.#size = Math.min(start, max);
   }
 
-  /** What is larger than the window goes alone, but beside whatever takes no room. */
+  /** An amount larger than the window is admitted when the window is empty. An amount of 0 is always admitted. */
   hasCapacity(amount: number): boolean {
     return amount === 0 || this.#used === 0 || this.#used + amount <= this.#size;
   }
@@ -43,7 +43,7 @@ export class CongestionWindow {
     this.#used -= amount;
   }
 
-  /** Learns from an answer, or from one that did not come. */
+  /** Adjusts the window after a response or a timeout. */
   learn(
     amount: number,
     { from, to, ok }: { readonly from: number; readonly to: number; readonly ok: boolean },
@@ -52,7 +52,7 @@ export class CongestionWindow {
       const share = this.#size < this.#threshold ? 1 : Math.min(1, amount / this.#size);
       this.#size = Math.min(this.#max, this.#size + amount * share);
     }
-    // What was sent before the window was halved says nothing new.
+    // Requests sent before the last halving must not halve the window again.
     if ((ok && to - from <= SLOW_MS) || from <= this.#halvedAt) return;
     this.#halvedAt = to;
     this.#size = Math.max(this.#min, this.#size / 2);

@@ -1,14 +1,15 @@
 /** How much one lost round adds to the gap, as a multiple of the time that the round took. */
 const GROWTH = 1.5;
-/** What is left of the gap after an update has got through. */
+/** The factor by which the gap shrinks after a successful update. */
 const DECAY = 0.75;
 const GAP_MS_MAX = 1_000;
 
 /**
- * Keeps programs that update the same key out of each other's way. Of all that write at the same time one gets through,
- * and the rest have worked in vain. So each leaves a gap between its own updates, which grows when it loses a round, and
- * shrinks when it gets through. Pauses within an update get shorter with each round: who has waited long is next. With a
- * back-off that grows with each round, who has just got through would be.
+ * Reduces contention between clients that update the same key. Of several concurrent writers only one succeeds, so each
+ * client leaves a gap between its updates. The gap grows when it loses a round and shrinks when it succeeds.
+ *
+ * Pauses within one update get shorter with each round, which favours the client that has waited longest. Exponential
+ * backoff would favour the one that has just succeeded.
  */
 export class ContentionBackoff {
   #gapMs = 0;
@@ -20,7 +21,7 @@ export class ContentionBackoff {
     this.#random = random;
   }
 
-  /** Whether there is nothing to remember. */
+  /** Whether the gap has decayed to nothing, so that this state can be discarded. */
   get isFree(): boolean {
     return this.#gapMs < 1;
   }

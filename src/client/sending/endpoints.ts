@@ -4,29 +4,29 @@ import type { ClientCredentials, ClientLimits, ClientModules } from "../options.
 import { CongestionWindow } from "./congestion-window.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
-/** With how many requests, and bytes, a client begins at an endpoint, and the least to which it goes back. */
+/** The initial and minimum sizes of an endpoint's congestion windows, in requests and in bytes. */
 const CALLS = { start: 16, min: 16 };
 const BYTES = { start: 2 * 1024 * 1024, min: 1 };
-/** An endpoint that keeps failing rests for at most this many times `endpointRestMs`. */
+/** An endpoint that keeps failing is avoided for at most this many times `endpointRestMs`. */
 const REST_FACTOR_MAX = 10;
 
 export interface Endpoint {
   readonly url: string;
   readonly pool: Pool;
-  /** For requests that wait for a change. They may be many, and must not keep others from a connection. */
+  /** A separate pool for long polls, so that they cannot use up the connections for other calls. */
   readonly watchPool: Pool;
   /** Sent with every request. */
   readonly headers: Readonly<Record<string, string>>;
-  /** Until this instant other endpoints are asked first. */
+  /** Other endpoints are preferred until this time. */
   restsUntil: number;
-  /** How long it rests; 0: it has answered since it failed. */
+  /** The current cooldown; 0 if the endpoint has responded since it last failed. */
   restMs: number;
-  /** Requests on their way, and the bytes of the large ones among them. */
+  /** Limits on the requests in flight, and on the bytes of the large ones. */
   readonly calls: CongestionWindow;
   readonly bytes: CongestionWindow;
 }
 
-/** The endpoints of one client, each with its connections, asked in turn. */
+/** A client's endpoints and their connection pools, used round-robin. */
 export class EndpointSet {
   readonly #endpoints: readonly Endpoint[];
   readonly #limits: ClientLimits;
@@ -50,15 +50,14 @@ export class EndpointSet {
     this.#turn = Math.floor(random() * urls.length);
   }
 
-  /** Prefers endpoints that this call has not tried, and among those the ones that do not rest. */
+  /** Prefers endpoints that this call has not tried, and among those the ones that are not in cooldown. */
   pick(tried: ReadonlySet<Endpoint>): Endpoint {
     return this.#ask(this.#inOrder(tried)[0] as Endpoint);
   }
 
   /**
-   * Picks likewise an endpoint that has room for a request of so many bytes.
-   *
-   * @returns undefined when it is better to wait: those that have room rest
+   * Like {@link pick}, but only returns an endpoint with capacity for a request of this size.
+   * @returns undefined if the call should wait, because only endpoints in cooldown, or none, have capacity
    */
   pickFree(tried: ReadonlySet<Endpoint>, bytes: number): Endpoint | undefined {
     const free = this.#inOrder(tried).find(
@@ -79,7 +78,7 @@ export class EndpointSet {
 
   #ask(endpoint: Endpoint): Endpoint {
     this.#turn = (this.#turn + 1) % this.#endpoints.length;
-    // This call finds out whether the endpoint works again. Meanwhile other calls avoid it.
+    // This call probes whether the endpoint has recovered. Other calls keep avoiding it in the meantime.
     if (endpoint.restMs > 0) this.#rest(endpoint, endpoint.restMs * 2);
     return endpoint;
   }

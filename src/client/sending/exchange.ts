@@ -17,8 +17,8 @@ export type Exchanged =
   | { readonly kind: "lost" | "unsent"; readonly cause: Error; readonly timedOut: boolean };
 
 /**
- * One request over one connection. Never rejects: how it failed decides whether and how it may be
- * tried again. Gives up after `timeoutMs`, or when the signal aborts.
+ * Sends one request. Never rejects: the kind of failure in the result determines whether a retry is safe. Gives up
+ * after `timeoutMs`, or when the signal aborts.
  */
 export function exchange(
   endpoint: { readonly pool: Dispatcher; readonly headers: HttpRequest["headers"] },
@@ -34,7 +34,7 @@ export function exchange(
     const abort = () => handler.abandon(new Error("aborted"));
     const expire = () =>
       handler.abandon(new Error(`no response within ${Math.round(timeoutMs)} ms`));
-    // If the program was busy, the answer may have arrived meanwhile: Node.js reads it before it runs immediates.
+    // If the event loop was blocked, the response may already have arrived. Node.js reads it before it runs immediates.
     const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, TIMER_MS_MAX));
     if (signal !== undefined) onAbort(signal, abort);
     const { method, path, body } = request;

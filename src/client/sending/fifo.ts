@@ -1,14 +1,14 @@
-/** With fewer items there is no look for those that are over. */
+/** Shorter queues are not compacted. */
 const LOOK_AT_MIN = 1_024;
 
 /**
- * Items in order of arrival. Each step takes constant time on average, however many wait. Items that are over may stay
- * for a while, but no more than twice as many as have waited at a time.
+ * A FIFO queue with amortised constant-time operations. Finished items (`isOver`) are removed lazily; the queue grows
+ * to at most twice the peak number of waiting items.
  */
 export class Fifo<T extends { readonly isOver: boolean }> {
   #items: (T | undefined)[] = [];
   #first = 0;
-  /** At this length those that are over are dropped: the first one may keep them waiting for long. */
+  /** The length at which finished items are dropped. Otherwise a long wait at the front would retain them all. */
   #lookAt = LOOK_AT_MIN;
 
   push(item: T): void {

@@ -1,9 +1,9 @@
-/** What a client that seldom calls needs, when each endpoint that rests is tried again once a second at most. */
+/** Enough for a client with little traffic, which probes a failed endpoint at most once a second. */
 const EARNED_PER_SECOND = 1;
 
 /**
- * Bounds what retries add to the load of a cluster in trouble: every call earns a fraction of a
- * retry, every second a whole one, every retry spends one, and savings end at `burst`.
+ * A token bucket that limits the load that retries add to a struggling cluster. Each call adds `ratio` tokens, each
+ * second adds one, each retry takes one, and the bucket holds at most `burst`.
  */
 export class RetryBudget {
   readonly #ratio: number;
@@ -12,7 +12,7 @@ export class RetryBudget {
   #saved: number;
   #earnedAt: number;
 
-  /** @param now milliseconds on a clock that never goes back */
+  /** @param now milliseconds on a monotonic clock */
   constructor({ ratio, burst }: { ratio: number; burst: number }, now: () => number) {
     this.#ratio = ratio;
     this.#burst = burst;
@@ -29,7 +29,7 @@ export class RetryBudget {
     this.#saved = Math.min(this.#burst, this.#saved + earned);
   }
 
-  /** @returns false when nothing is left: the call then fails with the error that it has. */
+  /** @returns false if the budget is exhausted; the call then fails with its last error. */
   spend(): boolean {
     if (this.#saved < 1) return false;
     this.#saved -= 1;

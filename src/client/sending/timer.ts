@@ -1,2 +1,2 @@
-/** Node.js ends a longer timer at once. */
+/** Node.js fires a timer with a longer delay immediately. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;

@@ -5,7 +5,7 @@ import { ContentionBackoff } from "../sending/contention-backoff.ts";
 import { SignalGroups } from "../shared-signal.ts";
 import { TIMER_MS_MAX } from "../sending/timer.ts";
 
-/** Keys whose pace is remembered while nobody updates them. */
+/** Maximum number of idle keys whose contention backoff is remembered. */
 const IDLE_MAX = 1_000;
 
 interface Waiting {
@@ -28,7 +28,7 @@ interface Limits {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Lets a client update a key one call after the other: at the same time they would undo each other's work. */
+/** Serialises one client's updates of each key, because concurrent ones would only conflict with each other. */
 export class KeyUpdates {
   readonly #keys = new Map<string, Key>();
   readonly #waitingMax: number;
@@ -48,10 +48,8 @@ export class KeyUpdates {
   }
 
   /**
-   * Runs an update when its turn comes. If a merge hangs, the turn passes on after the update's timeout.
-   *
-   * @throws KvError `overloaded`; `write-unavailable` when no update of the key has succeeded for as long as this one
-   * may take
+   * Runs an update once it holds the key's lock. If a merge hangs, the lock is released after the update's timeout.
+   * @throws KvError `overloaded`; `write-unavailable` if no update of the key has succeeded within this one's timeout
    */
   async inTurn<T>(
     id: string,
@@ -131,7 +129,7 @@ export class KeyUpdates {
     key.isBusy = false;
     this.#keys.delete(id);
     if (key.pace.isFree) return;
-    // The key that was updated last is now the last in the map.
+    // Reinserting keeps the map in least-recently-used order.
     this.#keys.set(id, key);
     if (this.#keys.size <= IDLE_MAX) return;
     for (const [eldest, { isBusy }] of this.#keys) {
@@ -142,7 +140,7 @@ export class KeyUpdates {
   }
 }
 
-/** Otherwise many updates of a key that cannot be written would fail one after the other, each after its own timeout. */
+/** Fails fast if the key is unwritable. Otherwise queued updates would each wait for their own timeout in turn. */
 function checkProgress(
   { failure, succeededAt }: Key,
   {

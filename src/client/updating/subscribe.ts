@@ -2,20 +2,20 @@ import { RecentlyDelivered } from "../../core/limits/recently-delivered.ts";
 import type { ChangesOptions, ChangesPageOptions } from "../calls/call-options.ts";
 import type { Change, ChangesPage } from "../calls/changes-page.ts";
 
-/** Shorter than nodes, and the proxies that come with them, let a request wait. */
+/** Below the longest wait that nodes and the supplied proxies allow. */
 const WAIT_MS = 25_000;
 
-/** A change, and where to go on once it has been dealt with. */
+/** A change from the change feed, with the cursor to resume from after processing it. */
 export type Followed<Item extends Change> = Item & {
   /**
-   * Store it with what you made of the change, and give it as `since` to go on later: nothing is missed, though some
-   * changes may come again. undefined only in the first page from a node before 0.6.0: to resume from there, discard
-   * your copy and start without `since`.
+   * Store it together with the result of processing the change, and pass it as `since` to resume. Delivery is at least
+   * once: no change is missed, but some may be repeated. undefined only in the first page from a node before 0.6.0; to
+   * resume from there, discard your copy and start without `since`.
    */
   readonly cursor: string | undefined;
 };
 
-/** Yields one change after the other, and waits for the next. */
+/** Long-polls the change feed and yields one change at a time. */
 export async function* subscribe<Item extends Change>(
   { since, ...options }: ChangesOptions,
   pageOf: (options: ChangesPageOptions) => Promise<ChangesPage<Item>>,
@@ -23,13 +23,13 @@ export async function* subscribe<Item extends Change>(
   const told = new RecentlyDelivered();
   let cursor = since;
   for (;;) {
-    // `now` is another moment each time, so nobody could go on from it: the first cursor has to come at once.
+    // A retry with `now` would skip the changes in between, so fetch a real cursor first, without waiting.
     const about = cursor === "now" ? { pageLimit: 1 } : { waitMs: WAIT_MS };
     const page = await pageOf({ ...options, since: cursor, ...about });
     cursor ??= page.startCursor;
     const changes = page.changes.filter((change) => told.add(nameOf(change), stateOf(change)));
     for (const [at, change] of changes.entries()) {
-      // The cursor of the page stands behind all its changes.
+      // The page's cursor covers all its changes, so only the last change gets it.
       const isLast = at === changes.length - 1;
       yield Object.assign(change, { cursor: isLast ? page.cursor : cursor });
     }

@@ -15,7 +15,7 @@ import { contentsOf, etagOf } from "../responses/reading.ts";
 import type { Reading } from "../responses/reading.ts";
 import type { Written } from "../responses/results.ts";
 
-/** Many, because the call's time is to end first. */
+/** High, so that the timeout normally ends an update first. */
 const ROUNDS_MAX = 100;
 
 type Key = string | Uint8Array;
@@ -34,11 +34,10 @@ interface UpdateMeans {
 }
 
 /**
- * Reads the key, merges what it holds and writes the result, which supersedes what the merge has seen and
- * nothing else. It begins anew only when the write was refused because of what others wrote meanwhile:
- * only then is it certain that another round does not apply the update twice.
- *
- * @returns undefined when the merge left the key as it is.
+ * Reads the key, merges its values and writes the result, which supersedes exactly the versions that were read. It
+ * starts another round only if the write was rejected because of a concurrent write: only then can another round not
+ * apply the update twice.
+ * @returns undefined if the merge left the key unchanged.
  */
 export async function update(
   key: Key,
@@ -47,7 +46,7 @@ export async function update(
 ): Promise<Written | undefined> {
   const { now, sleep } = modules;
   const { roundsMax = ROUNDS_MAX, timeoutMs, signal, session } = options;
-  // As in any call of a session, the time counts from its turn.
+  // As for any call in a session, the timeout starts after the session's earlier calls have ended.
   await session?.inTurn(() => Promise.resolve(), signal);
   const firstMs = pace.begin(now());
   if (firstMs > 0) await sleep(firstMs, signal);
@@ -67,7 +66,7 @@ export async function update(
       if (isLost && !isOutOfTime && round < roundsMax) {
         if (error.code === "condition-unmet") lostAt = now();
         const pauseMs = pace.lose({ round, tookMs: now() - begunAt });
-        // The less time is left, the sooner comes the next round.
+        // Pause for at most half of the remaining time.
         await sleep(Math.min(pauseMs, leftMs() / 2), signal);
         continue;
       }
@@ -80,7 +79,7 @@ export async function update(
   }
 }
 
-/** One round. Its calls share the time of the update. */
+/** One round. Its calls share the update's deadline. */
 async function readAndWrite(
   key: Key,
   merge: Merge<Value>,
@@ -115,7 +114,7 @@ async function readAndWrite(
   }
 }
 
-/** The caller has set no condition, so the error is not about one. */
+/** Reports `contention` instead of `condition-unmet`, because the caller did not set a condition. */
 function contention(
   cause: KvError,
   { rounds, ms }: { readonly rounds: number; readonly ms: number },
@@ -132,7 +131,7 @@ function whatWasSeen(reading: Reading): Pick<PutOptions, "context" | "ifMatch" |
   return { ifMatch: etagOf(reading) };
 }
 
-/** Others wrote since the read, or its context was sealed under a secret that is no longer in use. */
+/** Another write came after the read, or the read's context was signed with a secret that has since been rotated. */
 function isOvertaken(error: unknown): error is KvError {
   return (
     isUnwritten(error) && hasCode(error, "condition-unmet", "too-many-siblings", "context-invalid")

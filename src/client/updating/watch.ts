@@ -3,11 +3,11 @@ import type { Call } from "../sending/attempts.ts";
 import { etagOf, interpretReading } from "../responses/reading.ts";
 import type { Reading } from "../responses/reading.ts";
 
-/** Nodes wait no longer than this unless their operator says so. One attempt takes half of it. */
+/** The default of a node's `requestTimeoutMaxMs`. One attempt takes half of it. */
 export const WATCH_MS = 30_000;
-/** A node needs some time for its last read, and one that had no more would answer at once, again and again. */
+/** A node reserves time for its final read. With a shorter timeout it would respond immediately, in a busy loop. */
 export const WATCH_MIN_MS = 2_000;
-/** The pause after a version that came back, the same after which a node looks again by itself. */
+/** The pause after a version reappears; equal to the interval at which a node rereads a watched key. */
 export const RETURNED_MS = 1_000;
 
 const SHOWN_MAX = 8;
@@ -15,10 +15,9 @@ const SHOWN_MAX = 8;
 const UNCHANGED = 304;
 
 /**
- * Asks for the reading that follows the last one. The result is undefined if nothing changed while the node waited.
- *
- * @throws KvError `answer-invalid` when the last one has a value without an ETag: the node would return the same value
- * at once, again and again
+ * A long poll for the state after `last`. Its result is undefined if nothing changed while the node waited.
+ * @throws KvError `answer-invalid` if `last` has a value but no ETag: the node would return that value immediately, in
+ * a busy loop
  */
 export function watchCall(
   target: string,
@@ -38,13 +37,16 @@ export function watchCall(
 }
 
 /**
- * The versions that a watch has shown last. No write brings one back: nodes that cannot reach each other have different
- * ones, and each takes its own for news.
+ * The versions that a watch yielded most recently. A write never brings a version back, so a repeat means that
+ * partitioned nodes have different versions, and each reports its own as a change.
  */
 export class ShownVersions {
   #etags: readonly (string | undefined)[] = [];
 
-  /** Whether this one was shown before. */
+  /**
+   * Records the version.
+   * @returns whether it was yielded before
+   */
   add(reading: Reading): boolean {
     if (reading.kind === "absent") return false;
     const isBack = this.#etags.includes(reading.etag);

@@ -11,14 +11,14 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { WatchedFiles } from "./files/watched-files.ts";
 import { acceptPlaintext } from "./optional-tls.ts";
 
-/** This node's certificate and key, and the authorities that it trusts: PEM text, as node:tls takes it. */
+/** This node's certificate and key, and the CAs that it trusts, as PEM text for node:tls. */
 interface Credentials {
   readonly cert: string;
   readonly key: string;
   readonly ca: string | undefined;
 }
 
-/** The paths of the files, under the names of their options. */
+/** The file paths, keyed by option name. */
 interface Files {
   readonly tlsCert: string;
   readonly tlsKey: string;
@@ -27,7 +27,7 @@ interface Files {
 
 interface CertifiedServerOptions extends ServerOptions {
   readonly headersTimeout: number;
-  /** It takes connections without TLS, too. */
+  /** Also accept plaintext connections. */
   readonly plainToo: boolean;
 }
 
@@ -38,7 +38,7 @@ interface CertificatesModules {
   readonly telemetry: Telemetry;
 }
 
-/** The certificates of one node, which follow their files. */
+/** A node's TLS certificates, reloaded when their files change. */
 export class Certificates {
   readonly #telemetry: Telemetry;
   readonly #followed: WatchedFiles<Credentials>;
@@ -53,7 +53,8 @@ export class Certificates {
       what: "certificates",
       read: () => readCredentials(files),
       isSame,
-      // A certificate and a key that do not match may be half renewed: `check` throws, and the old ones stay.
+      // A certificate and key that do not match may be in mid-renewal. `check` then throws, and the old pair stays in
+      // use.
       take: (renewed: Credentials) => {
         check(renewed, files);
         for (const server of this.#servers) server.setSecureContext(renewed);
@@ -64,7 +65,7 @@ export class Certificates {
     this.#followed = new WatchedFiles(source, credentials, modules);
   }
 
-  /** @throws KvError `option-invalid`: it names the file that cannot be used. */
+  /** @throws KvError `option-invalid`, naming the file that cannot be used. */
   static async open(files: Files, modules: CertificatesModules): Promise<Certificates> {
     const credentials = await readCredentials(files);
     check(credentials, files);
@@ -77,8 +78,9 @@ export class Certificates {
   }
 
   /**
-   * An HTTPS server that takes up renewed certificates. With `requestCert` it also accepts clients that show
-   * no certificate or a wrong one, so that they can be told why they are refused: ask {@link certificateRejection}.
+   * Creates an HTTPS server that picks up renewed certificates. With `requestCert`, the TLS handshake also succeeds
+   * without a valid client certificate, so that the client can get an error message. The caller must check {@link
+   * certificateRejection}.
    */
   createServer({ plainToo, ...options }: CertifiedServerOptions): Server {
     const server = createServer({
@@ -100,7 +102,10 @@ export class Certificates {
     this.#followed.close();
   }
 
-  /** @returns when the node's own certificate expires, as readable text. */
+  /**
+   * Updates the expiry metric.
+   * @returns the expiry date of the node's certificate, as text
+   */
   #noteExpiry(): string {
     const { validTo } = new X509Certificate(this.#credentials.cert);
     this.#telemetry.metrics.certificateExpiry.with().set(Date.parse(validTo) / 1_000);
@@ -109,8 +114,8 @@ export class Certificates {
 }
 
 /**
- * Why the client's certificate is not accepted; undefined when it is. The certificate of a member must name the
- * `host` at which the other members reach it, so that no other certificate of the same authority can stand in for it.
+ * Why the client's certificate is rejected; undefined if it is accepted. A member's certificate must name the `host` at
+ * which other members reach it, so that another certificate from the same CA cannot impersonate it.
  */
 export function certificateRejection(
   socket: Socket,
@@ -151,10 +156,7 @@ async function readCredentials(files: Files): Promise<Credentials> {
   return { cert, key, ca };
 }
 
-/**
- * Tries each file by itself: OpenSSL silently skips an authority that is not a certificate, and its
- * errors name no file.
- */
+/** Validates each file separately, because OpenSSL silently skips an invalid CA file, and its errors name no file. */
 function check({ cert, key, ca }: Credentials, files: Files): void {
   const trials: readonly (readonly [keyof Files, string, () => unknown])[] = [
     ["tlsCert", "contains no PEM certificate", () => new X509Certificate(cert)],
@@ -171,7 +173,7 @@ function check({ cert, key, ca }: Credentials, files: Files): void {
   }
 }
 
-/** OpenSSL reads up to the first certificate that is damaged, and trusts those before it. */
+/** Parses every certificate. OpenSSL would stop at the first corrupt one and trust only those before it. */
 function checkEach(pem: string): void {
   const certificates = pem.split(/(?=-----BEGIN )/).filter((part) => CERTIFICATE.test(part));
   for (const one of certificates.length === 0 ? [pem] : certificates) new X509Certificate(one);

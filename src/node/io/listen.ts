@@ -6,7 +6,7 @@ import { KvError } from "../../core/errors.ts";
 import { hasErrno } from "./files/has-errno.ts";
 
 const CONNECT_TIMEOUT_MS = 1_000;
-/** An address of every interface is reached through loopback. */
+/** A wildcard address is probed through loopback. */
 const LOOPBACK = new Map([
   ["0.0.0.0", "127.0.0.1"],
   ["::", "::1"],
@@ -31,8 +31,8 @@ export async function listen(server: Server, address: Address): Promise<void> {
 }
 
 /**
- * Who keeps this process from listening: the system may have given the port to an outgoing connection of some process, and
- * then no list of listening processes shows it.
+ * Describes what is using the port. It may be the ephemeral port of an outgoing connection, which no list of listening
+ * sockets shows.
  */
 export function holderOf({ host, port }: Address): Promise<string> {
   return new Promise((resolve) => {

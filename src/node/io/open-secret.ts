@@ -6,7 +6,10 @@ import { KvError } from "../../core/errors.ts";
 
 type Options = Pick<Config, "secret" | "secretFile" | "secretFormer" | "secretFormerFile">;
 
-/** The secrets that the options give or name. @throws KvError `option-invalid`, which tells none of them */
+/**
+ * Loads the cluster secrets from the options or their files.
+ * @throws KvError `option-invalid`, which never contains a secret
+ */
 export async function openSecret(options: Options): Promise<ClusterSecret> {
   const present = options.secret ?? (await textOf(options, "secretFile"));
   const former = options.secretFormer ?? (await textOf(options, "secretFormerFile"));

@@ -6,8 +6,8 @@ import { assert } from "../../core/assert.ts";
 const TLS_HANDSHAKE = 22;
 
 /**
- * Makes an HTTPS server also serve connections without TLS. It announces each of them as `secureConnection`, as it does
- * those with TLS, and who is told of it gets a socket that is no TLSSocket.
+ * Makes an HTTPS server also accept plaintext connections. They are emitted as `secureConnection` too, so listeners
+ * must expect sockets that are not TLSSockets.
  */
 export function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }): void {
   const [beginTls, ...others] = server.listeners("connection");

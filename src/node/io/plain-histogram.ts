@@ -7,7 +7,7 @@ import type {
 } from "prom-client";
 
 interface Series {
-  /** How many values fell under each bound, and above all of them. */
+  /** The number of observations in each histogram bucket, with a last entry for those above all bounds. */
   readonly counts: ArrayLike<number>;
   observe(value: number): void;
 }
@@ -61,7 +61,7 @@ export class PlainHistogram extends Histogram {
   }
 }
 
-/** How many observations fell under each bound and above all of them. */
+/** The number of observations in each histogram bucket, with a last entry for those above all bounds. */
 class Bins implements Series {
   readonly counts: Float64Array;
   sum = 0;

@@ -1,11 +1,11 @@
 import type { Clock } from "../../ports/clock.ts";
 
-/** A wall clock that jumps by less was set, not left behind by a machine that slept. */
+/** A smaller forward jump of the wall clock is treated as an adjustment, not as a suspend. */
 const SET_MS_MAX = 1_000;
 
 /**
- * A clock whose `now` counts the time in which the machine was suspended, too, as far as the wall clock tells. Whatever
- * has a deadline then ends at once after that, instead of going on as if nothing had happened.
+ * A clock whose `now` includes time during which the machine was suspended, estimated from the wall clock. Deadlines
+ * therefore expire immediately after a resume, instead of continuing as if no time had passed.
  */
 export function suspendAwareClock(clock: Clock): Clock {
   let aheadMs = clock.wallMs() - clock.now();

@@ -55,8 +55,7 @@ export function systemTelemetry(opts: {
     metrics,
     requests,
     onScrape: (show) => void shows.push(show),
-    // Requests that come meanwhile get the same page: rendering one keeps the node from all other work
-    // for milliseconds.
+    // Concurrent scrapes share one result, because rendering blocks the event loop for milliseconds.
     scrape: () =>
       (underWay ??= render().finally(() => {
         underWay = undefined;
@@ -72,7 +71,7 @@ function withoutBytes(fields: Record<string, unknown>): Record<string, unknown> 
   return Object.fromEntries(entries) as Record<string, unknown>;
 }
 
-/** Hot paths count in plain fields; prom-client learns the numbers when somebody scrapes. */
+/** Hot paths count in plain fields, which are copied to prom-client on each scrape. */
 function instruments(registry: Registry, requests: RequestCounts): Metrics {
   const families = Object.entries(METRICS).map(([name, spec]) => {
     const { name: promName, help, labels } = spec;

@@ -3,8 +3,8 @@ import { openSync, writeSync } from "node:fs";
 const STANDARD_OUTPUT = 1;
 
 /**
- * Hands each line to the operating system before `write` returns. A line that the system does not
- * take is lost: a log that fills its disk must not end a node whose data is elsewhere.
+ * An unbuffered log destination. A line that cannot be written is dropped, because a full log disk must not stop a node
+ * whose data is on another disk.
  */
 export class LogFile {
   readonly #file: number;

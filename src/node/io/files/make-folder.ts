@@ -3,10 +3,9 @@ import { dirname } from "node:path";
 import { syncDirectory } from "./sync-directory.ts";
 
 /**
- * Makes a folder and its missing parents durably, one by one. The recursive `mkdir` of Node.js tries for
- * ever where a folder exists and none can be made in it, as in /proc.
- *
- * @param mode of the folders that are made
+ * Durably creates a directory and its missing parents, one at a time. Node.js's recursive `mkdir` loops forever under a
+ * directory that exists but allows no subdirectories, such as /proc.
+ * @param mode the mode of the new directories
  */
 export async function makeFolder(path: string, mode?: number): Promise<void> {
   if (await isFolder(path)) return;
@@ -15,7 +14,7 @@ export async function makeFolder(path: string, mode?: number): Promise<void> {
   try {
     await mkdir(path, mode);
   } catch (error) {
-    // Another process may have been faster.
+    // Another process may have created it first.
     if (!(await isFolder(path))) throw error;
   }
   await syncDirectory(parent);

@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
 
-/** Files set aside for LevelDB's tables and logs, the connections of peers, and whatever else a process opens. */
+/** File descriptors reserved for LevelDB, peer connections and everything else that the process opens. */
 const OTHERS = 1_500;
 
 /**
- * How many connections clients may have, given how many files this process may have open. With more,
- * LevelDB could open no file and the node would end itself.
- * @param wanted the number in the configuration
+ * Caps the number of client connections to fit the process's open-file limit. Without the cap, clients could use up the
+ * descriptors that LevelDB needs, and the node would exit.
+ * @param wanted the configured number
  */
 export function connectionsWithin(wanted: number, limits = limitsOfProcess()): number {
   const files = Number(/^Max open files +(\d+) /m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);

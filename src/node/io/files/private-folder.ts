@@ -6,15 +6,17 @@ const OWNER = 0o700;
 const OTHERS = 0o007;
 const SET_GROUP_ID = 0o2000;
 
-/** Makes a folder that only its owner may use. Missing parents get the usual rights: others may have folders there. */
+/**
+ * Creates a directory that only its owner can access. Missing parents get default permissions, as they may be shared.
+ */
 export async function makePrivateFolder(path: string): Promise<void> {
   await makeFolder(dirname(path));
   await makeFolder(path, OWNER);
 }
 
 /**
- * Takes a folder away from all other accounts, if everybody may look into it: nobody has chosen that. Whoever is let in
- * by name of a group stays, as with volumes that Kubernetes gives to a group (`fsGroup`).
+ * Removes access for other accounts if the directory is world-accessible, which is unlikely to be deliberate. A setgid
+ * directory keeps its group access, as on a Kubernetes volume with `fsGroup`.
  */
 export async function closeToOthers(path: string): Promise<void> {
   const { mode } = await stat(path);

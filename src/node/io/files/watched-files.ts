@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { LogFields, Telemetry } from "../../../ports/telemetry.ts";
 
-/** How long a revoked token is still accepted. Certificates are renewed hours or days before they expire. */
+/** The polling interval, and so how long a revoked token is still accepted. Certificates are renewed well ahead. */
 const LOOK_EVERY_MS = 5_000;
 
 interface Source<T> {
@@ -9,11 +9,15 @@ interface Source<T> {
   readonly what: string;
   readonly read: () => Promise<T>;
   readonly isSame: (a: T, b: T) => boolean;
-  /** Puts the new content to use. @returns fields for the log. @throws why the content cannot be used */
+  /**
+   * Applies the new content.
+   * @returns fields for the log
+   * @throws if the content is unusable
+   */
   readonly take: (content: T) => LogFields;
 }
 
-/** Files that may change while the node runs. As long as new content cannot be used, the old content stays in use. */
+/** Reloads files that may change while the node runs. If new content is unusable, the old content stays in use. */
 export class WatchedFiles<T> {
   readonly #source: Source<T>;
   readonly #modules: { readonly clock: Clock; readonly telemetry: Telemetry };
@@ -34,8 +38,8 @@ export class WatchedFiles<T> {
   }
 
   /**
-   * Reads the files every few seconds, until {@link close}. It compares their content, not their
-   * times, and waits for no event: files that Kubernetes mounts change behind a symbolic link.
+   * Polls the files until {@link close}. It compares content instead of using modification times or file events,
+   * because files mounted by Kubernetes change behind a symbolic link.
    */
   follow(): void {
     this.#timer = this.#modules.clock.after(LOOK_EVERY_MS, () => {

@@ -20,8 +20,8 @@ import { BufferedRequest } from "./direct/buffered-request.ts";
 
 const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
 /**
- * Values may be anybody's pages. Shown in a browser they run no script and load nothing, and pages of other origins
- * cannot embed them.
+ * A stored value may be untrusted HTML. These headers stop a browser from running its scripts or loading its resources,
+ * and stop other origins from embedding it.
  */
 export const FOR_BROWSERS: readonly string[] = Object.entries({
   "X-Content-Type-Options": "nosniff",
@@ -29,20 +29,20 @@ export const FOR_BROWSERS: readonly string[] = Object.entries({
   "Cross-Origin-Resource-Policy": "same-origin",
 }).flat();
 
-/** One request and its one answer. */
+/** One HTTP request and its response. */
 export class Exchange {
   readonly request: RequestHead;
   readonly requestId: string;
-  /** The request's, if it sent a valid one. */
+  /** The request's trace context, if it is valid. */
   readonly traceparent: string | undefined;
   readonly timing = new Timing();
   /** The user who sent the request; {@link ANYBODY} until it is known. */
   user: User = ANYBODY;
-  /** Headers of an answer with a body. */
+  /** The security headers for a response with a body. */
   forBrowsers = FOR_BROWSERS;
-  /** It no longer waits for earlier requests on its connection. */
+  /** The request is no longer waiting for earlier requests on its connection. */
   hasBegun = false;
-  /** Undefined: the request came in one piece. */
+  /** Undefined for a `BufferedRequest`. */
   readonly #incoming: IncomingMessage | undefined;
   readonly #response: HttpResponder;
   readonly #lastOnConnection: () => boolean;
@@ -55,7 +55,7 @@ export class Exchange {
   #refused = false;
   #closes: boolean;
   #needsBudget = true;
-  /** The request has no body, or all of it was taken. */
+  /** The request has no body, or the body has been read completely. */
   #bodyTaken: boolean;
   #stream: ResponseStream | undefined;
   #isStreamEnded = false;
@@ -64,11 +64,11 @@ export class Exchange {
     request: IncomingMessage | BufferedRequest;
     response: HttpResponder;
     requestId: string;
-    /** True while the node drains: the client should come back elsewhere. */
+    /** True while the node drains, so that the client reconnects to another node. */
     lastOnConnection: () => boolean;
     clientBytes: ClientBytes;
     dates: HttpDates;
-    /** Headers of every answer, for the page that sent the request. */
+    /** The CORS headers for the response. */
     forPage: readonly string[];
   }) {
     const { request } = opts;
@@ -87,7 +87,7 @@ export class Exchange {
     this.#forPage = opts.forPage;
   }
 
-  /** `sent-early`: the answer was sent before the whole request had arrived. */
+  /** `sent-early`: the response was sent before the whole request had arrived. */
   get response(): "awaits-body" | "under-way" | "sent-early" | "sent" {
     if (this.#response.headersSent) return this.#isRequestComplete ? "sent" : "sent-early";
     return this.#isRequestComplete ? "under-way" : "awaits-body";
@@ -98,21 +98,20 @@ export class Exchange {
     return this.#bodyTaken || this.incoming.complete;
   }
 
-  /** The request while its body arrives. */
+  /** The node:http request, for reading its body as a stream. */
   get incoming(): IncomingMessage {
     if (this.#incoming === undefined) throw new Error("a buffered request has no body stream");
     return this.#incoming;
   }
 
-  /** The whole answer is on its way to the client: nothing of it waits here. */
+  /** The whole response has been handed to the operating system. */
   get hasLeft(): boolean {
     return this.#response.writableFinished;
   }
 
   /**
-   * Whether this request may be served before the one before it on the connection has its answer. Only reads may
-   * (RFC 9112, section 9.3.2): a client that sends a write and then another request expects them to take effect in
-   * that order.
+   * Whether this pipelined request may start before the previous one has its response. Only reads may overlap (RFC
+   * 9112, section 9.3.2), because a client expects a write and the request after it to take effect in order.
    */
   mayBeginBeside(before: Exchange): boolean {
     return before.hasLeft || (before.hasBegun && before.#isRead && this.#isRead);
@@ -137,8 +136,7 @@ export class Exchange {
   }
 
   /**
-   * Tells a client that sent `Expect: 100-continue` to send the body now. An HTTP/1.0 client would
-   * take 100 for the answer.
+   * Sends `100 Continue` if the client is waiting for it. An HTTP/1.0 client would mistake it for the final response.
    */
   requestBody(): void {
     const { headers, httpVersion } = this.request;
@@ -146,15 +144,15 @@ export class Exchange {
   }
 
   /**
-   * For a request without a body. The read returns nothing. But if nobody reads from a request,
-   * node:http drains it after the answer, with all the events of a stream.
+   * Marks a request without a body as complete. The empty read stops node:http from draining the request after the
+   * response, which would cost a full set of stream events.
    */
   endWithHead(): void {
     this.#bodyTaken = true;
     this.#incoming?.read(0);
   }
 
-  /** @returns undefined unless all `length` bytes of the body are in. */
+  /** @returns undefined unless all `length` bytes of the body have arrived. */
   takeBody(length: number): Uint8Array | undefined {
     const { request } = this;
     if (request instanceof BufferedRequest) return request.takeBody();
@@ -165,8 +163,8 @@ export class Exchange {
   }
 
   /**
-   * Resolves when a large body may be read.
-   * @throws KvError `overloaded`: there was no room in time
+   * Waits for byte budget to read a large body.
+   * @throws KvError `overloaded` if none becomes available in time
    */
   async acquireBudget(body: Parameters<ClientBytes["enter"]>[1]): Promise<void> {
     const begun = performance.now();
@@ -174,14 +172,14 @@ export class Exchange {
     this.#waitedMs = Math.round(performance.now() - begun);
   }
 
-  /** What the wait for room has left of a timeout that the client has set. */
+  /** The client's timeout minus the time spent waiting for byte budget. */
   leftOf(timeoutMs: number | undefined): number | undefined {
     return timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - this.#waitedMs);
   }
 
   /**
-   * Counts a piece of the body until {@link releaseBody}.
-   * @returns why there is no room for it
+   * Counts a chunk of the body against the byte budget until {@link releaseBody}.
+   * @returns an error if the budget is exhausted
    */
   holdBody(bytes: number, outcome: Outcome): KvError | undefined {
     const refusal = this.#clientBytes.refusal(outcome, this.#bodyBytes);
@@ -191,33 +189,33 @@ export class Exchange {
     return undefined;
   }
 
-  /** The request is served: nobody needs its body any more. */
+  /** Returns the body's share of the byte budget once the request has been handled. */
   releaseBody(): void {
     this.#clientBytes.releaseBody(this.#bodyBytes);
     this.#bodyBytes = 0;
     this.#releaseBudget?.();
   }
 
-  /** @throws KvError `overloaded`: there is no room for a large answer, and nothing was done yet. */
+  /**
+   * Call it before starting work.
+   * @throws KvError `overloaded` if there is no byte budget for a large response
+   */
   checkCapacity(): void {
     const refusal = this.#clientBytes.refusal("not-applied");
     if (refusal !== undefined) throw refusal;
   }
 
-  /**
-   * Answers even when clients fill the node's memory. Monitoring needs its answers then above all, and
-   * so does a client that is refused.
-   */
+  /** Exempts the response from the byte budget. Monitoring and error responses are needed most when it is exhausted. */
   respondOverBudget(): void {
     this.#needsBudget = false;
   }
 
-  /** The answer waits for those to earlier requests on its connection. Many small answers may wait like this. */
+  /** The response is queued behind earlier ones on its connection. Many small responses can accumulate this way. */
   get #isQueued(): boolean {
     return this.#response.socket === null;
   }
 
-  /** Counts the part of the answer that did not leave at once, until the client takes it. */
+  /** Counts the unsent part of the response against the byte budget until the client has read it. */
   #holdResponse(): void {
     const bytes = this.#response.writableLength;
     if (bytes <= UNCOUNTED_BYTES_MAX && !this.#isQueued) return;
@@ -227,14 +225,17 @@ export class Exchange {
     this.onceLeft(() => this.#clientBytes.releaseResponse(socket, bytes));
   }
 
-  /** Ends the connection after this answer: what follows this request is not a valid request. */
+  /** Closes the connection after this response, because the input after this request is invalid. */
   closeAfterwards(): void {
     this.#closes = true;
   }
 
-  /** @param headers flat name-value pairs; length, ids, timing and connection are added. */
+  /**
+   * Sends the response.
+   * @param headers flat name-value pairs; length, ids, timing and connection are added
+   */
   answer(status: number, headers: string[], body?: Uint8Array | string): void {
-    // The request was refused already, as malformed or late, and the handler does not know that.
+    // The request was already rejected as malformed or too slow, without the handler's knowledge.
     if (this.#refused) return;
     const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
     if (counts && this.#needsBudget && this.request.method === "GET") this.checkCapacity();
@@ -244,7 +245,10 @@ export class Exchange {
     else this.#end(body);
   }
 
-  /** Begins an answer whose end is not known yet. @param headers as of {@link answer} */
+  /**
+   * Starts a streamed response.
+   * @param headers as for {@link respond}
+   */
   openStream(headers: string[]): ResponseStream {
     if (!this.#refused) {
       this.#writeHead(200, [...headers, ...FOR_BROWSERS]);
@@ -263,7 +267,7 @@ export class Exchange {
     throw new Error("a buffered request cannot have a streamed response");
   }
 
-  /** The node stops: a stream would go on for as long as its client likes. */
+  /** Ends a streamed response, which would otherwise stay open for as long as the client likes. */
   endStream(): void {
     this.#isStreamEnded = true;
     this.endOpenStream();
@@ -274,14 +278,14 @@ export class Exchange {
     this.#stream?.end();
   }
 
-  /** An earlier attempt at this write may have been applied, whatever becomes of this one. */
+  /** The request is a retried write, so an earlier attempt may have been applied even if this one fails. */
   get #isRepeated(): boolean {
     return !this.#isRead && Number(this.request.headers["kv-attempt"]) >= 2;
   }
 
   #writeHead(status: number, headers: string[], body?: Uint8Array | string): void {
     headers.push("KV-Request-Id", this.requestId, "Server-Timing", this.timing.text());
-    // Not left to node:http, whose date may be a moment old: Last-Modified must not be later.
+    // node:http's cached date can be slightly old, and Last-Modified must not be later than Date.
     headers.push("Date", this.#dates.now());
     if (this.traceparent !== undefined) headers.push("traceparent", this.traceparent);
     if (this.#closes || this.#lastOnConnection()) headers.push("Connection", "close");
@@ -295,8 +299,8 @@ export class Exchange {
   }
 
   /**
-   * Writes a short body as text, one character per byte, because node:http joins text to the head. Corked and
-   * written before the end, both leave in one plain write: `end(text)` would add an empty piece and a writev.
+   * Writes a short body as latin1 text, which node:http concatenates with the headers. Corking and writing before `end`
+   * sends both in one plain write; `end(text)` would add an empty chunk and need a writev.
    */
   #end(body: Uint8Array | string): void {
     if (typeof body === "string" || body.length > SINGLE_WRITE_BYTES_MAX) {
@@ -311,15 +315,15 @@ export class Exchange {
     if (this.#isQueued) this.#holdResponse();
   }
 
-  /** Answers in place of the handler, which still waits for the rest of the request. */
+  /** Sends an error on behalf of the handler, which is still waiting for the rest of the request. */
   refuse(error: KvError): void {
     this.#problem(error);
     this.#refused = true;
-    // The handler may wait for ever: after the answer node:http does not tell a request how it ends.
+    // The handler may never finish, because node:http emits no more request events after the response.
     this.releaseBody();
   }
 
-  /** An error that is not a KvError is a bug: the log gets all of it, the client only a short message. */
+  /** Sends an error response. Anything but a KvError is a bug: it is logged in full, and the client gets `internal`. */
   fail(error: unknown, { log, metrics }: Telemetry): void {
     if (this.#refused) return;
     const known =
@@ -334,7 +338,8 @@ export class Exchange {
     if (this.#response.headersSent) this.#response.destroy();
     else if (this.#isRequestComplete) this.#problem(known);
     else {
-      // By then a body that came along with its head has been read, and the connection can stay open.
+      // Wait one event loop turn, so that a body that arrived with the headers is parsed and the connection can stay
+      // open.
       setImmediate(() => {
         if (!this.#refused) this.#problem(known);
       });
@@ -346,7 +351,7 @@ export class Exchange {
     const error = this.#isRepeated ? inDoubt(raised) : raised;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
     const body = problemBody(error, this.requestId);
-    // The rest of this request is not served, so nothing more can come on this connection.
+    // The rest of this request is discarded, so the connection cannot be reused.
     if (!this.#isRequestComplete) this.#closes = true;
     this.answer(error.status, headers, body);
   }

@@ -19,8 +19,8 @@ export class Handshakes {
   }
 
   /**
-   * The socket on which to answer a client that began with plain HTTP. After any other failed
-   * handshake the client would not understand an answer.
+   * The raw socket on which to respond to a client that sent plain HTTP to the TLS port. After any other handshake
+   * failure, the client could not read a response.
    */
   plainSocket(error: Error, failed: Duplex): Socket | undefined {
     const isPlain = "code" in error && error.code === "ERR_SSL_HTTP_REQUEST";

@@ -32,13 +32,13 @@ import { originForm } from "./request/target.ts";
 import { Unparsed } from "./request/unparsed.ts";
 
 const HEADER_BYTES_MAX = 16 * 1024;
-/** How often late requests are looked for. */
+/** How often node:http checks for request timeouts. */
 const LATE_CHECK_MS = 500;
-/** Requests of one connection that wait for the answers to earlier ones. */
+/** Maximum pipelined requests per connection that wait for earlier responses. */
 const PIPELINED_MAX = 128;
 /**
- * Fits the longest prefix, every byte percent-encoded, together with the longest `from` or cursor. The proxies of this
- * project have the same limit.
+ * Fits the longest prefix, fully percent-encoded, plus the longest `from` or cursor. The supplied proxy configurations
+ * have the same limit.
  */
 const TARGET_LENGTH_MAX = 8 * 1024;
 
@@ -62,15 +62,15 @@ interface HttpApiModules {
   readonly view: NodeView;
   readonly telemetry: SystemTelemetry;
   readonly traffic: RouteModules["traffic"];
-  /** Undefined: it has none. */
+  /** Undefined if the node has no console. */
   readonly console?: Pick<Console, "routeOf"> | undefined;
   /** Undefined: HTTP without TLS. */
   readonly certificates?: Certificates | undefined;
-  /** Undefined: it serves anybody. */
+  /** Undefined if authentication is off. */
   readonly users?: Pick<KnownUsers, "userOf"> | undefined;
 }
 
-/** The client port: API v1 over node:http or node:https, and over both while --tls-optional says so. */
+/** The client port: serves API v1 over HTTP or HTTPS, or over both with --tls-optional. */
 export class HttpApi {
   readonly #options: HttpApiOptions;
   readonly #modules: RouteModules & HttpApiModules;
@@ -81,11 +81,11 @@ export class HttpApi {
   readonly #cors: Cors;
   readonly #pages: OriginGuard;
   readonly #unparsed = new Unparsed({ headerBytesMax: HEADER_BYTES_MAX });
-  /** Each with its newest request, whose answer leaves after all others. */
+  /** Each open connection with its latest request, whose response is sent last. */
   readonly #connections = new Map<Duplex, Exchange | undefined>();
-  /** How many requests of a connection wait for the answers to others. */
+  /** The number of queued responses per connection. */
   readonly #waiting = new WeakMap<Duplex, number>();
-  /** Connections of clients that did not prove who they are, and why. */
+  /** Connections whose client certificate was rejected, with the reason. */
   readonly #strangers = new WeakMap<Duplex, string>();
   #draining = false;
   #requestCount = 0;
@@ -216,11 +216,11 @@ export class HttpApi {
     return { host: bound.address, port: bound.port };
   }
 
-  /** Takes no more connections; resolves when every answer under way has been sent. */
+  /** Stops accepting connections, and resolves when every response in flight has been sent. */
   async drain(): Promise<void> {
     this.#draining = true;
-    // Not the HTTP server's own close, nor closeIdleConnections: for them a connection is idle as soon
-    // as its answer is complete in memory, and they would cut off what a slow client has not read yet.
+    // Avoids the HTTP server's `close` and `closeIdleConnections`. They treat a connection as idle once its response is
+    // complete in memory, and would truncate what a slow client has not read yet.
     const closed = this.#server.listening ? once(this.#server, "close") : undefined;
     NetServer.prototype.close.call(this.#server);
     this.#handshakes?.end();
@@ -235,10 +235,10 @@ export class HttpApi {
     this.#server.close(); // stops node:http's timer
   }
 
-  /** Ends whatever is left. */
+  /** Destroys all remaining connections. */
   abort(): void {
     this.#server.closeAllConnections();
-    // Those that node:http does not know.
+    // node:http does not know the connections on the fast path.
     for (const socket of this.#connections.keys()) socket.destroy();
   }
 
@@ -247,7 +247,7 @@ export class HttpApi {
   }
 
   #serve(request: IncomingMessage | BufferedRequest, response: HttpResponder): void {
-    // After the socket was destroyed, the parser still goes on with the bytes that it has read.
+    // The parser continues with buffered bytes even after the socket is destroyed.
     if (request.socket.destroyed || !this.#takesAnother(request.socket, response)) return;
     if (!request.socket.writable) return this.#discard(request);
     const { dates } = this.#modules;
@@ -266,7 +266,7 @@ export class HttpApi {
     if (before === undefined || exchange.mayBeginBeside(before)) this.#begin(exchange);
     else {
       before.onceLeft(() => {
-        // With the answer before it the connection may have ended, and nobody waits for this one.
+        // The previous response may have closed the connection.
         if (request.socket.writable) this.#begin(exchange);
       });
     }
@@ -295,11 +295,9 @@ export class HttpApi {
     }
   }
 
-  /**
-   * Bounds the requests that a client sends before earlier ones are answered: they cost memory for as long as it likes.
-   */
+  /** Limits pipelining, because queued responses use memory for as long as the client does not read them. */
   #takesAnother(socket: Duplex, response: HttpResponder): boolean {
-    // No earlier request of this connection still waits for its answer.
+    // No earlier response on this connection is pending.
     if (response.socket !== null) return true;
     const waiting = (this.#waiting.get(socket) ?? 0) + 1;
     if (waiting > PIPELINED_MAX) {
@@ -312,7 +310,7 @@ export class HttpApi {
     return true;
   }
 
-  /** Ends the connection after this answer, which may not tell the client so if the request began before the drain. */
+  /** Closes the connection after this response, which may lack `Connection: close` if it started before the drain. */
   #endAfter(exchange: Exchange): void {
     const { socket } = exchange.request;
     exchange.onceLeft(() => {
@@ -361,8 +359,8 @@ function isHere(route: Route, modules: RouteModules): boolean {
 }
 
 /**
- * No operation takes longer than this, and no request takes longer to arrive. So when nothing has moved on a connection
- * for this long, its client does not take its answers.
+ * The longest time for a request to arrive and be executed. If a connection is inactive for this long, its client is
+ * not reading its responses.
  */
 function stuckMsOf({ requestTimeoutMaxMs, clientRequestTimeoutMs }: HttpApiOptions): number {
   return requestTimeoutMaxMs + clientRequestTimeoutMs;

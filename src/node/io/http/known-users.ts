@@ -14,19 +14,19 @@ import type { RequestHead } from "./request/request-head.ts";
 interface KnownUsersModules {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  /** That of the cluster. */
+  /** The cluster secret. */
   readonly secret: ClusterSecret;
 }
 
 const BEARER = /^bearer +([\w.~+/-]+=*)$/i;
 
-/** The users that a node serves. They come from one file, whose changes take effect while the node runs. */
+/** Authenticates requests against the users file, which is reloaded while the node runs. */
 export class KnownUsers {
   readonly #followed: WatchedFiles<string>;
   readonly #certified = new WeakMap<Socket, string>();
   readonly #secret: ClusterSecret;
   #byName: Users = new Map();
-  /** One by each secret that is accepted. */
+  /** One fingerprint of the users per accepted secret. */
   #marks: readonly string[] = [];
   #byToken: ReadonlyMap<string, User> = new Map();
 
@@ -57,7 +57,7 @@ export class KnownUsers {
     }
   }
 
-  /** The same on nodes with the same users. */
+  /** A fingerprint that is equal on nodes with the same users. */
   get mark(): string | undefined {
     return this.#marks[this.#secret.signer];
   }
@@ -96,10 +96,7 @@ export class KnownUsers {
     return user;
   }
 
-  /**
-   * The name in the connection's certificate; empty if there is none. It is remembered, as a
-   * connection keeps its certificate.
-   */
+  /** The common name in the connection's certificate, or empty. Cached, because it cannot change on a connection. */
   #nameOf(socket: Socket): string {
     let name = this.#certified.get(socket);
     if (name === undefined) {

@@ -7,8 +7,8 @@ const LOG = "LOG";
 const TAIL_BYTES = 64 * 1024;
 
 /**
- * Whether the last process that used the database ended in the middle of a compaction: it may have been
- * killed, or LevelDB may have aborted it. Ask before the database is opened again: that begins a new log.
+ * Whether the last process that used the database ended during a compaction, because it was killed or LevelDB aborted.
+ * Call it before opening the database, which starts a new log.
  */
 export async function endedCompacting(database: string): Promise<boolean> {
   const lines = (await tail(join(database, LOG))).split("\n");

@@ -6,8 +6,8 @@ import { repairEach } from "./level-child.ts";
 import { makePrivateFolder } from "../files/private-folder.ts";
 
 /**
- * A database on which LevelDB aborts, taken apart: each table and each log becomes a database of its
- * own, in which there is nothing to compact. The files are linked, not copied.
+ * Splits a database on which LevelDB aborts into one database per table or log file, so that nothing needs compacting.
+ * The files are hard-linked, not copied.
  */
 export class DatabaseParts {
   /** Files from which nothing could be read. */
@@ -21,7 +21,7 @@ export class DatabaseParts {
     this.lost = lost;
   }
 
-  /** @param folder for the parts. It is deleted and created anew, and must be on the file system of the database. */
+  /** @param folder the directory for the parts. It is recreated, and must be on the database's file system. */
   static async take(database: string, folder: string): Promise<DatabaseParts> {
     await rm(folder, { recursive: true, force: true });
     const files = (await readdir(database)).filter((name) => TABLE_OR_LOG.test(name)).toSorted();
@@ -37,7 +37,7 @@ export class DatabaseParts {
     return new DatabaseParts(folder, repaired, lost);
   }
 
-  /** One part after the other. */
+  /** Opens the parts one at a time. */
   async forEach(use: (part: Storage) => Promise<void>): Promise<void> {
     for (const path of this.#paths) {
       const part = await LevelStorage.open(path);

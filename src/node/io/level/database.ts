@@ -24,7 +24,7 @@ const UNFINISHED = "db.salvaging";
 const PARTS = "db.parts";
 /** The marker's content for a database on which LevelDB aborts: it is salvaged in parts, never opened as a whole. */
 const IN_PARTS = "in parts";
-/** The marker's content for a database that did not open, so that LevelDB repaired it. It may lack tables since. */
+/** The marker's content for a database that LevelDB had to repair before it would open. It may have lost tables. */
 const REPAIRED = "repaired";
 /** How many damaged databases are kept, as `db.damaged-1` and so on. When there are that many, no salvage begins. */
 const KEPT_MAX = 8;
@@ -36,9 +36,15 @@ export interface DatabaseOptions {
 }
 
 export interface DatabaseModules {
-  /** Whether the database says that it is this node's. @throws KvError `directory-refused` when it is another's */
+  /**
+   * Whether the database is marked as this node's.
+   * @throws KvError `directory-refused` if it is another node's
+   */
   readonly ownership: (storage: Storage) => Promise<"own" | "unknown">;
-  /** Copies what is sound. @returns the counts of what was copied and what was not, for the log. */
+  /**
+   * Copies the intact records.
+   * @returns counts of the copied and skipped records, for the log
+   */
   readonly rescue: (parts: { from: Storage; to: Storage; isPart?: boolean }) => Promise<object>;
   readonly telemetry: Telemetry;
 }
@@ -116,8 +122,8 @@ async function openOrSalvage(
 }
 
 /**
- * Nobody else reads the databases, whoever may look into the folder around them. Earlier versions made them for
- * everybody. It is no reason not to start.
+ * Removes other accounts' access to the databases, which earlier releases created world-readable. A failure is only
+ * logged.
  */
 async function closeDatabases(
   { data }: DatabaseOptions,
@@ -135,7 +141,7 @@ async function closeDatabases(
 
 async function isDeadly(path: string, { telemetry }: DatabaseModules): Promise<boolean> {
   if (!(await endedCompacting(path))) return false;
-  // With a large database this takes up to a minute, in which the node gives no other sign of life.
+  // With a large database this takes up to a minute, during which the node logs nothing else.
   telemetry.log.info(
     {},
     "the last run ended during a compaction; testing the compaction in a child process first",
@@ -196,7 +202,7 @@ async function salvageWhole(
   }
 }
 
-/** Several parts may hold the same key, some of them in an older version, so what is rescued is merged. */
+/** Several parts may contain the same key in different versions, so the salvaged records are merged. */
 async function salvageParts(
   to: Storage,
   { data, salvage: isVouchedFor }: DatabaseOptions,
@@ -230,7 +236,7 @@ async function openAnyhow(data: string): Promise<LevelStorage> {
   const path = join(data, DAMAGED);
   const opened = await openOrDamaged(path);
   if (opened instanceof LevelStorage) return opened;
-  // It opens from now on, also for a later start if this one is interrupted.
+  // The repair makes the database open normally, so record it first in case this start is interrupted.
   await markForSalvage(data, REPAIRED);
   await LevelStorage.repair(path);
   return LevelStorage.open(path);

@@ -1,13 +1,13 @@
 import type { StatsFs } from "node:fs";
 import type { StorageSpace } from "../../../ports/storage.ts";
 
-/** What `statfs` says of a file system. */
+/** Converts the result of `statfs` to free and total bytes and inodes. */
 export function spaceOf(disk: StatsFs & { readonly frsize?: number }): StorageSpace {
   const { bavail, blocks, bsize, files, ffree } = disk;
-  // Blocks are counted in frsize, which only new versions of Node.js tell. Elsewhere bsize has to do, which is much more
-  // on some file systems of containers.
+  // Blocks are counted in frsize, which only recent Node.js versions report. The fallback, bsize, is much larger on
+  // some container file systems.
   const blockBytes = disk.frsize ?? bsize;
-  // Btrfs and others make inodes as they need them, and say that there are none.
+  // Btrfs and others allocate inodes on demand, and report a total of 0.
   const inodes = files === 0 ? { total: Infinity, free: Infinity } : { total: files, free: ffree };
   return {
     freeBytes: bavail * blockBytes,

@@ -49,9 +49,8 @@ interface Ended {
 }
 
 /**
- * Compacts a database in a child process. When keys have rotted out of order, an assertion in
- * LevelDB's table builder aborts the process that compacts them.
- *
+ * Compacts a database in a child process. If corruption has put keys out of order, an assertion in LevelDB's table
+ * builder aborts the process that compacts them.
  * @returns whether the child crashed.
  */
 export async function diesCompacting(path: string): Promise<boolean> {
@@ -60,13 +59,13 @@ export async function diesCompacting(path: string): Promise<boolean> {
 }
 
 /**
- * Repairs each database by itself. @returns the paths of those that were repaired; on the others
- * LevelDB aborts or fails.
+ * Repairs each database separately, in child processes.
+ * @returns the paths that were repaired; LevelDB aborts or fails on the others
  */
 export async function repairEach(paths: readonly string[]): Promise<readonly string[]> {
   const repaired: string[] = [];
   let rest = [...paths];
-  // The loop ends, because each turn drops at least the path at which its child ended.
+  // The loop terminates, because each iteration drops at least the path at which the child stopped.
   while (rest.length > 0) {
     const some = rest.slice(0, FOLDERS_AT_ONCE);
     const { output } = await run(REPAIR, some, REPAIR_MS_MAX);

@@ -8,7 +8,7 @@ const NO_SPACE = /No space left on device|[Qq]uota exceeded/;
 /** A file of the database is missing, or a table is empty and so cannot be mapped into memory. */
 const LOST_FILE = /No such file or directory|\.(ldb|sst): Invalid argument/;
 
-/** The error code with which a node ends when such an error keeps it from going on. */
+/** The error code with which a node exits after each kind of fatal storage error. */
 export const ENDING_CODES = {
   "no-space": "disk-full",
   corruption: "directory-damaged",

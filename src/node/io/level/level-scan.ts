@@ -3,7 +3,7 @@ import type { KeyPage, ScanBounds, ScanRange, StoragePage } from "../../../ports
 import { storageError } from "./level-errors.ts";
 
 const KEYS_AT_ONCE = 1_000;
-/** More than the keys of a page can have. */
+/** More than the keys of any page, so that only the entry limit ends a read. */
 const PAGE_KEYS_BYTES = 2 ** 30;
 
 type Database = Level<Uint8Array, Uint8Array>;
@@ -15,10 +15,11 @@ interface Range {
 }
 
 /**
- * LevelDB skips a block that it cannot read. It reports this only to an iterator that ends, and the entries of that last
- * step are lost with the error. A page that is full by its number of entries ends its iterator. When it is full by its
- * size, its keys are read once more with an iterator that ends at the page's last key. When a page fails, it is read
- * again entry by entry.
+ * Reads a page and detects corruption. LevelDB skips unreadable blocks, and reports that only when an iterator ends;
+ * the entries of that last step are lost with the error.
+ *
+ * A page that reaches its entry limit ends its iterator. A page that reaches its byte limit does not, so its keys are
+ * read again by an iterator that ends at the last key. A page that fails is read again one entry at a time.
  */
 export async function scanLevel(
   db: Database,
@@ -38,10 +39,10 @@ export async function scanLevel(
 }
 
 /**
- * Tables are mapped into memory, so values that nobody asks for are not even read.
+ * Reads keys only. Tables are memory-mapped, so the values are never loaded.
  *
- * An iterator tells that it has skipped a bad block only when it ends, be it at its limit. `nextv` stops one step
- * before that; `next`, called after it, reads ahead and so ends it.
+ * An iterator reports a skipped block only when it ends, which includes reaching its limit. `nextv` stops one step
+ * before the limit; the following `next` reads ahead and so ends it.
  */
 export async function scanLevelKeys(
   db: Database,
@@ -69,7 +70,7 @@ export async function scanLevelKeys(
 }
 
 interface EndedPage extends StoragePage {
-  /** The iterator has ended, so it would have told of a block that it skipped. */
+  /** The iterator has ended, so it would have reported a skipped block. */
   readonly hasEnded: boolean;
 }
 

@@ -30,14 +30,14 @@ declare module "level" {
 
 /** The file from which LevelDB finds all others. Without it LevelDB makes a new database and removes all tables. */
 const CURRENT = "CURRENT";
-/** How much LevelDB may write when it opens: its log as a table, and a new log. */
+/** The free space that LevelDB may need to open: its log rewritten as a table, and a new log. */
 const ROOM_BYTES = 8 * 1024 * 1024;
 /** Sorts before all other keys. */
 const NO_KEY = Uint8Array.of(0);
 /** The files from which LevelDB can repair a database. It writes none of them before {@link CURRENT} exists. */
 export const TABLE_OR_LOG = /^\d+\.(ldb|sst|log)$/;
 
-/** LevelDB in a directory of its own. Bytes go in and out as they are. */
+/** The `Storage` port on LevelDB. Keys and values are raw bytes. */
 export class LevelStorage implements Storage {
   readonly #path: string;
   readonly #db: Level<Uint8Array, Uint8Array>;
@@ -73,8 +73,8 @@ export class LevelStorage implements Storage {
   }
 
   /**
-   * Makes a database that does not open usable again, from the tables and logs that can be read. The
-   * others are moved to its folder `lost`.
+   * Rebuilds a database that does not open from its readable tables and logs. LevelDB moves the others to the
+   * subdirectory `lost`.
    */
   static async repair(path: string): Promise<void> {
     try {
@@ -133,8 +133,8 @@ export class LevelStorage implements Storage {
   }
 
   /**
-   * Compacts a range with next to nothing in it: before any compaction LevelDB writes the content of
-   * its log to a table, begins a new log and removes the old one. It does not say when it fails to.
+   * Compacts an almost empty range, because before any compaction LevelDB writes its log to a table and replaces the
+   * log. LevelDB does not report a failure to do so, so this checks that the old log is gone.
    */
   async flush(): Promise<void> {
     if (this.#reopening !== undefined) await this.#reopened();
@@ -181,8 +181,8 @@ export class LevelStorage implements Storage {
   }
 
   /**
-   * Writes a file to see whether there is room, because a quota may withhold free space. Once LevelDB
-   * is closed, it is too late to find out.
+   * Tests for free space by writing a file, because a quota may apply. This must happen before LevelDB is closed, as it
+   * could not be reopened without space.
    */
   async #checkCapacity(): Promise<void> {
     const probe = `${this.#path}.room`;
@@ -194,8 +194,8 @@ export class LevelStorage implements Storage {
   }
 
   /**
-   * Waits for a reopening under way, whatever its result. The caller of `reopen` hears of a failure;
-   * other calls then fail by themselves.
+   * Waits for a reopen in progress, ignoring its result. The caller of `reopen` gets the error; other calls then fail
+   * on their own.
    */
   async #reopened(): Promise<void> {
     await this.#reopening?.catch(() => {});

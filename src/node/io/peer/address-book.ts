@@ -3,22 +3,22 @@ import { addressText } from "../../../core/address.ts";
 import type { Address } from "../../../core/address.ts";
 
 /**
- * Where a peer may be. Each source can be out of date, so all are tried in turn, beginning with the latest news. It
- * does no harm to try a wrong one: whoever answers has to prove itself.
+ * The candidate addresses of one peer. Any source can be out of date, so all are tried in turn, starting with the most
+ * recently learned. Dialling a wrong address is harmless, because the handshake authenticates the peer.
  */
 export class AddressBook {
-  /** From this node's configuration and the cluster document. At least one. */
+  /** From this node's options and the cluster configuration. Never empty. */
   #listed: readonly Address[];
-  /** Where the peer says that it is. */
+  /** The address that the peer advertises. */
   #said: Address | undefined;
-  /** Where another member says that it is. */
+  /** The address that another member has gossiped. */
   #rumoured: Address | undefined;
   #next: Address;
-  /** Where the peer was last, for all that is known. */
+  /** The peer's last known address, advertised or found. */
   #last: Address | undefined;
-  /** Where a dial found it last. What it says of itself need not lead there from here. */
+  /** Where the last successful dial reached the peer. Its advertised address may not be reachable from here. */
   #found: Address | undefined;
-  /** Where the last dial found nobody. */
+  /** Addresses at which the last dial was refused or the host name did not resolve. */
   readonly #deserted = new Set<string>();
 
   constructor(listed: readonly Address[]) {
@@ -31,18 +31,21 @@ export class AddressBook {
     return this.#next;
   }
 
-  /** Where the peer says that it is. */
+  /** The address that the peer advertises. */
   get said(): Address | undefined {
     return this.#said;
   }
 
-  /** Nobody is where the peer was found last, so its process has ended. */
+  /** Nothing listens where the peer was last reached (or at any address, if it never was), so its process has ended. */
   get hasEnded(): boolean {
     const places = this.#found === undefined ? this.#all : [this.#found];
     return places.every((address) => this.#deserted.has(addressText(address)));
   }
 
-  /** @returns whether the list has changed. Its last address is the latest, and is then dialled first. */
+  /**
+   * Replaces the configured addresses. The last is the newest, and is dialled first.
+   * @returns whether they changed
+   */
   list(listed: readonly Address[]): boolean {
     if (listed.map(addressText).join() === this.#listed.map(addressText).join()) return false;
     this.#listed = listed;
@@ -50,7 +53,7 @@ export class AddressBook {
     return true;
   }
 
-  /** The peer is up, and says where. */
+  /** Records that the peer is up, and the address that it advertises. */
   hear(said: Address | undefined): void {
     if (said !== undefined && !isSame(said, this.#said)) this.#last = said;
     this.#said = said;
@@ -58,7 +61,10 @@ export class AddressBook {
     this.#next = this.#last ?? this.#next;
   }
 
-  /** @returns whether this is news. */
+  /**
+   * Records a gossiped address.
+   * @returns whether it was unknown
+   */
   hearFromOthers(rumoured: Address): boolean {
     if (this.#all.some((address) => isSame(address, rumoured))) return false;
     this.#rumoured = rumoured;
@@ -72,7 +78,10 @@ export class AddressBook {
     this.#deserted.delete(addressText(at));
   }
 
-  /** @param isUnreachable nobody listens there, or no host has the name */
+  /**
+   * Records a failed dial.
+   * @param isUnreachable the connection was refused, or the host name did not resolve
+   */
   missed(at: Address, { isUnreachable }: { readonly isUnreachable: boolean }): void {
     const all = this.#all;
     if (isUnreachable) this.#deserted.add(addressText(at));
@@ -80,7 +89,7 @@ export class AddressBook {
     for (const text of this.#deserted) {
       if (!all.some((address) => addressText(address) === text)) this.#deserted.delete(text);
     }
-    // There may have been news since.
+    // A newer address may have been learned during the dial.
     if (!isSame(at, this.#next)) return;
     const index = all.findIndex((address) => isSame(address, at));
     this.#next = all[index + 1] ?? firstOf(all);

@@ -28,14 +28,14 @@ import type { PeerIdentity } from "./handshake.ts";
 import { introductionHeaders, introductionIn } from "./introduction-headers.ts";
 import { addressesIn } from "./member-addresses.ts";
 
-/** What OpenSSL makes of an answer in plain HTTP, by its versions. */
+/** The errors that different OpenSSL versions give for a plain HTTP response. */
 const NOT_TLS = ["ERR_SSL_WRONG_VERSION_NUMBER", "ERR_SSL_PACKET_LENGTH_TOO_LONG"];
 
 export interface DialOptions {
   readonly identity: PeerIdentity;
-  /** Names this process. */
+  /** A random id of this process. */
   readonly run: string;
-  /** Where peers can reach this node, as far as it knows. */
+  /** The address that this node advertises to its peers. */
   readonly ownAddress: Address | undefined;
   readonly tlsOptional: Config["tlsOptional"];
 }
@@ -53,16 +53,16 @@ export interface DialModules {
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
 }
 
-/** A peer that has proved itself, on an open connection. */
+/** An authenticated peer and the open connection to it. */
 export interface Responder {
   readonly socket: Socket;
-  /** Names its process. */
+  /** The random id of the peer's process. */
   readonly run: string;
-  /** Which of the accepted secrets it knows; the first one if it knows several. */
+  /** The index of the first accepted secret that the peer knows. */
   readonly secret: number;
-  /** What it said of itself. */
+  /** The peer's introduction: its release, features and identity. */
   readonly said: Introduction | undefined;
-  /** Where it says that other members are. */
+  /** The addresses of other members that the peer gossiped. */
   readonly others: ReadonlyMap<NodeId, Address>;
 }
 
@@ -81,7 +81,7 @@ export async function dial(
   const connect = certificates.credentials;
   const secure = new Client(`https://${addressText(at)}`, { pipelining: 1, connect });
   return reach(secure, peer, given).catch((error: unknown) => {
-    // A wrong certificate is no reason to do without: nobody would notice it before TLS is required.
+    // Never fall back to plaintext for a bad certificate, or it would go unnoticed until TLS becomes mandatory.
     const speaksNoTls = NOT_TLS.some((code) => hasErrno(error, code));
     if (tlsOptional !== "all" || !speaksNoTls) throw error;
     return reach(plain(), peer, given);
@@ -148,8 +148,8 @@ async function shakeHands(
 }
 
 /**
- * Proves all secrets that are accepted. A peer of release 0.2.0 sees one proof, and may have either secret: it gets that
- * of the former one first, and the other at the next attempt.
+ * Sends a proof for each accepted secret. A peer on release 0.2.0 reads only one proof and may have either secret, so
+ * that header alternates between attempts, starting with the previous secret.
  */
 function proofHeaders(
   accepted: ClusterSecret["accepted"],

@@ -3,7 +3,7 @@ import { ByteWriter } from "../../../core/encoding/codec.ts";
 import { messageOf } from "../../../core/errors.ts";
 import { appendFrame, FrameSplitter } from "../../../core/encoding/frames.ts";
 
-/** So much leaves at once: the peer must not wait while many large values are encoded. */
+/** Flush at this size, so that the peer does not wait while many large values are encoded. */
 const GATHER_BYTES_MAX = 256 * 1024;
 /** Turns of the event loop for which a frame may wait for others. */
 const GATHER_TURNS_MAX = 4;
@@ -11,7 +11,7 @@ const SPARE_WRITERS_MAX = 4;
 /** A writer that has grown beyond this, in a burst of large values, is not kept for reuse. */
 const SPARE_WRITER_BYTES_MAX = 64 * 1024;
 
-/** A frame of more bytes waits until the one before it has left, so that small ones can pass. */
+/** A larger frame waits until the previous large one has been written, so that small frames can overtake it. */
 const SMALL_FRAME_BYTES_MAX = 64 * 1024;
 
 interface LargeFrame {
@@ -28,8 +28,8 @@ interface FrameHandler {
 }
 
 /**
- * Frames over one upgraded socket. Small ones that are appended together leave in one write, and pass the large ones:
- * of those only one at a time is with the operating system, so a heartbeat waits for one value at most, not for all.
+ * Sends and receives frames on one upgraded socket. Small frames are coalesced into one write and overtake large ones.
+ * Only one large frame is handed to the operating system at a time, so a heartbeat waits behind at most one value.
  */
 export class FrameConnection {
   readonly #socket: Socket;
@@ -37,7 +37,7 @@ export class FrameConnection {
   #writer = new ByteWriter();
   /** Writers for reuse, whose bytes the operating system has taken. */
   readonly #hedgeWriters: ByteWriter[] = [];
-  /** In order; none of them has begun to leave. */
+  /** The queue of large frames that have not started to be written. */
   #large: LargeFrame[] = [];
   #largeBytes = 0;
   #largeUnderWay = false;
@@ -48,7 +48,8 @@ export class FrameConnection {
   #closed = false;
 
   /**
-   * While `pauseAboveBytes` are queued nothing more is read: a peer that does not take its answers can ask for no more.
+   * Reading pauses while `pauseAboveBytes` are queued, which applies backpressure to a peer that does not read
+   * responses.
    */
   constructor(
     socket: Socket,
@@ -73,7 +74,7 @@ export class FrameConnection {
     return this.leavingBytes + this.#largeBytes;
   }
 
-  /** The same without the large frames that wait for their turn. */
+  /** Like {@link queuedBytes}, without the queued large frames. */
   get leavingBytes(): number {
     return this.#writer.length + this.#socket.writableLength;
   }
@@ -98,7 +99,10 @@ export class FrameConnection {
     }
   }
 
-  /** Takes back a large frame. @returns false: it has left, or has begun to, or was never here. */
+  /**
+   * Removes a queued large frame.
+   * @returns false if it is not queued, for example because writing has started
+   */
   withdraw(correlation: number): boolean {
     const at = this.#large.findIndex((frame) => frame.correlation === correlation);
     if (at === -1) return false;
@@ -106,7 +110,7 @@ export class FrameConnection {
     return true;
   }
 
-  /** The frame that begins at `start` in the writer leaves by itself, at once if no other large one is leaving. */
+  /** Moves the frame at `start` from the writer to the large queue, and sends it now if no large frame is in flight. */
   #setAside(correlation: number, start: number): void {
     const bytes = this.#writer.cut(start);
     this.#large.push({ correlation, bytes });
@@ -123,7 +127,7 @@ export class FrameConnection {
     this.#largeBytes -= next.bytes.length;
     this.#largeUnderWay = true;
     this.#socket.write(next.bytes, (error) => {
-      // The connection is about to end. The frames that still wait were never sent, and can be taken back.
+      // The connection is closing. The queued frames were never sent, so they can still be withdrawn.
       if (error || this.#socket.destroyed) return;
       this.#largeUnderWay = false;
       this.#resume();
@@ -132,8 +136,8 @@ export class FrameConnection {
   }
 
   /**
-   * Puts off the write as long as each turn of the event loop brings more frames, so that they leave
-   * together. The turn that brings none costs a lone frame a few microseconds.
+   * Delays the write while each event loop turn adds more frames, so that they are coalesced. The final, empty turn
+   * costs a lone frame a few microseconds.
    */
   #gather(lengthBefore: number, turnsLeft: number): void {
     if (turnsLeft === 0 || this.#closed) return this.#flush();
@@ -147,7 +151,7 @@ export class FrameConnection {
   destroy(reason: string): void {
     if (this.#closed) return;
     this.#closed = true;
-    // The last answers of a node that stops are not lost.
+    // Flush, so that the last responses of a stopping node are not lost.
     if (!this.#socket.destroyed && this.#writer.length > 0) this.#write();
     this.#socket.destroy();
     this.#handler.onClose(reason);
@@ -175,7 +179,7 @@ export class FrameConnection {
     if (!this.#paused || this.#closed || this.queuedBytes >= this.#pauseAboveBytes) return;
     this.#paused = false;
     this.#handOver();
-    // Answers to what had arrived before may fill the queue again.
+    // Responses to the buffered requests may have filled the queue again.
     if (!this.#paused) this.#socket.resume();
   }
 

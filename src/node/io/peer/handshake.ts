@@ -21,16 +21,16 @@ export const UPGRADE_PROTOCOL = "quorate-peer";
 export const CHALLENGE_HEADER = "kv-peer-challenge";
 export const PROOF_HEADER = "kv-peer-proof";
 /**
- * While the secret is exchanged, a dialler proves that it knows both: here the one that it prefers. Releases up to 0.2.0
- * look only at the other header.
+ * During a secret rotation the dialler proves both secrets, and this header has the proof for the preferred one.
+ * Releases up to 0.2.0 read only the other header.
  */
 export const PREFERRED_PROOF_HEADER = "kv-peer-preferred-proof";
 /** A random name for one process. It reveals that two processes run under one node id. */
 export const RUN_HEADER = "kv-peer-run";
 export const REFUSAL_HEADER = "kv-peer-refusal";
 /**
- * Where the dialler can be reached, by its own account. Old versions do not send it, and it is no part of the proof:
- * whoever answers at that address has to prove itself like anybody else.
+ * The dialler's advertised address. Older releases do not send it. The proof does not cover it, which is safe because
+ * any process at that address must authenticate too.
  */
 export const ADDRESS_HEADER = "kv-peer-address";
 export const NONCE_BYTES = 16;
@@ -74,7 +74,9 @@ export function helloHeaders(hello: Hello): Record<string, string> {
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
 
-/** @returns why this hello is refused, as a sentence for both sides' logs that `refusalKindOf` decodes, or undefined. */
+/**
+ * @returns why this hello is rejected, or undefined. Peers parse the text with `refusalKindOf`, so do not reword it.
+ */
 export function refusalOf(headers: Headers, self: PeerIdentity): string | undefined {
   if (headers["kv-peer-version"] !== String(PROTOCOL_VERSION)) {
     return `protocol version ${String(headers["kv-peer-version"])} is not ${PROTOCOL_VERSION}`;
@@ -99,8 +101,8 @@ interface ProofOptions {
 }
 
 /**
- * Proof that `side` knows the secret, bound to this one handshake: to what the dialler said, and to the
- * `run` that a listener names beside its proof.
+ * Proves that `side` knows the secret. The proof is bound to this handshake through the challenge, the dialler's
+ * headers, and the `run` that a listener sends with its proof.
  */
 export function proofOf(
   side: "dialler" | "listener",

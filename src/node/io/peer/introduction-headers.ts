@@ -2,8 +2,8 @@ import type { Introduction } from "../../../core/releases/features.ts";
 import { isRelease } from "../../../core/releases/release.ts";
 
 /**
- * Optional headers of the handshake, in both directions. Release 0.1.0 neither sends nor minds them, and they are no
- * part of the proof, which has to stay as that release computes it.
+ * Optional handshake headers, sent in both directions. Release 0.1.0 neither sends nor reads them. The proof does not
+ * cover them, because it must stay compatible with that release.
  */
 const RELEASE = "kv-peer-release";
 const FEATURES = "kv-peer-features";
@@ -15,7 +15,7 @@ const ROLE = "kv-peer-role";
 const REMEMBERED = "kv-peer-remembered";
 const ESTABLISHED = "kv-peer-established";
 
-/** All that a peer can say of its features; a later release may know many more. */
+/** Limit on the feature list, with headroom for later releases. */
 const FEATURES_LENGTH_MAX = 4 * 1024;
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
@@ -37,7 +37,7 @@ export function introductionHeaders(said: Introduction | undefined): Record<stri
   };
 }
 
-/** @returns what the peer says of itself; nonsense counts as not said. */
+/** Parses the peer's introduction. Malformed fields are treated as absent. */
 export function introductionIn(headers: Headers): Introduction | undefined {
   const release = headers[RELEASE];
   const since = matching(headers[SINCE], /^\d{1,15}$/);

@@ -5,12 +5,12 @@ import { isNodeId } from "../../../core/ids.ts";
 import type { NodeId } from "../../../core/ids.ts";
 
 /**
- * An optional header of the handshake: where other members are, by their own accounts. If two have moved, neither finds
- * the other by itself, but both find a third. Like the dialler's own address it is no part of the proof.
+ * An optional handshake header that gossips the advertised addresses of other members. Two members that have both moved
+ * can then find each other through a third. As with the dialler's own address, the proof does not cover it.
  */
 const HEADER = "kv-peer-addresses";
 
-/** A header has room for this much, and a longest address takes 300. Those that do not fit are left out. */
+/** Limit on the header; one entry takes at most 300 characters. Entries that do not fit are omitted. */
 const LENGTH_MAX = 4 * 1024;
 
 export function addressHeaders(
@@ -24,7 +24,7 @@ export function addressHeaders(
   return text === "" ? {} : { [HEADER]: text };
 }
 
-/** Nonsense counts as not said. */
+/** Parses the gossiped addresses, ignoring malformed entries. */
 export function addressesIn(
   headers: Readonly<Record<string, string | string[] | undefined>>,
 ): ReadonlyMap<NodeId, Address> {
@@ -39,7 +39,7 @@ export function addressesIn(
   );
 }
 
-/** @returns undefined for what is no address. */
+/** @returns undefined if the text is not an address. */
 export function addressIn(said: string | string[] | undefined): Address | undefined {
   if (typeof said !== "string") return undefined;
   try {

@@ -4,10 +4,9 @@ import type { Member } from "../../../core/layout/layout.ts";
 import { isLoopback } from "../../../core/config/parse-config.ts";
 
 /**
- * Where the node's own list of members says that it is, for the others to dial.
- *
- * @returns undefined when that leads them nowhere: on several machines a node may list itself as localhost, because it
- * never dials itself
+ * The address to advertise to peers: this node's entry in its own member list.
+ * @returns undefined if peers could not use it. In a multi-machine cluster a node may list itself as localhost, because
+ * it never dials itself.
  */
 export function ownAddressIn(
   members: readonly Pick<Member, "id" | "address">[],
@@ -20,7 +19,7 @@ export function ownAddressIn(
     : address;
 }
 
-/** Every machine takes these addresses for itself. */
+/** Whether the address refers to the local machine wherever it is used. */
 function isLocal(address: Address): boolean {
   return isLoopback(address) || address.host === "0.0.0.0" || address.host === "::";
 }

@@ -16,16 +16,16 @@ import { FrameConnection } from "./frame-connection.ts";
 import { isSame, AddressBook } from "./address-book.ts";
 
 const RECONNECT_DELAY_FACTOR_MAX = 10;
-/** Nobody listens at the port, or no host has the name, as when a pod has been deleted. */
+/** Nothing listens on the port, or the host name does not resolve, as after a pod is deleted. */
 const GONE = ["ECONNREFUSED", "ENOTFOUND"];
-/** Reasons that are told apart in the log while a peer is away: each of its addresses may have its own. */
+/** How many distinct failure reasons are remembered to deduplicate the log. Each address may fail differently. */
 const LOGGED_REASONS_MAX = 16;
 /** The sweep for silence and deadlines runs this often within `peerSilenceMs`. */
 const SWEEPS_PER_SILENCE = 4;
 
 export interface ReachablePeer {
   readonly id: NodeId;
-  /** Where the peer may be reached, the latest last. At least one. */
+  /** The peer's candidate addresses, newest last. Never empty. */
   readonly addresses: readonly Address[];
 }
 
@@ -44,21 +44,21 @@ interface PeerLinkModules extends DialModules {
   readonly rng: Rng;
   readonly telemetry: Telemetry;
   readonly onConnected?: (peer: NodeId) => void;
-  /** What a peer that has proved itself says of where others are. */
+  /** Called with the addresses that an authenticated peer has gossiped. */
   readonly onAddresses: (others: ReadonlyMap<NodeId, Address>) => void;
 }
 
-/** This node's connection to one peer: dials, redials, sends requests, pairs answers with them. */
+/** The outbound connection to one peer: dials, reconnects, sends requests and matches responses to them. */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #modules: PeerLinkModules;
-  /** Requests that wait for an answer, by correlation. */
+  /** The requests in flight, by correlation id. */
   readonly #pending = new InFlight<OutgoingRequest>();
   #connection: FrameConnection | undefined;
   #peerRun = "";
   #introduction: Introduction | undefined;
   #state: PeerState = { kind: "unreachable", reason: "not connected yet" };
-  /** Since when the peer has owed an answer and said nothing. */
+  /** Since when the peer has sent nothing although requests are in flight. */
   #silentSince: Instant | undefined;
   #sweptAt: Instant = 0;
   #sweepTimer: Timer | undefined;
@@ -88,17 +88,17 @@ export class PeerLink {
     return isSame(said, this.#reachedAt) ? { kind: "connected", address: said } : this.#state;
   }
 
-  /** Where the peer says that it is. */
+  /** The address that the peer advertises. */
   get saidAddress(): Address | undefined {
     return this.#addressBook.said;
   }
 
-  /** The name of the process that is connected at the peer's address. */
+  /** The random id of the connected peer process. */
   get peerRun(): string | undefined {
     return this.#connection === undefined ? undefined : this.#peerRun;
   }
 
-  /** What the peer said of itself on the present connection. */
+  /** The peer's introduction on the current connection. */
   get introduction(): Introduction | undefined {
     return this.#connection === undefined ? undefined : this.#introduction;
   }
@@ -121,7 +121,7 @@ export class PeerLink {
     const correlation = this.#pending.add(request);
     this.#silentSince ??= this.#modules.clock.now();
     connection.append(correlation, request.encode);
-    // Only a large message can have filled the queue: small ones do not wait for those before them.
+    // Only a large frame can be withdrawn. Small ones overtake the queued large frames, so they are not rejected here.
     if (connection.queuedBytes > peerQueueBytesMax && connection.withdraw(correlation)) {
       this.#pending.take(correlation);
       this.#overflow("peerQueueBytesMax", request);
@@ -129,7 +129,7 @@ export class PeerLink {
     if (this.#sweepTimer === undefined) this.#armSweep();
   }
 
-  /** Dials at once, unless connected or dialling. */
+  /** Dials immediately, unless already connected or dialling. */
   dial(): void {
     if (this.#closed || this.#connection !== undefined || this.#dialling !== undefined) return;
     this.#redialTimer?.cancel();
@@ -137,20 +137,21 @@ export class PeerLink {
     void this.#connect(this.#dialling);
   }
 
-  /** The peer is up, and reachable at this address by its own account. */
+  /** Called when the peer has connected to this node, with the address that it advertises. */
   heard(address: Address | undefined): void {
     this.#addressBook.hear(address);
     this.#redialDelayMs = this.#options.peerReconnectDelayMs;
     this.dial();
   }
 
-  /** Another member says that the peer is at this address. */
+  /** Called when another member gossips an address for the peer. */
   heardFromOthers(address: Address): void {
     if (this.#addressBook.hearFromOthers(address)) this.dial();
   }
 
   /**
-   * The members' addresses may have changed. Who neither is at the new one nor says so may be a former process of the peer.
+   * Updates the configured addresses. Disconnects if the connected process neither is at the new address nor advertises
+   * it, because it may be an old instance of the peer.
    */
   relocate(addresses: readonly Address[]): void {
     if (!this.#addressBook.list(addresses)) return;
@@ -161,7 +162,7 @@ export class PeerLink {
     }
   }
 
-  /** Ends the connection if this node refuses the peer by now. */
+  /** Closes the connection if this node would now reject the peer. */
   review(): void {
     const refusal = this.#connection && this.#refusalOf(this.#introduction);
     if (refusal !== undefined) this.#connection?.destroy(refusal);
@@ -226,7 +227,7 @@ export class PeerLink {
     this.#loggedReasons.clear();
     this.#connection = new FrameConnection(socket, this.#options, {
       onBytes: () => {
-        // A long answer may take longer than `peerSilenceMs`, so any bytes count as a sign of life.
+        // A large response may take longer than `peerSilenceMs`, so any bytes count as a sign of life.
         if (this.#silentSince !== undefined) this.#silentSince = this.#modules.clock.now();
       },
       onFrame: (correlation, payload) => this.#receive(correlation, payload),
@@ -242,7 +243,7 @@ export class PeerLink {
   #receive(correlation: number, payload: Uint8Array): void {
     const request = this.#pending.take(correlation);
     if (this.#pending.size === 0) this.#silentSince = undefined;
-    // Undefined when the answer comes after its deadline: nobody waits for it any more.
+    // Undefined if the response arrives after its deadline.
     request?.onReply({ kind: "payload", payload });
   }
 
@@ -299,8 +300,8 @@ export class PeerLink {
   #sweep(everyMs: number): void {
     const { peerSilenceMs } = this.#options;
     const now = this.#modules.clock.now();
-    // So late a sweep means that this node itself was paused. Answers may lie unread in the socket, so
-    // no peer is judged now.
+    // A sweep this late means that this node was paused. Responses may be unread in the socket, so nothing is timed
+    // out.
     if (now - this.#sweptAt > 2 * everyMs) return;
     if (this.#silentSince !== undefined && now - this.#silentSince > peerSilenceMs) {
       this.#connection?.destroy(`no response for ${peerSilenceMs} ms with requests in flight`);

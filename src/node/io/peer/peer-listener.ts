@@ -40,20 +40,20 @@ import type { ReachablePeer } from "./peer-link.ts";
 const CONNECTIONS_MAX = 1_024;
 const HEADER_BYTES_MAX = 8 * 1024;
 const HEADERS_TIMEOUT_MS = 5_000;
-/** How often late handshakes are looked for. */
+/** How often node:http checks for handshake timeouts. */
 const LATE_CHECK_MS = 500;
 /**
- * Anybody can connect, under any name and as often as they like. So only one refused stranger is logged in this time,
- * and only one reason for whoever goes by a member's name.
+ * Rate limit for logging rejections, because anyone can connect under any id. It allows one line per interval for all
+ * unrecognised nodes together, and one per member id.
  */
 const REFUSED_LOG_MS = 1_000;
-/** For how long a refusal is told after the last attempt; whoever is refused dials again well within it. */
+/** How long a rejection is reported after the last attempt. A rejected peer redials well within this time. */
 const REFUSAL_REPORTED_MS = 10_000;
-/** How often a peer hears that its long frame is arriving: well within its `peerSilenceMs`. */
+/** How often to send a keepalive while a large frame is arriving; well within the peer's `peerSilenceMs`. */
 const SIGN_OF_LIFE_MS = 100;
 /**
- * A node that coordinates only is cut off when it has been silent for so long. What it had sent may still be on its way,
- * and must not arrive when everybody else has long forgotten what it is about.
+ * A coordinator-only node is disconnected after this long without traffic. Its requests may still be in the network,
+ * and must not arrive after the cluster has discarded the state that they relate to.
  */
 const COORDINATOR_SILENCE_MS = 10_000;
 /** How much of a refused peer's name, and of the reason, is logged. */
@@ -61,7 +61,7 @@ const LOGGED_LENGTH_MAX = 200;
 
 export interface PeerListenerOptions {
   readonly identity: PeerIdentity;
-  /** Names this process. */
+  /** A random id of this process. */
   readonly run: string;
   readonly address: Address;
   readonly tlsOptional: Config["tlsOptional"];
@@ -78,11 +78,11 @@ interface PeerListenerModules {
   readonly introduction?: TransportEvents["introduction"];
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
   readonly onLaterEpoch?: (() => void) | undefined;
-  /** Called when a peer has proved itself, which shows that it is up; with the address at which it says that it is. */
+  /** Called when a peer has authenticated, which shows that it is up, with its advertised address. */
   readonly onPeer: (peer: NodeId, address: Address | undefined) => void;
-  /** Where the members say that they are. */
+  /** The members' advertised addresses. */
   readonly addresses: () => ReadonlyMap<NodeId, Address>;
-  /** The name of the process that this node is connected to at the peer's own address. */
+  /** The id of the process that this node's outbound connection to the peer has reached. */
   readonly runAt: (peer: NodeId) => string | undefined;
 }
 
@@ -92,7 +92,7 @@ interface Inbound {
   readonly said: Introduction | undefined;
 }
 
-/** The peer port: takes handshakes and serves the requests of each peer on one connection. */
+/** The peer port: accepts handshakes, and serves each peer's requests on one connection. */
 export class PeerListener {
   readonly #options: PeerListenerOptions;
   readonly #modules: PeerListenerModules;
@@ -101,13 +101,13 @@ export class PeerListener {
   readonly #challenges = new WeakMap<Socket, string>();
   readonly #connections = new Map<NodeId, Inbound>();
   readonly #sockets = new Set<Socket>();
-  /** Why whoever dialled last under a member's name was refused for what it said of itself. */
+  /** For each member id, the last rejection that was caused by the dialler's introduction. */
   readonly #refusals = new Map<NodeId, { readonly refusal: string; readonly at: Instant }>();
   /** The peers that may connect; none once this node has left the cluster. */
   #members: readonly ReachablePeer[] = [];
-  /** The latest epoch that was named by a node that is not a member here but proved that it knows the secret. */
+  /** The highest epoch reported by an authenticated node that is not a member here. */
   #strangersEpoch = 0;
-  /** Why each member was refused last. It tries again and again, and each reason is logged once. */
+  /** The last logged rejection per member. A member keeps retrying, and each reason is logged once. */
   readonly #refused = new Map<NodeId, { readonly refusal: string; readonly loggedAt: Instant }>();
   #strangerLoggedAt: Instant = -REFUSED_LOG_MS;
 
@@ -163,7 +163,7 @@ export class PeerListener {
     return { host: bound.address, port: bound.port };
   }
 
-  /** Lets these members connect from now on, and ends the connections of all others, and of those refused by now. */
+  /** Sets the members that may connect, and closes existing connections that would now be rejected. */
   accept(members: readonly ReachablePeer[]): void {
     this.#members = members;
     for (const [peer, { connection, said }] of this.#connections) {
@@ -173,7 +173,7 @@ export class PeerListener {
     }
   }
 
-  /** Why a process that goes by the peer's name is refused at the moment, for what it says of itself. */
+  /** Why a process with this peer's id was recently rejected because of its introduction. */
   refusalOf(peer: NodeId): string | undefined {
     const last = this.#refusals.get(peer);
     const isPresent =
@@ -185,7 +185,7 @@ export class PeerListener {
     const closed = closeServer(this.#server);
     for (const { connection } of this.#connections.values())
       connection.destroy("this node is stopping");
-    // Also those that never proved themselves: they may stay silent for ever and keep their end open.
+    // Also close unauthenticated sockets, which could otherwise stay open indefinitely.
     for (const socket of this.#sockets) socket.destroy();
     await closed;
   }
@@ -199,9 +199,9 @@ export class PeerListener {
     if (member === undefined) return this.#refusalOfUnknownPeer(request);
     const { id, addresses } = member;
     const isPlain = !(request.socket instanceof TLSSocket);
-    // Without TLS only who may do without it has come this far.
+    // A plaintext socket only gets here if plaintext is allowed.
     if (!isPlain) {
-      // A member that has moved has a certificate for its new address, which only the member itself knows yet.
+      // A member that has moved has a certificate for its new address, which only that member knows so far.
       const said = addressIn(request.headers[ADDRESS_HEADER]);
       const places = said === undefined ? addresses : [...addresses, said];
       const objections = places.map((address) => certificateRejection(request.socket, address));
@@ -215,14 +215,14 @@ export class PeerListener {
       this.#refusals.set(id, { refusal: objection, at: this.#modules.clock.now() });
     }
     const refusal = objection ?? (isSecond ? secondOf(id) : undefined);
-    // Of the process at the peer's own address, this node's connection to it tells the same.
+    // For the process at the peer's own address, the outbound link already logs the same reason.
     if (refusal !== undefined && isSecond) this.#logRefused(id, refusal);
     return refusal;
   }
 
   /**
-   * Why a node that is no member is refused: it may not have heard yet that it was removed. One that coordinates only is
-   * let in, wherever it is: no member dials it.
+   * Why a non-member is rejected; it may not know yet that it was removed. A coordinator-only node is accepted from any
+   * address, because members never dial it.
    */
   #refusalOfUnknownPeer({ headers, socket }: IncomingMessage): string | undefined {
     if (this.#members.length === 0) return LEFT;
@@ -238,8 +238,8 @@ export class PeerListener {
   }
 
   /**
-   * Whether the request comes from a node that is not a member here but names a later epoch than any seen so far.
-   * This node may have missed a change of members, so the stranger may go on to prove that it knows the secret.
+   * Whether the request is from a non-member that reports a higher epoch than any seen so far. This node may have
+   * missed a membership change, so the sender is allowed to continue and authenticate.
    */
   #hasNews({ headers, url }: IncomingMessage): boolean {
     const number = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
@@ -251,8 +251,8 @@ export class PeerListener {
   }
 
   /**
-   * This node has reached the peer at its own address. If another process is connected under the
-   * peer's name, its connection ends.
+   * Called when the outbound link has reached the peer. Closes an inbound connection from a different process with the
+   * same id.
    */
   reached(peer: NodeId): void {
     const inbound = this.#connections.get(peer);
@@ -316,7 +316,7 @@ export class PeerListener {
     telemetry.log.warn({ from: name, refusal: reason }, "peer refused");
   }
 
-  /** A peer has one connection here: a new one replaces what may be left of a broken one. */
+  /** Each peer has one inbound connection. A new one replaces the old, which may be half-open. */
   #serve(
     peer: NodeId,
     { run, said }: { run: string; said: Introduction | undefined },
@@ -330,7 +330,7 @@ export class PeerListener {
     let toldAt = clock.now();
     const connection = new FrameConnection(socket, limits, {
       onBytes: () => {
-        // Whatever the peer has asked since waits behind this long frame, so it would hear nothing for as long.
+        // The peer's later requests are stuck behind this large frame, so without a keepalive it would time out.
         if (!connection.isAmidFrame || clock.now() < toldAt + SIGN_OF_LIFE_MS) return;
         toldAt = clock.now();
         connection.append(NOT_IN_FLIGHT, () => undefined);
@@ -350,7 +350,7 @@ export class PeerListener {
   }
 }
 
-/** The other members log this when the node is added again but still runs: it learns of that only with a new start. */
+/** Other members log this if the node is added again while still running; it must be restarted to rejoin. */
 const LEFT =
   "this node has left the cluster; to add it again, restart it with an empty data directory";
 

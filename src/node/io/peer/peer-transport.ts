@@ -29,11 +29,11 @@ export interface PeerTransportOptions extends Omit<
   "identity" | "ownAddress" | "peer" | "run"
 > {
   readonly identity: Omit<PeerIdentity, "epoch">;
-  /** Where it listens; undefined: nowhere, because no peer dials this node. */
+  /** The listen address; undefined if no peer dials this node. */
   readonly address: Address | undefined;
   /**
-   * The peers in this node's configuration. Their addresses are tried in turn with those of the
-   * layout and with what a peer says itself, because each may be out of date.
+   * The peers in this node's options. Their addresses are tried in turn with those in the layout and those that peers
+   * advertise, because any of them may be out of date.
    */
   readonly peers: readonly Member[];
 }
@@ -46,13 +46,13 @@ interface PeerTransportModules {
   readonly certificates?: Certificates | undefined;
 }
 
-/** What there is once the transport is open. */
+/** The state that exists once the transport is open. */
 interface Opened {
   readonly listener: PeerListener | undefined;
   readonly linkTo: (peer: ReachablePeer) => PeerLink;
 }
 
-/** Transport over TCP: one listener, if peers dial this node, and one link of our own to each peer. */
+/** The `Transport` port over TCP: one outbound link per peer, and a listener if peers dial this node. */
 export class PeerTransport implements Transport {
   readonly #options: PeerTransportOptions;
   readonly #modules: PeerTransportModules;
@@ -159,7 +159,7 @@ export class PeerTransport implements Transport {
     const state = this.#links.get(peer)?.state;
     if (state === undefined) return { kind: "unreachable", reason: "no such peer" };
     if (state.kind === "connected" || partsOfRefusal(state.reason) !== undefined) return state;
-    // Nobody is at the peer's address, but a node of another cluster may be misled to this one.
+    // The peer's address is unreachable, but a misconfigured node from another cluster may be dialling in under its id.
     const refusal = this.#opened?.listener?.refusalOf(peer);
     if (refusal === undefined) return state;
     return {
@@ -172,7 +172,7 @@ export class PeerTransport implements Transport {
     return this.#links.get(peer)?.introduction;
   }
 
-  /** Sets the metrics that show how the links stand. */
+  /** Updates the per-peer gauges. */
   showState(): void {
     for (const link of this.#links.values()) link.showState();
   }

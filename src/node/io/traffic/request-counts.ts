@@ -1,12 +1,12 @@
 import { ERRORS, isErrorCode } from "../../../core/errors.ts";
 import { METRICS } from "../../../ports/metrics.ts";
 
-/** How many requests of clients were served in some time. */
+/** The client requests that were served in some period. */
 export interface RequestTally {
-  /** How many reads took how long: one count for each of {@link BOUNDS_MS}, and one for all that were slower. */
+  /** A latency histogram: one count per entry of {@link BOUNDS_MS}, and a last one for slower requests. */
   readonly reads: readonly number[];
   readonly writes: readonly number[];
-  /** Those among them that failed for a reason of the node or the cluster, not of the client. */
+  /** Requests that failed because of the node or the cluster, excluding client errors. */
   readonly failed: number;
 }
 
@@ -18,7 +18,7 @@ type Series = () => ArrayLike<number>;
 const READS: ReadonlySet<string> = new Set(["read", "list"]);
 const WRITES: ReadonlySet<string> = new Set(["write", "delete"]);
 
-/** Adds up what the metrics count anyway, so that requests cost nothing more. */
+/** Sums the existing request metrics, so that it adds no cost per request. */
 export class RequestCounts {
   readonly #reads: Series[] = [];
   readonly #writes: Series[] = [];

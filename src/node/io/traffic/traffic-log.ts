@@ -2,7 +2,7 @@ import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
 import { BOUNDS_MS } from "./request-counts.ts";
 import type { RequestCounts, RequestTally } from "./request-counts.ts";
 
-/** The last minutes of what clients asked of this node, as `GET /v1/nodes` tells it. */
+/** This node's client traffic in the last five minutes, for `GET /v1/nodes`. */
 export interface Traffic {
   readonly intervalMs: number;
   /** When the newest sample ended, in milliseconds since 1970. */
@@ -16,12 +16,12 @@ const INTERVAL_MS = 10_000;
 const SAMPLES_MAX = 30;
 
 interface TrafficLogModules {
-  /** Its `now` has to go on while the machine is suspended. */
+  /** Its `now` must include time during which the machine is suspended. */
   readonly clock: Clock;
   readonly requests: Pick<RequestCounts, "total">;
 }
 
-/** Remembers how many requests were served in each of the last intervals. */
+/** Records request counts for each of the most recent intervals. */
 export class TrafficLog {
   readonly #modules: TrafficLogModules;
   #samples: readonly RequestTally[] = [];
@@ -65,7 +65,7 @@ export class TrafficLog {
     const ended = Math.floor((clock.now() - this.#endedAt) / INTERVAL_MS);
     if (ended < 1) return;
     const { total } = requests;
-    // While the process stood still it served nobody, so all of this is from before.
+    // A paused process serves no requests, so all new counts belong to the first elapsed interval.
     const newest = [difference(total, this.#counted)];
     while (newest.length < Math.min(ended, SAMPLES_MAX + 1)) newest.push(difference(total, total));
     this.#samples = [...this.#samples, ...newest].slice(-SAMPLES_MAX);

@@ -5,15 +5,15 @@ import { dirname, extname, join } from "node:path";
 import { compressed } from "../response/coding.ts";
 import type { Coding } from "../response/coding.ts";
 
-/** What a browser loads for the console or the playground. */
+/** A static file of the console or the playground. */
 export interface ConsoleFile {
   readonly type: string;
-  /** Of the content, however it is coded. */
+  /** A hash of the uncompressed content. */
   readonly etag: string;
-  /** Its name has a hash of its content, so that nothing else will ever have this name. */
+  /** The file name contains a content hash, so browsers can cache the file indefinitely. */
   readonly isLasting: boolean;
   readonly content: Uint8Array;
-  /** The content as this coding has it. It is made once, when somebody first asks for it. */
+  /** The compressed content, computed on first use and then cached. */
   coded(coding: Coding): Promise<Uint8Array>;
 }
 
@@ -24,10 +24,13 @@ const TYPES: ReadonlyMap<string, string> = new Map([
   [".svg", "image/svg+xml"],
   [".txt", "text/plain; charset=utf-8"],
 ]);
-/** As scripts/bundle-pages.mjs has esbuild name them. */
+/** The pattern of the hashed names that esbuild produces in scripts/bundle-pages.mjs. */
 const NAMED_BY_CONTENT = /-[0-9A-Z]{8}\.\w+$/;
 
-/** The files in a folder, by name. @throws if it is not there */
+/**
+ * Reads all files in a directory, by name.
+ * @throws if the directory does not exist
+ */
 export async function readConsoleFiles(folder: string): Promise<ReadonlyMap<string, ConsoleFile>> {
   const names = await readdir(folder);
   const files = names.map(
@@ -51,7 +54,7 @@ function fileOf(name: string, content: Uint8Array): ConsoleFile {
   };
 }
 
-/** What `npm run build` makes: the same folder for the bundle in dist/kv, the modules in dist/src and the sources. */
+/** The output directory of `npm run build`, whether this code runs from dist/kv, dist/src or the sources. */
 export function builtFolder(): string {
   let folder = import.meta.dirname;
   while (!existsSync(join(folder, "package.json")) && dirname(folder) !== folder) {

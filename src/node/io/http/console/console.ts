@@ -18,7 +18,7 @@ const CONTENT_SECURITY_POLICY = [
   "form-action 'none'",
   "frame-ancestors 'none'",
 ].join("; ");
-/** In the place of what keeps values from running scripts. The pages load what this node serves, and nothing else. */
+/** Replaces the sandboxing headers that are sent with values. The pages may load resources from this node only. */
 const FOR_PAGES: readonly string[] = Object.entries({
   "X-Content-Type-Options": "nosniff",
   "Content-Security-Policy": CONTENT_SECURITY_POLICY,
@@ -26,16 +26,16 @@ const FOR_PAGES: readonly string[] = Object.entries({
   "Referrer-Policy": "same-origin",
 }).flat();
 
-/** Where the page of each folder is. */
+/** The URL path of each directory's index.html. */
 const INDEXES: Readonly<Record<string, string>> = { console: "/", playground: "/playground/" };
-/** What people type, and where it leads from there. Relative, because a proxy may have put the node into a folder. */
+/** Redirects for paths that users type. They are relative, because a proxy may serve the node under a path prefix. */
 const WAYS: Readonly<Record<string, string>> = {
   "/console": "./",
   "/console/": "../",
   "/playground": "playground/",
 };
 
-/** The console at `/` and the playground: the same files for everybody, with nothing secret in them. */
+/** Serves the console at `/` and the playground. The files contain no secrets, and need no authentication. */
 export class Console {
   readonly #routes: ReadonlyMap<string, Route>;
 
@@ -49,7 +49,7 @@ export class Console {
     this.#routes = new Map([...shown, ...ways].map((route) => [route.path, route]));
   }
 
-  /** @returns undefined if the files cannot be read, which keeps no node from its work */
+  /** @returns undefined if the files cannot be read; the node then runs without a console */
   static async open(log: Logger, folder = builtFolder()): Promise<Console | undefined> {
     try {
       const found = Object.entries(INDEXES).map(async ([name, index]) => {
@@ -66,7 +66,7 @@ export class Console {
     }
   }
 
-  /** The page may read the query of its address; the node has no use for it. */
+  /** Ignores the query string, which is for the page's own scripts. */
   routeOf(url: string): Route | undefined {
     return this.#routes.get(splitTarget(url).path);
   }
@@ -79,7 +79,7 @@ function routeTo(path: string, handle: Route["handle"]): Route {
 async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<void> {
   const { request } = exchange;
   const headers = Object.entries({
-    // One for all codings, so it promises no equal bytes.
+    // Weak, because all content codings share one ETag.
     ETag: `W/${file.etag}`,
     "Cache-Control": file.isLasting ? "public, max-age=31536000, immutable" : "no-cache",
     Vary: "Accept-Encoding",
@@ -90,7 +90,7 @@ async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<v
   headers.push("Content-Type", file.type);
   if (coding !== undefined) headers.push("Content-Encoding", coding);
   exchange.forBrowsers = FOR_PAGES;
-  // Every answer sends the same bytes, which are in memory anyway.
+  // All responses share the same cached bytes, so they need no budget.
   exchange.respondOverBudget();
   exchange.answer(200, headers, body);
 }

@@ -5,9 +5,12 @@ import type { RequestHead } from "../request/request-head.ts";
 import { knownHeaders } from "./known-headers.ts";
 import type { KnownHeaders } from "./known-headers.ts";
 
-/** Of all lines before the body. */
+/** Limit on the request line and headers together. */
 const HEAD_LENGTH_MAX = 4 * 1024;
-/** A key or a list. A read that waits for news has to notice when its client leaves, which a paused connection hides. */
+/**
+ * Matches requests for a key or a listing. Excludes `wait`: a long poll must notice when its client disconnects, and a
+ * paused socket hides that.
+ */
 const REQUEST_LINE =
   /^(GET|PUT|DELETE) (\/v1\/kv(?:64)?\/[\w.~%!$&'()*+,;=:@/-]+(?:\?(?!(?:.*&)?wait\b)[\w.~%!$&'()*+,;=:@/?-]*)?) HTTP\/1\.1$/;
 const EMPTY_LINE = "\r\n\r\n";
@@ -16,11 +19,11 @@ interface Parts {
   readonly method: string;
   readonly url: string;
   readonly known: KnownHeaders;
-  /** All of it. */
+  /** The complete body. */
   readonly body: Uint8Array;
 }
 
-/** A request that came in one piece, and nothing with it. */
+/** A request whose headers and body were received completely, with no further bytes after them. */
 export class BufferedRequest implements RequestHead {
   readonly httpVersion = "1.1";
   readonly method: string;
@@ -39,7 +42,7 @@ export class BufferedRequest implements RequestHead {
     this.#body = body;
   }
 
-  /** Gives the body away: an idle connection keeps its newest request. */
+  /** Returns the body and drops the reference to it, because an idle connection retains its latest request. */
   takeBody(): Uint8Array {
     const body = this.#body;
     this.#body = EMPTY_BYTES;
@@ -47,7 +50,7 @@ export class BufferedRequest implements RequestHead {
   }
 }
 
-/** Reads the requests of one connection. A client sends the same headers again and again: they are read once. */
+/** Parses the requests of one connection. Clients usually repeat the same headers, so the last parse is cached. */
 export class RequestReader {
   readonly #socket: Socket;
   #headerText = "";
@@ -58,8 +61,8 @@ export class RequestReader {
   }
 
   /**
-   * @returns `begun`: only the rest of its short body is missing; undefined unless the bytes are one request, and there
-   * is only one way to read them
+   * @returns `begun` if only the rest of a short body is missing; undefined unless the bytes are exactly one
+   * unambiguous request
    */
   read(bytes: Uint8Array): BufferedRequest | "begun" | undefined {
     const text = latin1Text(
@@ -72,7 +75,7 @@ export class RequestReader {
     if (method === undefined || url === undefined) return undefined;
     const known = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
     if (known === undefined) return undefined;
-    // An empty value comes without a length, or with none that is known here.
+    // Left to node:http: a PUT without a known, non-zero length, any other method with a body, and large bodies.
     if (known.bodyBytes > 0 !== (method === "PUT") || known.bodyBytes > UNCOUNTED_BYTES_MAX) {
       return undefined;
     }

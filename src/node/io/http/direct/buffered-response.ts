@@ -5,13 +5,13 @@ import type { ResponseHeads } from "./response-heads.ts";
 interface AnswerModules {
   readonly socket: Socket;
   readonly heads: ResponseHeads;
-  /** How the head ends on connections that stay open. */
+  /** The end of the header block for a connection that stays open. */
   readonly keepAlive: string;
-  /** The whole answer has left. */
+  /** Called when the whole response has been handed to the operating system. */
   readonly left: (isLast: boolean) => void;
 }
 
-/** The answer to a `BufferedRequest`. Head and a short body leave as one text. */
+/** The response to a `BufferedRequest`. The headers and a short body are sent in one write. */
 export class BufferedResponse implements HttpResponder {
   readonly #modules: AnswerModules;
   readonly socket: Socket;
@@ -55,13 +55,13 @@ export class BufferedResponse implements HttpResponder {
   end(body?: Uint8Array | string): void {
     const { socket } = this;
     const text = this.#text;
-    // An idle connection keeps its newest answer.
+    // Free the text, because an idle connection retains its latest response.
     this.#text = "";
-    // The client has left, or has said that it will not listen.
+    // The connection is closed, or closing.
     if (!socket.writable) return;
     if (body === undefined) {
       socket.write(text, "latin1");
-      // As a rule the system has taken all of it by now.
+      // Usually the write completes synchronously.
       if (socket.writableLength === 0) this.#left();
       else socket.write("", () => this.#left());
       return;

@@ -9,7 +9,7 @@ import type { BufferedRequest } from "./buffered-request.ts";
 interface DirectOptions {
   readonly clientHeadersTimeoutMs: number;
   readonly clientIdleTimeoutMs: number;
-  /** When nothing has moved for this long, the client does not take its answer. */
+  /** After this long without socket activity, the client is assumed not to be reading its response. */
   readonly stuckMs: number;
 }
 
@@ -24,12 +24,12 @@ interface ConnectionModules extends DirectModules {
   readonly toNodeHttp: (socket: Socket) => void;
 }
 
-/** Clients are told the idle timeout, and a request that is on its way by then still arrives, as with node:http. */
+/** Added to the advertised idle timeout, so that a request already in flight still arrives. node:http does the same. */
 const IDLE_GRACE_MS = 1_000;
 
 /**
- * Many clients send the body of a request right behind its head, but apart from it. If it takes longer, node:http may
- * refuse the request by its head.
+ * How long to wait for a body that is sent separately from its headers, as many clients do. After that the request goes
+ * to node:http, which can reject it based on the headers alone.
  */
 const BODY_MS_MAX = 50;
 
@@ -37,9 +37,9 @@ const CR = 0x0d;
 const LF = 0x0a;
 
 /**
- * Takes the connections of a server that nobody else listens to yet. Whole, plain requests for keys are read here,
- * which takes less than half as long as with node:http. With the first bytes that are anything else the connection
- * goes over to node:http, for good.
+ * Installs a fast path that parses complete, simple key requests without node:http, in less than half the time. The
+ * first input of any other kind hands the connection over to node:http permanently. The server must have no
+ * `connection` listener other than node:http's own.
  */
 export function readDirectly(opts: DirectOptions, { server, serve }: DirectModules): void {
   const [listener] = server.listeners("connection");
@@ -62,16 +62,16 @@ class DirectConnection {
     end: (): void => this.#end(),
     timeout: (): void => this.#silent(),
   };
-  /** A request without the rest of its body. */
+  /** A request whose body is still incomplete. */
   #begun: Uint8Array | undefined;
-  /** The newest request has no answer yet, or the client has not taken it. */
+  /** The latest request has no response yet, or the client has not read it. */
   #isBusy = false;
-  /** What follows it waits in the socket. */
+  /** The socket is paused with pipelined input waiting in it. */
   #isHeld = false;
   #hasAsked = false;
-  /** After how long the socket tells that nothing has moved. */
+  /** The socket's current inactivity timeout. */
   #timeoutMs = 0;
-  /** How long nothing had moved when it last told so. */
+  /** The total inactivity up to the last timeout event. */
   #silentMs = 0;
 
   constructor(opts: DirectOptions, modules: ConnectionModules) {
@@ -92,7 +92,8 @@ class DirectConnection {
     const { socket } = this.#modules;
     this.#setTimeout(this.#opts.clientHeadersTimeoutMs);
     for (const [event, listener] of Object.entries(this.#listeners)) socket.on(event, listener);
-    // It closes by itself, and nobody is left to be told. Whoever takes the connection over needs this, too.
+    // The socket closes itself after an error, but an error without a listener would crash the process. The listener
+    // stays after a handover.
     socket.on("error", () => {});
   }
 
@@ -150,7 +151,7 @@ class DirectConnection {
     else if (!this.#isBusy) this.#modules.socket.end();
   }
 
-  /** As node:http tells of what it cannot take for a request. */
+  /** Reports unparsable input the way node:http does. */
   #refuse(code: string): void {
     const { server, socket } = this.#modules;
     this.#close();
@@ -175,7 +176,9 @@ class DirectConnection {
     this.#modules.socket.setTimeout(ms);
   }
 
-  /** The socket itself begins anew with whatever it reads or writes: a timer set for each request would cost more. */
+  /**
+   * Resets the inactivity count. The socket restarts its own timeout on I/O, which is cheaper than a timer per request.
+   */
   #moved(): void {
     this.#silentMs = 0;
     const { clientIdleTimeoutMs, stuckMs } = this.#opts;

@@ -1,17 +1,17 @@
 import type { IncomingHttpHeaders } from "node:http";
 
-/** The headers of a request as node:http has them. */
+/** Request headers in the form that node:http provides. */
 export interface KnownHeaders {
   readonly headers: IncomingHttpHeaders;
   /** Names as they were sent, each followed by its value. */
   readonly rawHeaders: string[];
-  /** Of the body; 0 where none is stated. */
+  /** The Content-Length, or 0 if there is none. */
   readonly bodyBytes: number;
 }
 
-/** Header lines up to the empty one, written in the one way on which all servers agree. */
+/** A header block in the strict syntax that all HTTP servers parse identically. */
 const PLAIN = /^(?:[A-Za-z0-9-]+: [\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?\r\n)+\r\n$/;
-/** They change how the bytes of a connection are read, or who answers them. */
+/** Headers that affect message framing or connection handling, and are therefore left to node:http. */
 const FOR_NODE_HTTP = new Set([
   "expect",
   "keep-alive",
@@ -23,8 +23,8 @@ const FOR_NODE_HTTP = new Set([
 const LENGTH = /^(?:0|[1-9]\d{0,8})$/;
 
 /**
- * @param text from the first header to the empty line behind the last one
- * @returns undefined for whatever only node:http shall judge
+ * @param text from the first header up to and including the empty line
+ * @returns undefined if node:http must handle the request
  */
 export function knownHeaders(text: string): KnownHeaders | undefined {
   if (!PLAIN.test(text)) return undefined;
@@ -38,7 +38,7 @@ export function knownHeaders(text: string): KnownHeaders | undefined {
     headers.set(name.toLowerCase(), value);
     rawHeaders.push(name, value);
   }
-  // A name came twice: node:http knows which may, and how their values are joined.
+  // A header is repeated. node:http knows which headers may be, and how to join their values.
   if (headers.size < lines.length) return undefined;
   if ([...headers.keys()].some((name) => FOR_NODE_HTTP.has(name))) return undefined;
   if (!keepsConnection(headers)) return undefined;

@@ -1,20 +1,20 @@
 import { STATUS_CODES } from "node:http";
 
-/** What may not stand in a header: node:http refuses the same. */
+/** Characters that are invalid in a header value; node:http rejects the same ones. */
 const NO_HEADER_TEXT = /[^\t\x20-\x7e\x80-\xff]/;
 
-/** The header that stood at one place of the newest head. */
+/** The header at one position in the previous response. */
 interface Line {
   name: string;
   value: string;
-  /** The end of the line before it, and its name. */
+  /** The preceding CRLF, the name and the colon. */
   beginning: string;
   text: string;
 }
 
 /**
- * Puts the heads of answers together. Most headers are those of the last answer with the same status, at the same place:
- * these are neither checked nor joined again.
+ * Serialises status lines and headers. Most headers equal those at the same position in the previous response with the
+ * same status, so they are reused without being validated or concatenated again.
  */
 export class ResponseHeads {
   readonly #byStatus = new Map<number, { readonly first: string; readonly lines: Line[] }>();
@@ -55,7 +55,7 @@ function rewrite(line: Line, name: string, value: string): void {
   line.text = line.beginning + value;
 }
 
-/** One piece of memory, where `+` would leave a tree that is walked for each answer. */
+/** Builds a flat string. With `+`, V8 would build a rope and traverse it for every response. */
 function flat(...parts: readonly string[]): string {
   return parts.join("");
 }

@@ -7,9 +7,9 @@ import type { Exchange } from "../exchange.ts";
 interface BodyLimits {
   readonly bytesMax: number;
   readonly tooLarge?: () => KvError;
-  /** The outcome that is reported when the body is refused for lack of memory. */
+  /** The outcome to report if the byte budget is exhausted. */
   readonly refused?: Outcome;
-  /** As the client asked for it; a large body may have to wait before it is read. */
+  /** The client's timeout, which also limits how long a large body waits for byte budget. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -31,12 +31,11 @@ export async function readBody(exchange: Exchange, bounds: BodyLimits): Promise<
     await exchange.acquireBudget({ bytes: announced, timeoutMs, refused });
   }
   exchange.requestBody();
-  // A body that came in one piece with the head is there after one turn of the promise queue. Taking
-  // it then makes a PUT a tenth cheaper than listening for it.
+  // A body that arrived together with the headers is available after one microtask. Reading it directly makes a PUT a
+  // tenth cheaper than using stream events.
   await Promise.resolve();
   const body = exchange.takeBody(announced) ?? (await collect(exchange, { ...bounds, tooLarge }));
-  // The request was refused while its body arrived. What came later was read and dropped, so this is
-  // not the whole body.
+  // The request was rejected while its body was arriving. Later chunks were discarded, so the body is incomplete.
   if (exchange.response === "sent")
     throw new KvError("request-timeout", "the request was rejected while its body was arriving");
   return body;
@@ -69,7 +68,7 @@ function collect(
       chunks.push(chunk);
     });
     request.on("end", () => {
-      // Otherwise an idle connection would keep its newest request, and through these listeners the whole value, twice.
+      // An idle connection retains its latest request, and these listeners would retain two copies of the value.
       for (const event of ["data", "end", "error"]) request.removeAllListeners(event);
       if (request.rawTrailers.length > 0) {
         reject(new KvError("request-invalid", "trailer fields after the body are not supported"));

@@ -6,30 +6,30 @@ import { ByteBudget } from "../../../../core/limits/byte-budget.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
 
 /**
- * Bodies and answers up to this size are not counted: the number of connections bounds them. An
- * answer that waits for others on its connection is counted whatever its size.
+ * Bodies and responses up to this size are not counted, because the connection limit caps their total. A response that
+ * is queued behind others is counted whatever its size.
  */
 export const UNCOUNTED_BYTES_MAX = 16 * 1024;
 const RETRY_AFTER_MS = 1_000;
 /**
- * The share of `clientBytesMax` for bodies that have just begun to arrive, wait for their write, or are being written.
- * The bodies of all others stay with their clients.
+ * The share of `clientBytesMax` for bodies that are starting to arrive, queued for writing, or being written. Other
+ * bodies are not read yet, which applies backpressure to their clients.
  */
 const BODIES_SHARE = 1 / 8;
-/** A body that takes longer to arrive gives back its room: a slow client must hold up nobody. */
+/** A body that takes longer to arrive releases its reservation, so that a slow client cannot block others. */
 const ARRIVAL_MS_MAX = 1_000;
 
 interface LargeBody {
   readonly bytes: number;
-  /** As the client asked for it. */
+  /** The client's timeout. */
   readonly timeoutMs: number | undefined;
-  /** The outcome that is reported when there is no room. */
+  /** The outcome to report if the byte budget is exhausted. */
   readonly refused: Outcome;
 }
 
 /**
- * The memory that clients make this node use for as long as they like: the bodies of requests that
- * are not answered yet, and the answers that clients have not taken yet.
+ * The byte budget for memory whose lifetime clients control: the bodies of requests in progress, and responses that
+ * clients have not read yet.
  */
 export class ClientBytes {
   readonly #max: number;
@@ -37,7 +37,7 @@ export class ClientBytes {
   readonly #bodies: ByteBudget;
   readonly #telemetry: Telemetry;
   #held = 0;
-  /** Bytes of answers, by the connection on which they wait. */
+  /** Unsent response bytes per connection. */
   readonly #answers = new Map<Duplex, number>();
 
   constructor(
@@ -54,8 +54,8 @@ export class ClientBytes {
   }
 
   /**
-   * Why a request that already holds `own` bytes gets no more room: what others hold reaches the bound.
-   * @param outcome of the write at hand, if this refuses it
+   * Returns an error if the budget is exhausted, not counting the `own` bytes that this request already holds.
+   * @param outcome the outcome to report in the error
    */
   refusal(outcome: Outcome, own = 0): KvError | undefined {
     if (this.#held - own < this.#max) return undefined;
@@ -75,11 +75,9 @@ export class ClientBytes {
   }
 
   /**
-   * Resolves when the body of this request may be read, in the order in which the requests came. Meanwhile it takes no
-   * memory here.
-   *
-   * @returns gives the room back; may be called again
-   * @throws KvError `overloaded`: there was no room in time
+   * Waits, in arrival order, until this request's body may be read. A waiting body uses no memory here.
+   * @returns an idempotent function that releases the reservation
+   * @throws KvError `overloaded` if no budget becomes available in time
    */
   async enter(request: IncomingMessage, body: LargeBody): Promise<() => void> {
     const refusal = this.refusal(body.refused);
@@ -142,8 +140,8 @@ export class ClientBytes {
   }
 
   /**
-   * Releases the answers that waited on this connection, because nobody will take them. node:http does
-   * not report the end of an answer that still waited for others.
+   * Releases the unsent responses of a closed connection. node:http emits no event for a response that was still
+   * queued.
    */
   connectionClosed(connection: Duplex): void {
     this.#held -= this.#answers.get(connection) ?? 0;

@@ -4,7 +4,7 @@ import type { Condition } from "../../../../core/version/strong/condition.ts";
 import { parseHttpDate } from "../response/http-dates.ts";
 import type { RequestHead } from "./request-head.ts";
 
-/** As much as proxies let pass in one header. In a batch, where there is no header, the same bound holds. */
+/** The longest header that the proxies allow. The same limit applies to conditions in a batch. */
 const ETAGS_LENGTH_MAX = 8 * 1024;
 /** RFC 9110, section 8.8.3. An ETag of some other server may contain a comma. */
 const ETAG = String.raw`(?:W/)?"[\x21\x23-\x7e\x80-\xff]*"`;
@@ -12,8 +12,8 @@ const EACH_ETAG = new RegExp(ETAG, "g");
 const ETAGS = new RegExp(String.raw`^[ \t,]*${ETAG}(?:[ \t]*,[ \t,]*${ETAG})*[ \t,]*$`);
 
 /**
- * Refuses conditional headers that only a write of one key can take.
- * @throws KvError `conditional-needs-strong-bucket`: such a header is never ignored and never half-checked
+ * Rejects conditional headers that are valid only on a single-key write, so that they are never silently ignored.
+ * @throws KvError `conditional-needs-strong-bucket`
  */
 export function checkConditionals(request: RequestHead, kind: "read" | "write"): void {
   const { headers } = request;
@@ -63,20 +63,20 @@ function parseEtags(name: string, text: string): readonly string[] {
   throw new KvError("header-invalid", `${name} must be * or quoted ETags, separated by commas`);
 }
 
-/** Whether a reader says what it has already, by an ETag or a date. */
+/** Whether the read is conditional on an ETag or a date. */
 export function namesVersion({ headers }: RequestHead): boolean {
   return headers["if-none-match"] !== undefined || sinceOf(headers) !== undefined;
 }
 
 /**
- * Whether a reader has this version already. Its date counts only if it names no ETag (RFC 9110, section 13.1.3).
- * @param modifiedMs undefined: the answer has no `Last-Modified`.
+ * Whether the client already has this version. Its date is used only if it sent no ETag (RFC 9110, section 13.1.3).
+ * @param modifiedMs undefined if the response has no `Last-Modified`
  */
 export function readerHas({ headers }: RequestHead, etag: string, modifiedMs?: number): boolean {
   const given = headers["if-none-match"];
   if (given === undefined) {
     const since = modifiedMs === undefined ? undefined : sinceOf(headers);
-    // The reader was told whole seconds.
+    // Last-Modified has a resolution of one second.
     return since !== undefined && Math.floor(Number(modifiedMs) / 1_000) * 1_000 <= since;
   }
   return given.split(",").some((candidate) => {
@@ -85,7 +85,7 @@ export function readerHas({ headers }: RequestHead, etag: string, modifiedMs?: n
   });
 }
 
-/** A date that cannot be read counts as none (RFC 9110, section 13.1.3). */
+/** An invalid date is ignored (RFC 9110, section 13.1.3). */
 function sinceOf({ "if-modified-since": since }: IncomingHttpHeaders): number | undefined {
   return since === undefined ? undefined : parseHttpDate(since);
 }

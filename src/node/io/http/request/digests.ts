@@ -4,8 +4,8 @@ import { KvError } from "../../../../core/errors.ts";
 import type { RequestHead } from "./request-head.ts";
 
 /**
- * Algorithms of RFC 9530, by what node:crypto calls them. Those that are no longer safe still find damage. All others
- * are ignored, as the RFC allows.
+ * Maps RFC 9530 algorithms to their node:crypto names. The insecure ones still detect corruption. Other algorithms are
+ * ignored, as the RFC allows.
  */
 const ALGORITHMS: ReadonlyMap<string, string> = new Map([
   ["sha-256", "sha256"],
@@ -19,8 +19,8 @@ const FIELDS = ["content-digest", "repr-digest"] as const;
 const MEMBER = /^[ \t]*([a-z*][a-z0-9_.*-]*)=:([A-Za-z0-9+/]*={0,2}):(?: *;[^"]*)?[ \t]*$/;
 
 /**
- * Compares a body with the digests that were sent with it.
- * @throws KvError `digest-unmet`; `header-invalid`: nobody could compare it with what the header says
+ * Verifies a body against the digest headers that were sent with it.
+ * @throws KvError `digest-unmet`; `header-invalid` if a digest header is malformed
  */
 export function checkDigests({ headers }: RequestHead, body: Uint8Array): void {
   const md5 = headers["content-md5"];
@@ -42,7 +42,7 @@ function compare(
 ): void {
   const bytes = createHash(given.algorithm).update(given.body).digest();
   const digest = base64(bytes);
-  // Many programs write an MD5 as `md5sum` does. It is no less the digest of the body.
+  // Also accept hexadecimal, which many programs send in the style of `md5sum`.
   if (digest === given.digest || hex(bytes) === given.digest.toLowerCase()) return;
   const told = given.digest.slice(0, 100);
   throw new KvError(
@@ -51,7 +51,7 @@ function compare(
   );
 }
 
-/** The last member of a name counts, so that no request asks for more than one digest of a kind. */
+/** The last entry for an algorithm wins, so a header cannot make the node compute the same digest repeatedly. */
 function membersOf(field: string, text: string): ReadonlyMap<string, string> {
   if (text.trim() === "") return new Map();
   return new Map(

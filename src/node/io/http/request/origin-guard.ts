@@ -5,20 +5,20 @@ import { hostNameOf, isPublicName, relationOf } from "../../../../core/access/or
 import type { Cors } from "../response/cors.ts";
 import type { RequestHead } from "./request-head.ts";
 
-/** What proxies add to a request, nginx.conf and haproxy.cfg of this project among them. */
+/** Headers that proxies add, including the supplied nginx.conf and haproxy.cfg. */
 const BY_PROXIES = ["forwarded", "kv-request-id", "via", "x-forwarded-for", "x-real-ip"];
 
 interface PagesModules {
   readonly cors: Cors;
-  /** Anybody may do anything who reaches the node, over HTTP without TLS. */
+  /** The node accepts plain HTTP without authentication, so anyone who can reach it has full access. */
   readonly isOpen: boolean;
-  /** The host is one by which members reach each other. */
+  /** Whether the host is in a member's peer address. */
   readonly isMember: (host: string) => boolean;
 }
 
 /**
- * Keeps pages out that a browser shows its user: they reach whatever the user reaches, and the user does not know.
- * Programs that are no browser are not concerned, whatever name they use for the node.
+ * Protects against cross-site request forgery and DNS rebinding: a web page can reach any node that its visitor can.
+ * Clients other than browsers are not affected, whatever host name they use.
  */
 export class OriginGuard {
   readonly #publicNames: ReadonlySet<string>;
@@ -37,14 +37,15 @@ export class OriginGuard {
     const { cors, isOpen } = this.#modules;
     if (cors.names(request)) return;
     const isProxied = cameThroughProxy(request);
-    // A browser sends a POST for any page. Before a PUT or DELETE it asks, and a proxy may have answered.
+    // A browser sends a cross-origin POST without a preflight. PUT and DELETE need one, which a proxy may have allowed.
     if (method === "POST" || (isWrite(method) && !isProxied)) checkOrigin(request);
     if (isOpen && !isProxied) this.#checkName(request);
   }
 
   /**
-   * The owner of a name can first serve a page under it and then let it lead to this node. To the browser they are one
-   * origin. It tells of the page only by what it leaves out: `Sec-Fetch-…` headers are for HTTPS and this machine.
+   * Blocks DNS rebinding, where the owner of a domain serves a page and then points the domain at this node, so that
+   * the browser sees one origin. Such requests have no `Sec-Fetch-…` headers, which browsers send only over HTTPS and
+   * to localhost.
    */
   #checkName({ headers }: RequestHead): void {
     if (headers["sec-fetch-mode"] !== undefined) return;
@@ -61,13 +62,13 @@ export class OriginGuard {
 /** @throws KvError `forbidden` when a browser sends a write for a page of another origin */
 function checkOrigin({ method, headers }: RequestHead): void {
   const { origin, host = "", "sec-fetch-site": site } = headers;
-  // The browser knows best, also behind a proxy that changes the host.
+  // Sec-Fetch-Site is reliable even behind a proxy that rewrites Host.
   if (site === "same-origin" || site === "none") return;
   if (site === undefined) {
     if (origin === undefined) return;
     const relation = relationOf(origin, host);
     if (relation === "same") return;
-    // Before it sends JSON to another origin a browser asks, as before a PUT.
+    // A cross-origin JSON request needs a preflight, like a PUT.
     if (relation === "unknown" && (method !== "POST" || isJson(headers["content-type"]))) return;
   }
   throw new KvError(
@@ -77,15 +78,15 @@ function checkOrigin({ method, headers }: RequestHead): void {
 }
 
 /**
- * What is sent to a proxy is its business: it may have a public name, answer browsers itself or change the host.
- * A browser asks its server to keep the connection. No proxy passes that on, and no page can leave it out.
+ * A proxy is responsible for its own origin checks: it may have a public name, handle CORS itself or rewrite Host. A
+ * page cannot pose as a proxy, because browsers always send `Connection: keep-alive` and proxies do not forward it.
  */
 function cameThroughProxy({ headers, httpVersion }: RequestHead): boolean {
   if (isKept(headers)) return false;
   return httpVersion === "1.0" || BY_PROXIES.some((name) => headers[name] !== undefined);
 }
 
-/** All that tells a browser when it reads under a name over plain HTTP. Some programs send one of both. */
+/** The only two signs of a browser in a plain HTTP read. Some other clients send one of them. */
 function isBare(headers: IncomingHttpHeaders): boolean {
   return headers["accept-language"] !== undefined && isKept(headers);
 }

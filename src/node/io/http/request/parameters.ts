@@ -17,24 +17,24 @@ export interface Parameters {
   /** The dot of one sibling. */
   readonly version: string | undefined;
   readonly explain: ExplainChoice | undefined;
-  /** Of a read: it is answered only when there is news or its time is up. */
+  /** Long poll: respond only when there is a change or the timeout expires. */
   readonly wait: boolean;
-  /** Of changes: the cursor to go on from, or `now`. */
+  /** For the change feed: the cursor to resume from, or `now`. */
   readonly since: string | undefined;
-  /** Of a list; as bytes, like keys. */
+  /** The key prefix, as bytes. */
   readonly prefix: Uint8Array | undefined;
-  /** Of a list: where it begins. */
+  /** For a listing: the first key. */
   readonly from: Key | undefined;
   readonly limit: number | undefined;
   readonly cursor: string | undefined;
-  /** Each key comes with what it holds. */
+  /** Include each key's value. */
   readonly values: boolean;
-  /** Of the removal of a member: it will never come back. */
+  /** For removing a member: it is permanently dead. */
   readonly dead: boolean;
   readonly acceptDataLoss: boolean;
 }
 
-/** `all`: what each replica holds; `placement`: where the key lives, without asking any replica. */
+/** `all`: what each replica stores; `placement`: which members are the replicas, without querying them. */
 type ExplainChoice = "all" | "placement";
 
 const NONE: Parameters = {
@@ -55,7 +55,7 @@ const NONE: Parameters = {
   dead: false,
   acceptDataLoss: false,
 };
-/** What a request asks for. A put takes more parameters than a delete. */
+/** The kind of request, which determines the allowed parameters. */
 type RequestKind =
   | "read"
   | "put"
@@ -82,9 +82,9 @@ const ALLOWED: Readonly<Record<RequestKind, readonly string[]>> = {
   plain: [],
 };
 /**
- * KV headers that this version knows; any other is refused, never ignored. A program may send the same ones with
- * whatever it asks: where they have nothing to say they do no harm. Only a batch has a place of its own, in each
- * operation, for what the others would promise.
+ * The known KV headers; any other is rejected, never ignored. A client may send the same set with every request, and
+ * they have no effect where they do not apply. A batch is the exception: it takes write ids and contexts per operation,
+ * and must not appear to honour them as headers.
  */
 const KV_HEADERS = {
   any: new Set(["kv-request-id", "kv-session", "kv-write-id", "kv-attempt", "kv-context"]),
@@ -249,7 +249,7 @@ export function checkWhole({ headers }: RequestHead): void {
   }
 }
 
-/** The id that the log lines and the answer of this request carry. */
+/** The client's request id, if it is valid. It appears in the response and in log lines. */
 export function requestIdOf(request: RequestHead): string | undefined {
   const given = request.headers["kv-request-id"];
   return typeof given === "string" && REQUEST_ID.test(given) ? given : undefined;

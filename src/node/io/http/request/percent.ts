@@ -9,7 +9,7 @@ export function queryBytes(text: string): Uint8Array | undefined {
 }
 
 /**
- * Undoes percent-encoding byte by byte; what the bytes mean is the client's affair.
+ * Decodes percent-encoding to bytes, without assuming a character encoding.
  * @returns undefined for a `%` without two digits
  */
 export function percentBytes(text: string): Uint8Array | undefined {

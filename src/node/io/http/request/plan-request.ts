@@ -3,15 +3,15 @@ import { hasCode, KvError } from "../../../../core/errors.ts";
 import type { PlanChange } from "../../../../core/layout/plan.ts";
 import { parsePlan } from "../../../../core/layout/plan-json.ts";
 
-/** What `POST /v1/plan` asks for. */
+/** The parsed body of `POST /v1/plan`. */
 export interface PlanRequest {
   readonly change: PlanChange;
-  /** Nothing is to be changed, only shown. */
+  /** Preview the plan without applying it. */
   readonly isDry: boolean;
 }
 
 const NODE = '"ID"';
-/** What each list of a plan has in it: its fields, none for plain text, and how it looks. */
+/** For each list in a plan: the fields of its items (undefined for strings), and their format for error messages. */
 const LISTS = {
   join: {
     fields: ["id", "address", "zone", "weight"],
@@ -27,7 +27,10 @@ const LISTS = {
 const SIZES = '{"n": 1 to 999}, with optional "r" and "w"';
 const FIELDS = [...Object.keys(LISTS), "sizes", "acceptDataLoss", "dryRun"];
 
-/** Names what is wrong: whoever changes a cluster in trouble has no time to guess. @throws KvError `request-invalid` */
+/**
+ * Errors name the exact item, because operators use this during incidents.
+ * @throws KvError `request-invalid`
+ */
 export function parsePlanRequest(body: unknown): PlanRequest {
   const given = knownFields(body, FIELDS, "the plan");
   for (const [name, { fields, looks }] of Object.entries(LISTS)) {
@@ -66,7 +69,7 @@ function checkSense({ acceptsLoss, adjust, dead, join, leave, sizes }: PlanChang
   }
 }
 
-/** Reports an invalid value as an error of the request: the parser blames an option of the node. */
+/** Converts the parser's `option-invalid`, which is meant for node options, into `request-invalid`. */
 export function sound<T>(parse: () => T): T {
   try {
     return parse();
@@ -76,7 +79,7 @@ export function sound<T>(parse: () => T): T {
   }
 }
 
-/** Unknown fields are refused, so that none that is misspelt counts as not given. */
+/** Rejects unknown fields, so that a misspelt one is not silently ignored. */
 function knownFields(
   json: unknown,
   names: readonly string[] | undefined,

@@ -2,7 +2,7 @@ import { KvError } from "../../../../core/errors.ts";
 import type { RequestHead } from "./request-head.ts";
 
 /**
- * Refuses a request that two servers may take for requests to different hosts.
+ * Rejects a missing or repeated Host header, which two servers could interpret differently.
  * @throws KvError `request-invalid`
  */
 export function checkHost({ httpVersion, rawHeaders }: RequestHead): void {
@@ -16,14 +16,14 @@ export function checkHost({ httpVersion, rawHeaders }: RequestHead): void {
   }
 }
 
-/** Whether a body follows the headers, be it empty. A PUT or POST without one counts as an empty one. */
+/** Whether the request has a body, possibly empty. A PUT or POST always counts as having one. */
 export function hasBody({ method, headers }: RequestHead): boolean {
   return takesBody(method) || isSentWithBody(headers);
 }
 
 /**
- * Refuses a body that the method does not take or that proxies read in different ways, so that nobody can make two
- * servers see different requests in the same bytes. Work then begins with a whole request or not at all.
+ * Prevents request smuggling by rejecting a body that the method does not allow, or whose framing proxies parse
+ * differently. Work then starts only on a complete request.
  * @throws KvError `request-invalid`
  */
 export function checkBody({ method, headers }: RequestHead): void {

@@ -1,11 +1,11 @@
 import { performance } from "node:perf_hooks";
 import type { RequestHead } from "./request-head.ts";
 
-/** Version, trace, parent and flags; a version after 00 may say more (W3C Trace Context, 3.2). */
+/** Version, trace id, parent id and flags. Versions after 00 may append fields (W3C Trace Context, 3.2). */
 const TRACEPARENT =
   /^(?!ff)([0-9a-f]{2})-((?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2})(-.*)?$/;
 
-/** The `traceparent` that the answer repeats. Undefined if the request has none or an invalid one: none is made up. */
+/** The `traceparent` to echo in the response. Undefined if it is missing or invalid; the node never generates one. */
 export function traceparentOf({ headers }: RequestHead): string | undefined {
   const given = headers["traceparent"];
   if (typeof given !== "string") return undefined;
@@ -14,14 +14,14 @@ export function traceparentOf({ headers }: RequestHead): string | undefined {
   return `00-${known}`;
 }
 
-/** Where the time of an answer went, as `Server-Timing` tells it. */
+/** Measures the phases of a request for the `Server-Timing` header. */
 export class Timing {
   readonly #startedAt = performance.now();
   #told = "";
   #part: "body" | "quorum" | undefined;
   #partAt = 0;
 
-  /** Begins to time a part of the work. The part ends when the next one begins or the answer is sent. */
+  /** Starts timing a phase, which ends when the next one starts or the response is sent. */
   begin(part: "body" | "quorum"): void {
     const now = performance.now();
     this.#end(now);
@@ -42,7 +42,7 @@ export class Timing {
   }
 }
 
-/** Put together from whole numbers: `toFixed` is slow enough to matter in every answer. */
+/** Formats with integer arithmetic, because `toFixed` is slow enough to matter on every response. */
 function tenths(ms: number): string {
   const whole = Math.round(ms * 10);
   return `${Math.floor(whole / 10)}.${whole % 10}`;

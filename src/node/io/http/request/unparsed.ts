@@ -12,9 +12,8 @@ interface Unread {
 }
 
 /**
- * Answers input that the HTTP parser could not read as a request, and ends the connection. The
- * answer comes after those to earlier requests: a client pairs answers with requests by their order
- * alone, and would otherwise take it for the answer to a write that is still under way.
+ * Responds to input that the HTTP parser rejected, and closes the connection. The error must follow the responses to
+ * earlier requests: clients match responses by order, and would otherwise attribute it to a write still in flight.
  */
 export class Unparsed {
   readonly #headerBytesMax: number;
@@ -25,11 +24,11 @@ export class Unparsed {
   }
 
   /**
-   * @param newest the last request before; it and earlier ones may not have been answered yet.
-   * @returns what the client was told, if that was anything.
+   * @param newest the latest valid request; it and earlier ones may still be waiting for their responses
+   * @returns the error that was sent to the client, if any
    */
   refuse(error: Error, { socket, newest, requestId }: Unread): KvError | undefined {
-    // This connection was refused already: what follows is not a request either.
+    // The connection was already rejected, so further input is ignored.
     if (this.#refused.has(socket)) return undefined;
     this.#refused.add(socket);
     const problem = this.#problemOf(error);
@@ -44,8 +43,8 @@ export class Unparsed {
       return undefined;
     }
     if (newest !== undefined && newest.response !== "awaits-body" && !newest.hasLeft) {
-      // The newest answer waits for earlier ones, and its head is written already. Only the end of the
-      // connection can tell the client.
+      // The latest response is queued with its headers already written, so the only signal left is to close the
+      // connection.
       newest.onceLeft(() => closeLingering(socket));
       return undefined;
     }

@@ -5,7 +5,7 @@ import { keyJson } from "./key-json.ts";
 import { isConflict, siblingsEtag } from "./sibling-responses.ts";
 import { valueJson } from "./value-json.ts";
 
-/** A key that has changed: what tells its state from any other, and the value if that was asked for. */
+/** One change feed item: the key, the fields that identify its state, and its value if requested. */
 export function changeJson(change: Change, withValues: boolean): object {
   return {
     ...keyJson(change.key),
@@ -17,7 +17,7 @@ export function changeJson(change: Change, withValues: boolean): object {
 function stateJson(change: Change): object {
   if (isConflict(change)) return { etag: siblingsEtag(change) };
   const { version, expired } = change;
-  // Even the delete has been forgotten.
+  // The tombstone has been garbage-collected.
   if (version === undefined) return { deleted: true };
   const { stamp, writeId, content } = version;
   return {

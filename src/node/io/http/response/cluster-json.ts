@@ -11,7 +11,7 @@ import { requestedBy } from "../../../../core/plans/requested-changes.ts";
 import { FINAL_RELEASE } from "../../../../core/releases/features.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 
-/** What a node says of itself and of the cluster as it sees it, but for the buckets. */
+/** The body of `GET /v1/cluster`, without the buckets. */
 export function clusterJson(view: NodeView): object {
   const { layout, version } = view.document;
   const since = new Map(view.upgrade.programs.map((member) => [member.id, member.since]));
@@ -54,7 +54,7 @@ export function clusterJson(view: NodeView): object {
   };
 }
 
-/** Those that the user may know of. */
+/** The buckets that the user may access. */
 export function bucketsJson({ buckets }: ClusterConfig, user: User): object {
   return {
     bucketsShown: user.buckets === undefined ? "all" : "own",
@@ -64,7 +64,7 @@ export function bucketsJson({ buckets }: ClusterConfig, user: User): object {
   };
 }
 
-/** How far the upgrade to the release of this node's program is. */
+/** The progress of the upgrade to the release that this node runs. */
 export function upgradeJson({
   document,
   upgrade,
@@ -83,12 +83,12 @@ export function upgradeJson({
   };
 }
 
-/** 0 stands for no time at all. */
+/** 0 means that there is no time. */
 function timeText(ms: number | undefined): string | null {
   return ms === undefined || ms === 0 ? null : new Date(ms).toISOString();
 }
 
-/** What every node says alike about a member. */
+/** A member's fields from the cluster configuration, which are the same on every node. */
 export function memberFacts({ id, zone, address, weight = 1 }: Member): object {
   return { id, zone: zone ?? null, weight, peerAddress: addressText(address) };
 }

@@ -2,14 +2,14 @@ import { promisify } from "node:util";
 import { brotliCompress, constants, gzip } from "node:zlib";
 import type { RequestHead } from "../request/request-head.ts";
 
-/** The best first. */
+/** In order of preference. */
 const CODINGS = ["br", "gzip"] as const;
 export type Coding = (typeof CODINGS)[number];
 
-/** As quick as gzip. Higher ones take five times as long and more, and spare a few per cent. */
+/** As fast as gzip. Higher levels take at least five times as long and save only a few per cent. */
 const BROTLI_QUALITY = 5;
 
-/** How an answer may be compressed for this client; undefined: it has to come as it is. */
+/** The best content coding that the client accepts; undefined if it accepts none. */
 export function codingFor({ headers }: RequestHead): Coding | undefined {
   const accepted = String(headers["accept-encoding"] ?? "");
   const taken = new Set(

@@ -1,15 +1,15 @@
 import type { Config } from "../../../../core/config/config.ts";
 import type { RequestHead } from "../request/request-head.ts";
 
-/** What a page may read of an answer besides the headers that it may always read. */
+/** The response headers that scripts may read, in addition to the CORS-safelisted ones. */
 const EXPOSED = [
   "Allow, Content-Encoding, Date, ETag, Retry-After, Server-Timing, traceparent",
   "KV-Context, KV-Deleted, KV-Expires-At, KV-Quorum, KV-Request-Id, KV-Session, KV-Write-Id",
 ].join(", ");
-/** How long a browser need not ask again. */
+/** How long a browser may cache a preflight response. */
 const PREFLIGHT_SECONDS = 600;
 
-/** Tells browsers which pages of other origins may use this node (CORS, https://fetch.spec.whatwg.org). */
+/** Allows cross-origin requests from the origins in --cors-origins (https://fetch.spec.whatwg.org). */
 export class Cors {
   readonly #origins: ReadonlySet<string>;
 
@@ -22,12 +22,12 @@ export class Cors {
   }
 
   /**
-   * Headers for every answer to this request. Only named origins are told anything, so they may also send
-   * credentials: a certificate, or what a proxy in front asks for.
+   * The CORS headers for any response to this request. Only listed origins are allowed, so they may also send
+   * credentials, such as a client certificate or a proxy's login.
    */
   headersFor(request: RequestHead): readonly string[] {
     if (this.#origins.size === 0) return [];
-    // Also without an origin: a cache must not give this answer to a page.
+    // Vary is needed even without an Origin, so that a cache does not reuse this response for a cross-origin request.
     if (!this.names(request)) return ["Vary", "Origin"];
     return Object.entries({
       Vary: "Origin",
@@ -37,7 +37,7 @@ export class Cors {
     }).flat();
   }
 
-  /** @returns undefined unless the browser asks, for a page of a named origin, what that page may send. */
+  /** @returns the response headers if this is a preflight request from a listed origin, otherwise undefined */
   preflight(request: RequestHead, methods: readonly string[]): string[] | undefined {
     const { method, headers } = request;
     const isAsked = headers["access-control-request-method"] !== undefined;
@@ -45,7 +45,7 @@ export class Cors {
     const allowed = ["Access-Control-Allow-Methods", methods.join(", ")];
     allowed.push("Access-Control-Max-Age", String(PREFLIGHT_SECONDS));
     const asked = headers["access-control-request-headers"];
-    // The node itself refuses what it does not know, and says so.
+    // Allow every header: the node rejects unknown KV headers in the actual request, with a readable error.
     if (asked !== undefined) allowed.push("Access-Control-Allow-Headers", asked);
     return allowed;
   }

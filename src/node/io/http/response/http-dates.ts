@@ -7,7 +7,7 @@ const ZONED = new RegExp(
 );
 const UNZONED = new RegExp(String.raw`^[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d ${TIME} \d{4}$`);
 
-/** Dates as HTTP has them. `toUTCString` is slow, so its part that says the day is kept. */
+/** Formats HTTP dates. `toUTCString` is slow, so the day part is cached. */
 export class HttpDates {
   readonly #clock: () => number;
   #day = Number.NaN;
@@ -20,7 +20,7 @@ export class HttpDates {
     this.#clock = clock;
   }
 
-  /** The `Date` of an answer that is written now. */
+  /** The `Date` header for the current time. */
   now(): string {
     const ms = this.#clock();
     const second = Math.floor(ms / 1_000);
@@ -32,8 +32,8 @@ export class HttpDates {
   }
 
   /**
-   * The `Last-Modified` of an answer that is written now. Stamps may be ahead of the clock, but a date must not be
-   * later than `Date` (RFC 9110, section 8.8.2.1).
+   * The `Last-Modified` header, capped at the current time. An HLC timestamp may be ahead of the clock, but the header
+   * must not be later than `Date` (RFC 9110, section 8.8.2.1).
    */
   modified(ms: number): string {
     return this.text(Math.min(ms, this.#clock()));
@@ -53,7 +53,7 @@ export class HttpDates {
   }
 }
 
-/** @returns ms since 1970; undefined for what is no HTTP-date */
+/** @returns ms since 1970; undefined if the text is not an HTTP date */
 export function parseHttpDate(text: string): number | undefined {
   const zoned = ZONED.test(text) ? text : UNZONED.test(text) ? `${text} GMT` : "";
   const ms = Date.parse(zoned);

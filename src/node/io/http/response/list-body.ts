@@ -1,12 +1,12 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { concatBytes, utf8 } from "../../../../core/encoding/bytes.ts";
 
-/** So many bytes are made in one turn of the event loop: others wait for it. */
+/** Yield to the event loop after serialising this many bytes. */
 const BYTES_A_TURN = 512 * 1024;
 
 /**
- * `{"NAME": [...], ...others}`. Values of text can take six times their bytes as JSON, so the pieces are made turn by
- * turn.
+ * Serialises `{"NAME": [...], ...others}`. JSON escaping can make a value six times larger, so the work is spread over
+ * several event loop turns.
  */
 export async function listBody<T>(
   name: string,

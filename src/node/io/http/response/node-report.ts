@@ -12,8 +12,8 @@ const OUT_OF_SERVICE: ReadonlyMap<NodeView["state"], string> = new Map([
 ]);
 
 /**
- * Why the node is not ready; undefined: it is. Not ready is a node whose clients had better ask another one. What the nodes
- * have in common, such as too few replicas or full disks, is no reason: it must not take all of them out of service.
+ * Why the node is not ready; undefined if it is. A node is not ready only if its clients would do better at another
+ * node. Cluster-wide problems, such as too few replicas or full disks, must not take every node out of service.
  */
 export function notReadyReason(view: NodeView): KvError | undefined {
   const why = OUT_OF_SERVICE.get(view.state);
@@ -38,7 +38,7 @@ interface NodeReport {
   readonly traffic: Traffic | null;
 }
 
-/** As it tells of itself. */
+/** This node's own report. */
 export function nodeReport(view: NodeView, traffic: Traffic): NodeReport {
   const objection = notReadyReason(view);
   return {
@@ -50,18 +50,18 @@ export function nodeReport(view: NodeView, traffic: Traffic): NodeReport {
   };
 }
 
-/** What a node hands to another one that is asked how it is. */
+/** This node's report, encoded for a peer that requests it. */
 export function ownReport(view: NodeView, traffic: Traffic): Report {
   return utf8(JSON.stringify(nodeReport(view, traffic)));
 }
 
-/** What another node has said, or why it has said nothing. */
+/** Decodes a peer's report, or describes why there is none. */
 export function heardReport(heard: PeerReport): NodeReport {
   const { node } = heard;
   const silent = { node, status: null, traffic: null };
   if (!("report" in heard)) return { ...silent, state: heard.state, reason: heard.reason };
   try {
-    // It comes from a node that knows the secret, and what a later release adds is for the page to judge.
+    // Not validated: the peer is authenticated, and fields from later releases are passed on to the console.
     return { ...(JSON.parse(utf8Text(heard.report) ?? "") as NodeReport), node };
   } catch {
     return { ...silent, state: "not-ready", reason: "the node's status report is not valid JSON" };

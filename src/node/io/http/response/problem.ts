@@ -3,7 +3,7 @@ import type { KvError } from "../../../../core/errors.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";
 
-/** The RFC 9457 problem document of an error, with an end of line for terminals. */
+/** The RFC 9457 problem document for an error, with a trailing newline for terminals. */
 export function problemBody(error: KvError, requestId: string): string {
   return `${JSON.stringify(problemJson(error, requestId))}\n`;
 }

@@ -7,7 +7,7 @@ interface AnswerStreamModules {
   readonly clientBytes: Pick<ClientBytes, "holdResponse" | "releaseResponse">;
 }
 
-/** An answer that is sent piece by piece, as quickly as its client takes it. */
+/** A streamed response with backpressure. */
 export class ResponseStream {
   readonly #response: ServerResponse;
   readonly #modules: AnswerStreamModules;
@@ -15,16 +15,16 @@ export class ResponseStream {
   constructor(response: ServerResponse, modules: AnswerStreamModules) {
     this.#response = response;
     this.#modules = modules;
-    // A client that leaves is no fault of this node.
+    // A client disconnect is not an error of this node.
     response.on("error", () => {});
   }
 
-  /** Nothing more can be sent: the client has left, or the node has ended the answer. */
+  /** Nothing more can be sent, because the client has disconnected or the node has ended the response. */
   get isOver(): boolean {
     return this.#response.writableEnded || this.#response.destroyed;
   }
 
-  /** Resolves when the client has taken the piece, or has left. So no more than one piece waits for a slow client. */
+  /** Resolves when the chunk has drained or the client has disconnected, so at most one chunk is buffered. */
   async send(piece: string): Promise<void> {
     if (this.isOver || this.#response.write(piece)) return;
     const { socket, clientBytes } = this.#modules;

@@ -9,7 +9,7 @@ import type { ReadResult } from "../../../../ports/operations.ts";
 /** A client that names this type in Accept expects siblings, and gets them with status 200 instead of 300. */
 const SIBLINGS_TYPE = "application/vnd.kv.siblings+json";
 
-/** Several values stand beside each other. */
+/** Whether the key has several concurrent values. */
 export function isConflict({ siblings }: Pick<ReadResult, "siblings">): boolean {
   return siblings.length > 1;
 }

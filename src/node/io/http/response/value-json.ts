@@ -5,9 +5,8 @@ import type { ReadResult } from "../../../../ports/operations.ts";
 import { isConflict, siblingsEtag, siblingsJson } from "./sibling-responses.ts";
 
 /**
- * What a key holds, wherever an answer has several keys: its value and what belongs to it, or its siblings as they are
- * answered for a single key.
- * @returns undefined when it has no value
+ * A key's value and metadata, or its siblings, for responses that contain several keys.
+ * @returns undefined if the key has no value
  */
 export function valueJson(
   found: Pick<ReadResult, "version" | "expired" | "siblings">,

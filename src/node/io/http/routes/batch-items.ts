@@ -24,8 +24,8 @@ type Op = "get" | "put" | "delete";
 type Fields = ReadonlyMap<string, unknown>;
 
 /**
- * Parses one operation of a batch. Its fields say what a single request says in its path, query, headers and body.
- * @throws KvError the error with which that single request would be refused
+ * Parses one operation of a batch. Its fields correspond to the path, query, headers and body of a single request.
+ * @throws KvError the error that the single request would get
  */
 export function parseBatchItem(item: unknown): BatchItem {
   if (typeof item !== "object" || item === null || Array.isArray(item)) {

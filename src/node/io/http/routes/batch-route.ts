@@ -27,9 +27,9 @@ import { isConflict } from "../response/sibling-responses.ts";
 import { valueJson } from "../response/value-json.ts";
 import { splitTarget } from "../request/target.ts";
 
-/** A put with every field that there is has 33 parts of JSON. */
+/** A put with every field has 33 JSON parts, so 64 per operation is ample. */
 const JSON_PARTS_MAX = 64 * BATCH_ITEMS_MAX;
-/** So many operations are parsed in one turn of the event loop: others wait for it. */
+/** Yield to the event loop after parsing this many operations. */
 const ITEMS_A_TURN = 32;
 
 interface BatchRouteModules {
@@ -78,7 +78,7 @@ export async function handleBatch(
   );
 }
 
-/** @throws KvError `request-invalid`, `batch-too-large`: nothing was begun. */
+/** @throws KvError `request-invalid`, `batch-too-large`; no operation has started */
 function operationsOf(body: Uint8Array): readonly unknown[] {
   if (hasMoreJsonParts(body, JSON_PARTS_MAX)) {
     throw tooLarge(`${BATCH_ITEMS_MAX} operations, or more fields than they can have`);
@@ -119,12 +119,14 @@ function itemOf(
   }
 }
 
-/** An earlier attempt at this write may have been applied, whatever becomes of this one. */
+/**
+ * Whether the operation is a retried write, so that an earlier attempt may have been applied even if this one fails.
+ */
 function isRepeated(operation: unknown, ofBatch: number): boolean {
   const fields = fieldsOf(operation);
   if (fields?.get("op") === "get") return false;
   const attempt = fields?.get("attempt");
-  // Any other type has no number, and may throw when it is asked for one.
+  // `Number()` can throw for other types.
   const isNumber = typeof attempt === "number" || typeof attempt === "string";
   return ofBatch >= 2 || (isNumber && Number(attempt) >= 2);
 }

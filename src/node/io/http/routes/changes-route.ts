@@ -11,16 +11,16 @@ import { parseChangesTarget } from "../request/target.ts";
 import { streamChanges, STREAM_TYPE } from "./changes-stream.ts";
 import type { StreamModules } from "./changes-stream.ts";
 
-/** How long a request waits that does not say how long. */
+/** The default timeout of a long poll. */
 const TIMEOUT_MS = 2_000;
-/** Time that is left for the last look. */
+/** The part of the timeout that is reserved for the final read. */
 const LAST_LOOK_MS = 250;
 
 export interface ChangesRouteModules extends StreamModules {
   readonly requestTimeoutMaxMs: number;
 }
 
-/** `GET /v1/changes/{bucket}?prefix=&since=&limit=&values&wait`: what has changed, as one answer or as a stream of events. */
+/** `GET /v1/changes/{bucket}?prefix=&since=&limit=&values&wait`: the change feed, as one page or an event stream. */
 export async function handleChanges(
   exchange: Exchange,
   modules: ChangesRouteModules,
@@ -36,7 +36,7 @@ export async function handleChanges(
   const about = { requestId, traceparent, bucket, prefix, since, limit, withValues };
   if (isStream) return streamChanges(exchange, about, modules);
   const { operations, requestTimeoutMaxMs } = modules;
-  // Otherwise all values would be read in vain.
+  // Fail before reading values that could not be sent.
   if (withValues) exchange.checkCapacity();
   const times = asked.wait
     ? waiting(Math.min(asked.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
@@ -53,7 +53,7 @@ export async function handleChanges(
   exchange.answer(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
 }
 
-/** Each look at what has changed takes a part of the request's time. */
+/** Splits a long poll's timeout into the time to wait and the timeout of each read. */
 function waiting(ms: number): Pick<ChangesRequest, "waitMs" | "timeoutMs"> {
   return { waitMs: Math.max(0, ms - LAST_LOOK_MS), timeoutMs: Math.min(ms, TIMEOUT_MS) };
 }

@@ -11,30 +11,30 @@ import type { KnownUsers } from "../known-users.ts";
 
 export const STREAM_TYPE = "text/event-stream";
 
-/** Proxies end what is silent for longer, those of this project after 31 s. */
+/** Proxies close idle connections; the supplied configurations do so after 31 s. */
 const HEARTBEAT_MS = 15_000;
 /**
- * After ten minutes without news the client gets a newer cursor all the same. With an old one it might have to begin anew
- * once machines were replaced.
+ * Send a fresh cursor after ten minutes without changes. An old cursor could force a new initial snapshot once members
+ * have been replaced.
  */
 const QUIET_PAGES_MAX = 40;
 /** How long a client waits before it connects again. */
 const RECONNECT_MS = 1_000;
-/** After a failure that passes by itself the node asks again so often, for so long. Then the client may ask another node. */
+/** The retry interval and time limit for temporary failures. After that the client can try another node. */
 const AGAIN_MS = 500;
 const PATIENCE_MS = 5_000;
-/** So much is sent at a time; others have their turn in between. */
+/** The size of one chunk. The stream yields to the event loop between chunks. */
 const PIECE_LENGTH = 64 * 1024;
 
 type Asked = Omit<ChangesRequest, "waitMs" | "timeoutMs">;
 
 export interface StreamModules {
   readonly operations: Pick<Operations, "changes">;
-  /** Undefined: anybody may read. */
+  /** Undefined if authentication is off. */
   readonly users?: Pick<KnownUsers, "userOf"> | undefined;
 }
 
-/** Answers with server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html), one for each change. */
+/** Streams one server-sent event per change (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
 export async function streamChanges(
   exchange: Exchange,
   asked: Asked,
@@ -44,12 +44,12 @@ export async function streamChanges(
   const lastId = String(request.headers["last-event-id"] ?? "");
   const since = lastId === "" ? asked.since : lastId;
   const headers = ["Content-Type", STREAM_TYPE, "Cache-Control", "no-store"];
-  // nginx would keep small events back.
+  // Otherwise nginx buffers small events.
   headers.push("X-Accel-Buffering", "no");
-  // Without a wait, so that the response begins at once.
+  // Do not wait for changes, so that the response starts immediately.
   const first = nextPage(exchange, { ...asked, since, waitMs: 0 }, modules);
   if (request.method === "HEAD") return first.then(() => exchange.answer(200, headers));
-  // Any status but 200 closes an EventSource for good, so only a permanent failure gets a status of its own.
+  // Any status but 200 closes an EventSource permanently, so only a permanent failure gets its own status.
   const firstPage = await first.catch((error: unknown) => {
     if (isTransient(error)) return undefined;
     throw error;
@@ -82,7 +82,7 @@ function isTransient(error: unknown): boolean {
   return error instanceof KvError && error.retry === "after";
 }
 
-/** @throws KvError what does not pass within {@link PATIENCE_MS}; `forbidden`, `unauthenticated` */
+/** @throws KvError a failure that lasts longer than {@link RETRY_MS_MAX}; `forbidden`, `unauthenticated` */
 async function nextPage(
   exchange: Exchange,
   asked: Omit<ChangesRequest, "timeoutMs">,
@@ -94,7 +94,7 @@ async function nextPage(
     try {
       if (asked.withValues) exchange.checkCapacity();
       const page = await operations.changes({ ...asked, timeoutMs: undefined });
-      // Whoever has lost the right meanwhile hears nothing of it.
+      // Check again: the user's access may have been revoked during the wait.
       if (users !== undefined) checkAllowed(users.userOf(request), "reader", asked.bucket);
       return page;
     } catch (error) {
@@ -109,21 +109,21 @@ async function nextPage(
 class ChangeEvents {
   readonly #withValues: boolean;
   readonly #told = new RecentlyDelivered();
-  /** Pages without news since the client was last told that it has everything; undefined: it never was. */
+  /** Empty pages since the last `current` event; undefined before the first one. */
   #quietPages: number | undefined;
 
   constructor(withValues: boolean) {
     this.#withValues = withValues;
   }
 
-  /** As text, piece by piece. Only events end with an empty line, because some clients take each for an event. */
+  /** Yields a page as text chunks. Only events end with an empty line, because some clients treat each as an event. */
   *of({ changes, cursor, isCurrent }: ChangesResult): Generator<string, void, undefined> {
     const news = changes
       .map((change) => ({ change, key: latin1Text(change.key) }))
       .filter(({ change, key }) => this.#told.add(key, JSON.stringify(changeJson(change, false))));
     let text = "";
     for (const [at, { change }] of news.entries()) {
-      // The cursor stands behind all changes of the page, so it counts only once they are sent.
+      // The cursor covers all changes in the page, so only the last event carries it.
       const id = at === news.length - 1 ? cursor : undefined;
       text += eventText({ id, data: changeJson(change, this.#withValues) });
       if (text.length < PIECE_LENGTH) continue;
@@ -135,7 +135,7 @@ class ChangeEvents {
       this.#quietPages = 0;
       text += eventText({ id: cursor, type: "current", data: { cursor } });
     }
-    // A comment: proxies end what is silent.
+    // An SSE comment as a heartbeat, so that proxies keep the connection open.
     if (news.length === 0 && text === "") text = ":\n";
     yield text;
   }

@@ -18,7 +18,7 @@ import { splitTarget } from "../request/target.ts";
 
 const BODY_BYTES_MAX = 16 * 1024;
 
-/** What the routes of buckets and members need to read and change the cluster document. */
+/** What the bucket and member routes need to read and change the cluster configuration. */
 export interface ConfigRouteModules {
   readonly operations: Pick<Operations, "caughtUp">;
   readonly view: Pick<NodeView, "document" | "id" | "member">;
@@ -27,7 +27,7 @@ export interface ConfigRouteModules {
   readonly telemetry: Pick<Telemetry, "log">;
 }
 
-/** Makes the change and logs who asked for it. */
+/** Changes the cluster configuration, and logs which user requested it. */
 export async function changeConfig(
   { requestId, traceparent, user }: Exchange,
   { change, telemetry, view }: ConfigRouteModules,
@@ -47,7 +47,8 @@ export async function changeConfig(
 }
 
 /**
- * A member that answers is not dead: another one was meant, or it can leave as usual, and nothing is given up.
+ * Rejects declaring a connected member dead. Either the id is wrong, or the member can be decommissioned without
+ * risking data.
  * @throws KvError `members-refused`
  */
 export function checkDead(
@@ -66,8 +67,9 @@ export function checkDead(
 }
 
 /**
- * Any user may look at the members and its buckets, and only operators change them.
- * @throws KvError `forbidden`; `parameter-invalid`, `header-invalid`: it takes a timeout, and a removal how sure it is
+ * Parses the query and checks the role: any user may read members and permitted buckets, but only operators may change
+ * them.
+ * @throws KvError `forbidden`, `parameter-invalid`, `header-invalid`
  */
 export function parseConfigRequest(
   { request, user }: Exchange,

@@ -23,13 +23,13 @@ interface ExplainModules {
 
 export function isExplainRequest({ query }: KeyTarget): boolean {
   return (
-    // Every read passes here, and few have a query.
+    // Runs for every read, and most have no query.
     query !== "" &&
     query.split("&").some((pair) => pair === "explain" || pair.startsWith("explain="))
   );
 }
 
-/** `GET …?explain`, for operators: what each replica holds, or where the key lives. */
+/** `GET …?explain`, for operators: what each replica stores, or which members are the replicas. */
 export async function explainKey(
   exchange: Exchange,
   { bucket, key, query }: KeyTarget,

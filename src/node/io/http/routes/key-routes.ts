@@ -106,7 +106,7 @@ async function getKey(
   respondWithVersion(exchange, result, dates);
 }
 
-/** Whether the answer differs from what the client already has. To a client that names no version, any value is news. */
+/** Whether the result differs from the version that the client has. If the client names none, any value counts. */
 function isNews(request: RequestHead, found: ReadResult): boolean {
   const hasNone = !namesVersion(request);
   const { version, expired } = found;
@@ -115,7 +115,7 @@ function isNews(request: RequestHead, found: ReadResult): boolean {
   return hasNone || !readerHas(request, etagOf(version), msOfTimestamp(version.stamp));
 }
 
-/** Answers with all siblings. The client merges them and writes the result with their context. */
+/** Responds with all siblings. The client merges them and writes the result with their context. */
 function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
   const { request } = exchange;
   const etag = siblingsEtag(result);
@@ -159,7 +159,8 @@ async function putKey(
   const { request } = exchange;
   checkWhole(request);
   const asked = askedOf(exchange, target, "put");
-  // The body is read after all other checks, so that a client that waits for 100 sends no value in vain.
+  // The body is read after all other checks, so that a client waiting for `100 Continue` does not upload a value that
+  // would be rejected.
   const written = await operations.put(asked, async (bounds) => {
     const contentType = contentHeaderOf(request, "content-type");
     const contentEncoding = contentHeaderOf(request, "content-encoding");
@@ -183,7 +184,7 @@ async function deleteKey(
   respondWritten(exchange, await operations.write(asked));
 }
 
-/** All that a delete asks for, and a put beside its value. */
+/** Parses a put or delete, except for the value. */
 function askedOf(
   { request, requestId, traceparent }: Exchange,
   { bucket, key, query }: KeyTarget,

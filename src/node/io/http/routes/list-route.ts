@@ -18,7 +18,7 @@ interface ListRouteModules {
   readonly operations: Pick<Operations, "list">;
 }
 
-/** `GET /v1/kv/{bucket}/?prefix=&from=&limit=&cursor=&values`: a page of the bucket's keys, with their values if asked for. */
+/** `GET /v1/kv/{bucket}/?prefix=&from=&limit=&cursor=&values`: a page of the bucket's keys, optionally with values. */
 export async function handleList(
   exchange: Exchange,
   { operations }: ListRouteModules,
@@ -31,7 +31,7 @@ export async function handleList(
   const { prefix = EMPTY_BYTES, from, cursor, ...asked } = parseQuery(query, "list");
   const { limit = LIST_LIMIT_MAX, values: withValues, r, timeoutMs } = asked;
   if (from !== undefined) checkFrom(from, prefix, cursor);
-  // Otherwise all values would be read in vain.
+  // Fail before reading values that could not be sent.
   if (withValues) exchange.checkCapacity();
   const page = await operations.list({
     requestId,
@@ -58,7 +58,7 @@ export async function handleList(
   exchange.answer(200, headers, body);
 }
 
-/** @throws KvError `parameter-invalid` if the page could not begin there */
+/** @throws KvError `parameter-invalid` if `from` conflicts with the cursor or the prefix */
 function checkFrom(from: Key, prefix: Uint8Array, cursor: string | undefined): void {
   if (cursor !== undefined) {
     throw new KvError(

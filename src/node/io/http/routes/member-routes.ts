@@ -29,7 +29,7 @@ export async function handleMembers(
   respondJson(exchange, membersJson(view.document));
 }
 
-/** `PUT | DELETE /v1/members/{id}`: answers once the change has begun; it then goes on by itself. */
+/** `PUT | DELETE /v1/members/{id}`: responds once the rebalance has started; it continues in the background. */
 export async function handleMember(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
   const isRemoval = exchange.request.method === "DELETE";
   const about = parseConfigRequest(exchange, isRemoval ? "removal" : "document");

@@ -15,7 +15,7 @@ export interface NodeRouteModules {
   readonly telemetry: SystemTelemetry;
 }
 
-/** The process runs and its event loop turns. */
+/** The liveness probe: the process is running and its event loop responds. */
 export function livez(exchange: Exchange): void {
   checkPlain(exchange);
   respondJson(exchange, { state: "live" });
@@ -49,7 +49,7 @@ export function showCluster(exchange: Exchange, { view }: NodeRouteModules): voi
   respondJson(exchange, { ...clusterJson(view), ...bucketsJson(view.document, exchange.user) });
 }
 
-/** What a code means and what to do: the `type` of each problem document leads here. */
+/** `GET /v1/errors/{code}`: explains an error code. The `type` of every problem document links here. */
 export function showError(exchange: Exchange): void {
   checkPlain(exchange);
   const { path } = splitTarget(exchange.request.url ?? "");
@@ -62,7 +62,7 @@ export function showError(exchange: Exchange): void {
   respondJson(exchange, { code, title, status, outcome, retry, doc });
 }
 
-/** Refuses any parameter, because these routes take none and none is ignored. */
+/** Rejects all query parameters and unknown KV headers, for routes that take no parameters. */
 export function checkPlain({ request }: Exchange): void {
   parseQuery(splitTarget(request.url ?? "").query, "plain");
   checkKvHeaders(request);

@@ -14,7 +14,7 @@ export interface NodesRouteModules {
   readonly traffic: Pick<TrafficLog, "recent">;
 }
 
-/** `GET /v1/nodes`: what all nodes say of themselves. It needs no quorum, and a dead node costs a second at most. */
+/** `GET /v1/nodes`: every node's status report. It needs no quorum, and a dead node delays it by at most a second. */
 export async function showNodes(
   exchange: Exchange,
   { dev, traffic, view }: NodesRouteModules,
@@ -23,7 +23,7 @@ export async function showNodes(
   exchange.respondOverBudget();
   const heard = await view.reports();
   const own = nodeReport(view, traffic.recent);
-  // The others' would be the same, and there may be thousands.
+  // Only this node lists the buckets: the other lists would be identical, and there may be thousands.
   const status = { ...own.status, ...bucketsJson(view.document, exchange.user) };
   const ids = view.document.layout.members.map(({ id }) => id);
   const nodes = [{ ...own, status }, ...heard.map(heardReport)].toSorted(
@@ -31,14 +31,14 @@ export async function showNodes(
   );
   const text = utf8(`${JSON.stringify({ node: view.id, nodes, dev: dev.all ?? null })}\n`);
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
-  // Open pages ask all the time, and most of the answer repeats itself.
+  // Open consoles poll this route, and the response compresses well.
   const coding = codingFor(exchange.request);
   if (coding === undefined) return exchange.answer(200, headers, text);
   headers.push("Content-Encoding", coding);
   exchange.answer(200, headers, await compressed(text, coding));
 }
 
-/** Nodes that coordinate only come after the members. */
+/** Sorts coordinator-only nodes after the members. */
 function placeOf(node: string, members: readonly string[]): number {
   const place = members.indexOf(node);
   return place < 0 ? members.length : place;

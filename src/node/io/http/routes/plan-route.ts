@@ -11,7 +11,7 @@ import type { ConfigRouteModules } from "./config-request.ts";
 import { memberFacts } from "../response/cluster-json.ts";
 import { respondJson } from "./node-routes.ts";
 
-/** `GET | POST | DELETE /v1/plan`: answers once the change has begun; it then goes on by itself. */
+/** `GET | POST | DELETE /v1/plan`: responds once the rebalance has started; it continues in the background. */
 export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
   const { method } = exchange.request;
   checkAllowed(exchange.user, "operator");
@@ -40,7 +40,7 @@ export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules
   respondJson(exchange, planJson(modules.view.document));
 }
 
-/** What is under way in the document. */
+/** The rebalance in progress in this cluster configuration. */
 function planJson(document: ClusterConfig): unknown {
   const { layout, version } = document;
   const wanted = requestedBy(document);

@@ -28,22 +28,20 @@ export type RouteModules = ChangesRouteModules &
 type Method = "GET" | "HEAD" | "PUT" | "DELETE" | "POST";
 
 export interface Route {
-  /**
-   * As docs/openapi.yaml writes it. What comes before the first "{" is the prefix by which a request finds its route.
-   */
+  /** The path as in docs/openapi.yaml. Requests are matched by the prefix before the first "{". */
   readonly path: string;
   readonly methods: readonly Method[];
   readonly handle: (exchange: Exchange, modules: RouteModules) => Promise<void> | void;
   /** Served without a certificate or a user even where the other routes need one: health probes have neither. */
   readonly isOpen?: true;
-  /** Undefined: every node has it. */
+  /** Whether this node has the route. Undefined: every node has it. */
   readonly isHere?: (modules: RouteModules) => boolean;
 }
 
 const READ = ["GET", "HEAD"] as const;
 const ALL = ["GET", "HEAD", "PUT", "DELETE"] as const;
 
-/** There is no empty key: where its path would be is the list of all keys of the bucket. */
+/** Keys cannot be empty, so the path of the empty key lists the bucket. */
 const LIST: Route = { path: "/v1/kv/{bucket}/", methods: READ, handle: handleList };
 
 /** The one table of routes; docs/openapi.yaml describes these and no others. */

@@ -17,7 +17,7 @@ import { respondJson } from "./node-routes.ts";
 
 const PATH = "/v1/upgrade/";
 
-/** `PUT /v1/upgrade/{release}` makes the upgrade to this release final. */
+/** `PUT /v1/upgrade/{release}` finalises the upgrade to this release. */
 export async function handleUpgrade(
   exchange: Exchange,
   modules: ConfigRouteModules & { readonly view: NodeView },
