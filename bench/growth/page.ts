@@ -1,6 +1,6 @@
 import { machineText } from "../machine.ts";
 import { barPlot } from "../report/bars.ts";
-import { clusterConfigOf, paragraph, shortNumber, table } from "../../test/support/markup.ts";
+import { htmlPage, paragraph, shortNumber, table } from "../../test/support/markup.ts";
 import type { Growth } from "./run.ts";
 
 export function pageOf({ machine, options, rows, starts }: Growth): string {
@@ -18,7 +18,7 @@ export function pageOf({ machine, options, rows, starts }: Growth): string {
           );
     }),
   );
-  return clusterConfigOf("Quorate as it grows", [
+  return htmlPage("Quorate as it grows", [
     paragraph(`${machineText(machine)}. Each load for ${options.seconds} s.`),
     ...plots,
     table(

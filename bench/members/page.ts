@@ -1,4 +1,4 @@
-import { clusterConfigOf, paragraph, shortNumber, table } from "../../test/support/markup.ts";
+import { htmlPage, paragraph, shortNumber, table } from "../../test/support/markup.ts";
 import { machineText } from "../machine.ts";
 import type { Step } from "./course.ts";
 import type { Members } from "./run.ts";
@@ -18,7 +18,7 @@ const HEAD = [
 const TITLES = { dead: "Changes while members are dead", growth: "Growth" } as const;
 
 export function pageOf({ machine, options, scenarios }: Members): string {
-  return clusterConfigOf("Quorate, changed under load", [
+  return htmlPage("Quorate, changed under load", [
     paragraph(`${machineText(machine)}.`),
     paragraph(
       `${options.rate} requests/s, half of them writes, by the TypeScript client, on ${options.keys} keys of ${options.valueBytes} bytes in each bucket. Every copy begins ${options.requestTimeoutMaxMs / 1_000} s after its stage (--request-timeout-max-ms).`,

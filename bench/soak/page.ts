@@ -1,13 +1,13 @@
 import { machineText } from "../machine.ts";
 import { linePlot } from "../report/lines.ts";
-import { clusterConfigOf, paragraph, shortNumber, table } from "../../test/support/markup.ts";
+import { htmlPage, paragraph, shortNumber, table } from "../../test/support/markup.ts";
 import { LIMITS } from "./judge.ts";
 import type { Soak } from "./run.ts";
 
 export function pageOf(soak: Soak): string {
   const { machine, samples, restarts: marks, judgements } = soak;
   const nodes = Object.keys(samples[0]?.gauges ?? {});
-  return clusterConfigOf("Quorate under a long load", [
+  return htmlPage("Quorate under a long load", [
     paragraph(`${machineText(machine)}.`),
     paragraph(summaryOf(soak)),
     table(

@@ -1,13 +1,13 @@
 import { machineText } from "../machine.ts";
 import { linePlot } from "../report/lines.ts";
-import { clusterConfigOf, paragraph, shortNumber, table } from "../../test/support/markup.ts";
+import { htmlPage, paragraph, shortNumber, table } from "../../test/support/markup.ts";
 import { phaseOf, PHASES } from "./run.ts";
 import type { Tail } from "./run.ts";
 
 export function pageOf({ machine, options, series, absent }: Tail): string {
   const troubles = [...new Set(series.map(({ trouble }) => trouble))];
   const { seconds, rate } = options;
-  return clusterConfigOf("Quorate in trouble", [
+  return htmlPage("Quorate in trouble", [
     paragraph(`${machineText(machine)}.`),
     paragraph(
       `${rate} requests/s, nine reads to a write, at two of three nodes; latencies count from when a request was due. ` +

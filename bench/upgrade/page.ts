@@ -1,5 +1,5 @@
 import { machineText } from "../machine.ts";
-import { clusterConfigOf, paragraph, table } from "../../test/support/markup.ts";
+import { htmlPage, paragraph, table } from "../../test/support/markup.ts";
 import type { Stage, Upgrade } from "./run.ts";
 
 const HEAD = [
@@ -15,7 +15,7 @@ const HEAD = [
 ];
 
 export function pageOf({ machine, options, stages }: Upgrade): string {
-  return clusterConfigOf("Quorate, upgraded under load", [
+  return htmlPage("Quorate, upgraded under load", [
     paragraph(`${machineText(machine)}.`),
     paragraph(
       `${options.rate} requests/s, half of them writes, through nginx over TLS, while one node after the other changes its release.`,

@@ -7,14 +7,14 @@ export function wording(operation: AnyOperation | undefined): string {
   if (operation === undefined) return "no operation of the history";
   const { kind, client, call, end, outcome } = operation;
   const answer = outcome === "ok" ? "" : `, ${outcome}`;
-  const when = `${call}, ${end ?? "no answer"}${answer}`;
+  const when = `${call}, ${end ?? "no response"}${answer}`;
   if (isOfCollection(operation))
     return `${collectionWording(operation)} by client ${client} [${when}]`;
   const { version, stamp, expired, condition, found } = operation;
   const what =
     version === undefined ? (kind === "get" ? "nothing" : "an unnamed version") : quoted(version);
   const gone = outcome === "ok" && expired ? ", expired" : "";
-  const stamped = stamp === undefined ? "" : `, stamp ${stamp}`;
+  const stamped = stamp === undefined ? "" : `, timestamp ${stamp}`;
   const asked = condition === undefined ? "" : `, if the key held ${quoted(condition.version)}`;
   const unmet = found === undefined ? "" : `, and it held ${quoted(found.version)}`;
   return `${kind} of ${what} by client ${client} [${when}${gone}${stamped}${asked}${unmet}]`;

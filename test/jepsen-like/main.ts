@@ -1,5 +1,5 @@
 /**
- * `npm run jepsen -- …`: makes faults on real processes, and compares what clients were told with what they and others
+ * `npm run jepsen -- …`: injects faults into real processes, and checks clients' responses against what is later
  * read. See README.md in this folder.
  */
 import process from "node:process";
@@ -82,48 +82,48 @@ function checked(options: RunOptions): RunOptions {
 }
 
 const program = new Command("jepsen");
-program.description("Makes faults on real processes, and checks whether the promises were kept.");
+program.description("Injects faults into a cluster of real processes, and checks its guarantees.");
 
 program
   .command("doctor")
-  .description("show which faults this machine can make")
+  .description("show which faults this machine can inject")
   .action(() => {
     console.log(examineText(examine()));
   });
 
 program
   .command("run")
-  .description("make one run; exit code 0 only if all promises were kept")
+  .description("run one test; exits with 0 only if every guarantee held")
   .option("--workload <NAME>", [...WORKLOADS.keys()].join(", "), oneOf(WORKLOADS), "register")
-  .option("--faults <NAMES>", "faults to make, separated by commas, or none", faultNames, [
+  .option("--faults <NAMES>", "faults to inject, separated by commas, or none", faultNames, [
     "partition",
   ])
   .option("--nodes <COUNT>", "nodes of the cluster", whole({ least: 1, most: 9 }), 3)
   .option("--n <COUNT>", "replicas of a key", whole({ least: 1, most: 7 }), 3)
-  .option("--r <COUNT>", "replicas that must answer a read", whole({ least: 1, most: 7 }), 2)
+  .option("--r <COUNT>", "replicas that must respond to a read", whole({ least: 1, most: 7 }), 2)
   .option("--w <COUNT>", "replicas that must acknowledge a write", whole({ least: 1, most: 7 }), 2)
-  .option("--time <SECONDS>", "how long faults are made", whole({ least: 1, most: 86_400 }), 60)
+  .option("--time <SECONDS>", "how long to inject faults", whole({ least: 1, most: 86_400 }), 60)
   .option("--seed <TEXT>", "seed of the faults and the clients", "1")
   .option("--through <WHAT>", "where clients send requests: nodes or nginx", through, "nodes")
   .option(
     "--links <KIND>",
-    "how faults of links are made: namespaces or proxies (default: what the faults need)",
+    "how network faults are injected: namespaces or proxies (default: what the faults need)",
     linkKind,
   )
   .option(
     "--releases <WHICH>",
-    "present, or mixed: chance picks what a node runs after each restart",
+    "present, or mixed: after each restart a node runs the current or the previous release, at random",
     releases,
   )
-  .option("--join", "add one more node while faults are made")
+  .option("--join", "add a member during the faults")
   .option(
     "--coordinators <COUNT>",
-    "nodes without data, which come and go",
+    "coordinator-only nodes, which start and stop during the run",
     whole({ least: 1, most: 9 }),
   )
-  .option("--follow", "keep a copy of the bucket by what is told to have changed, and compare it")
-  .option("--mutant <NAME>", "run this build, which is broken on purpose")
-  .option("--out <FOLDER>", "folder in which the run gets its own folder", RUNS)
+  .option("--follow", "mirror the bucket from its change feed, and compare the mirror at the end")
+  .option("--mutant <NAME>", "run this mutant, a build with a deliberate bug")
+  .option("--out <FOLDER>", "parent directory for the run's files", RUNS)
   .action(async ({ out, ...options }: RunOptions & { out: string }) => {
     process.exitCode = (await runAndJudge(checked(options), out)) ? 0 : 1;
   });
@@ -131,27 +131,27 @@ program
 program
   .command("matrix")
   .argument("<NAME>", [...MATRICES.keys()].join(" or "), oneOf(MATRICES))
-  .description("make many runs")
-  .option("--out <FOLDER>", "folder in which each run gets its own folder", RUNS)
+  .description("run a predefined set of tests")
+  .option("--out <FOLDER>", "parent directory for the files of each run", RUNS)
   .option("--seed <TEXT>", "seed of all runs", String(Date.now()))
-  .option("--shard <INDEX/COUNT>", "make only this share of the runs", shard)
+  .option("--shard <INDEX/COUNT>", "run only this shard of the tests", shard)
   .action(async (name: string, options: { out: string; seed: string; shard?: Shard }) => {
     process.exitCode = (await runMatrix(name, options)) ? 0 : 1;
   });
 
 program
   .command("check")
-  .argument("<FOLDER>", "the folder of a run")
-  .description("judge a run again, from its files alone")
+  .argument("<FOLDER>", "the directory of a run")
+  .description("check a finished run again, from its files")
   .action((folder: string) => {
     process.exitCode = checkAgain(folder) ? 0 : 1;
   });
 
 program
   .command("replay")
-  .argument("<FOLDER>", "the folder of a run")
-  .description("make a run again, with the same seed and options")
-  .option("--out <FOLDER>", "folder in which the run gets its own folder", RUNS)
+  .argument("<FOLDER>", "the directory of a run")
+  .description("repeat a run with the same seed and options")
+  .option("--out <FOLDER>", "parent directory for the run's files", RUNS)
   .action(async (folder: string, { out }: { out: string }) => {
     process.exitCode = (await replay(folder, out)) ? 0 : 1;
   });

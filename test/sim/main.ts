@@ -1,4 +1,4 @@
-/** `npm run sim -- …`: whole clusters on virtual time. {@link USAGE} says what can be asked of them. */
+/** `npm run sim -- …`: simulates clusters on virtual time. {@link USAGE} lists the options. */
 import { execFileSync } from "node:child_process";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
@@ -30,24 +30,24 @@ const SEEDS_NIGHTLY = 50_000;
 
 const USAGE = `Usage: npm run sim -- [options]
 
-Runs whole clusters on virtual time, and checks whether they keep their promises.
+Simulates clusters deterministically on virtual time, and checks their guarantees.
 
   --seeds 1000 [--from N]     run this many seeds: fresh ones, or those from N on
-      --mode lww | siblings | strong   all runs with buckets of this mode
+      --mode lww | siblings | strong   use only buckets of this mode
       --workload register | set | counter | churn | sessions | forgetting | members |
                           buckets | coordinators | followers | lone-faults | rests | upgrade
-      --traces                print what identifies each run: equal lines, equal behaviour
+      --traces                print each run's trace hash; equal hashes mean equal behaviour
   --seed 42 [--trace]         run one seed; --trace prints every event
   --config FILE.json          run one scenario, in the form that a failure prints
-  --mutant NAME | --mutants   run one build that is broken on purpose, or all of them: a checker has
-                              to object within the build's budget of seeds
+  --mutant NAME | --mutants   run one mutant (a build with a deliberate bug), or all: a checker
+                              must detect it within the mutant's seed budget
   --directed                  run the scripted schedules
   --campaign nightly          run fresh seeds on all cores [--seeds 50000] [--jobs N] [--out DIR]
-  --campaign control          run the sound build on ten times the seeds of the broken ones
+  --campaign control          run the unmodified build on ten times the mutants' seed budget
   --row NAME --side weak      run one cell of the table in docs/CONSISTENCY.md
 
-Exit code 1: a checker objected, a required state never occurred, or a broken build was not caught.
-Exit code 2: the options are wrong.`;
+Exit code 1: a checker found a violation, a required state never occurred, or a mutant survived.
+Exit code 2: invalid options.`;
 
 const { values } = orRefused(() =>
   parseArgs({
@@ -71,13 +71,13 @@ const { values } = orRefused(() =>
       report: { type: "string" },
       row: { type: "string" },
       side: { type: "string", default: "strong" },
-      /** Set in the process that runs the broken build of a row's weak side: it plays the build as it is. */
+      /** Set in the child process that runs the mutant of a row's weak side: it runs its own build unpatched. */
       "as-built": { type: "boolean", default: false },
       /** Plays only the schedules that must catch this mutant. */
       catching: { type: "string" },
       /** Shrunk failures are appended here, one scenario a line. */
       keep: { type: "string" },
-      /** Within a mutant: succeed as soon as one of these checkers, separated by commas, objects. */
+      /** Within a mutant: succeed as soon as one of these checkers, separated by commas, finds a violation. */
       "caught-by": { type: "string" },
     },
   }),
@@ -129,7 +129,7 @@ function wanted(): Wanted {
     return { mode: mode(), workload: parseWorkload(workload) };
   }
   const upgrades = needsFormer();
-  if (workload === "upgrade" && !upgrades) throw new Error("the former release cannot be built");
+  if (workload === "upgrade" && !upgrades) throw new Error("the previous release cannot be built");
   return { mode: mode(), workload, upgrades };
 }
 
@@ -260,8 +260,8 @@ async function main(now: () => number): Promise<boolean> {
 }
 
 /**
- * Plays the schedules: on the sound build nobody may object; on a mutant, each schedule that names
- * it must make one of the `caught-by` checkers object.
+ * Plays the schedules: on the unmodified build every checker must pass; on a mutant, each schedule that names
+ * it must make one of the `caught-by` checkers fail.
  */
 async function playAll(): Promise<boolean> {
   const { catching } = values;

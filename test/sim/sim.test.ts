@@ -39,7 +39,7 @@ describe("whole clusters on virtual time", () => {
   test("no promise is broken while nodes begin and end their rests", async () => {
     const { status, output } = await sim(["--workload", "rests", "--from", "1", "--seeds", "20"]);
     expect(status, output).toBe(0);
-    expect(Number(/a node rested: (\d+)/.exec(output)?.[1])).toBeGreaterThan(200);
+    expect(Number(/a node entered idle mode: (\d+)/.exec(output)?.[1])).toBeGreaterThan(200);
   });
 
   test.skipIf(!needsFormer()).each(["lww", "siblings", "strong"])(

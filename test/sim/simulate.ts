@@ -113,5 +113,5 @@ export async function simulate(
 /** Throws on errors that only a bug explains, whether an operation met them or a node logged them. */
 function checkBugs({ bugs, machines }: World): void {
   for (const machine of machines) machine.noteBugs();
-  if (bugs.length > 0) throw new Error("a node met a bug", { cause: bugs[0] });
+  if (bugs.length > 0) throw new Error("a node reported a bug", { cause: bugs[0] });
 }

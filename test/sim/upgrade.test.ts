@@ -11,6 +11,6 @@ describe.skipIf(!needsFormer())("clusters of two releases", () => {
     const { status, output } = await sim(how);
     expect(status, output).toBe(0);
     expect(output).toContain("a node was upgraded");
-    expect(output).toContain("a node went back to the former release");
+    expect(output).toContain("a node was rolled back to the previous release");
   });
 });

@@ -28,7 +28,7 @@ svg text{font:12px system-ui,sans-serif;fill:#222}svg .title{font-weight:600}rec
 .axis{stroke:#999;fill:none}.mark{stroke:#d62728;stroke-dasharray:3 3}.line{fill:none;stroke-width:1.5}`;
 
 /** One file that needs nothing else: no script, no font, no request to anywhere. */
-export function clusterConfigOf(title: string, parts: readonly string[]): string {
+export function htmlPage(title: string, parts: readonly string[]): string {
   return [
     `<!doctype html><html lang="en"><head><meta charset="utf-8"><title>${escapeMarkup(title)}</title>`,
     `<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">`,

@@ -2,7 +2,7 @@ import { sizeText } from "../matrix.ts";
 import type { Results } from "../results.ts";
 import type { Row } from "../summary.ts";
 import { barPlot } from "../../report/bars.ts";
-import { clusterConfigOf, paragraph, table } from "../../../test/support/markup.ts";
+import { htmlPage, paragraph, table } from "../../../test/support/markup.ts";
 import { machineText } from "../../machine.ts";
 import { bytesCells, cellsOf, ROW_COLUMNS } from "./table.ts";
 
@@ -12,7 +12,7 @@ export function pageOf(results: Results): string {
     ...absent.map(({ name, why }) => `${name}: ${why}`),
     ...notOffered.map(({ contender, workload, why }) => `${contender}, ${workload}: ${why}`),
   ];
-  return clusterConfigOf("Quorate, compared", [
+  return htmlPage("Quorate, compared", [
     paragraph(
       `${machineText(machine)}. Medians of ${options.rounds} rounds of ${options.seconds} s.`,
     ),

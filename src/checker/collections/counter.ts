@@ -59,8 +59,8 @@ function checkRead(
     key,
     [operation],
     () =>
-      `${wording(operation)}: the additions acknowledged before it make ${certain}, and with those that may or ` +
-      `may not count it is between ${least} and ${most}.`,
+      `${wording(operation)}: the additions acknowledged before it sum to ${certain}; with those that may or ` +
+      `may not count, the sum must be between ${least} and ${most}.`,
   );
 }
 

@@ -65,7 +65,7 @@ function unfounded({ name, additions, effective, shownBy }: SetElement): Broken 
   if (early === undefined) return undefined;
   const why =
     additions.length === 0
-      ? "nobody added it"
+      ? "no client added it"
       : effective.length === 0
         ? `its addition had no effect: ${wording(additions[0])}`
         : `its addition was called later: ${wording(effective[0])}`;
@@ -88,7 +88,7 @@ function absent(element: SetElement, reads: readonly Read[], tally: SetTally): B
   }
   tally.stable(staleFor(element, reads));
   const stale = firstStale(element, reads);
-  return stale === undefined ? undefined : brokenBy(element, stale, "was missing for a while");
+  return stale === undefined ? undefined : brokenBy(element, stale, "was temporarily missing");
 }
 
 function brokenBy({ name }: SetElement, { read, toldBy }: Absence, how: string): Broken {

@@ -23,9 +23,9 @@ export class SetTally {
     if (this.isEmpty) return undefined;
     const stale = this.#staleFor.filter((it) => it > 0).sort((a, b) => a - b);
     const at = (share: number): number => stale[Math.floor(share * (stale.length - 1))] ?? 0;
-    const howLong = stale.length === 0 ? "" : `, for ${at(0.5)} in the median and ${at(1)} at most`;
+    const howLong = stale.length === 0 ? "" : ` (stale time: median ${at(0.5)}, max ${at(1)})`;
     return (
-      `stable ${this.#staleFor.length}, of them stale before ${stale.length}${howLong}; ` +
+      `stable ${this.#staleFor.length}, of which initially stale ${stale.length}${howLong}; ` +
       `lost ${this.lost}, never read ${this.neverRead}`
     );
   }

@@ -138,9 +138,9 @@ function objection(
   }
   if (read.expired) {
     if (expiresAt === undefined && stays)
-      return "reports a version as expired that never had a time to live";
+      return "reports as expired a version that never had a TTL";
     const tooEarly = expiresAt !== undefined && bounds.latest(read) < expiresAt;
-    return tooEarly ? `reports a version as expired that expires only at ${expiresAt}` : undefined;
+    return tooEarly ? `reports as expired a version that does not expire until ${expiresAt}` : undefined;
   }
   if (expiresAt !== undefined && bounds.earliest(read) >= expiresAt) {
     return `returns a version that expired at ${expiresAt}`;

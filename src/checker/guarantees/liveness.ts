@@ -33,11 +33,11 @@ export function liveness(
     evidence.examine();
     const isLate = end > call + responseLimit;
     if (!isLate && (outcome === "ok" || excused.includes(error ?? ""))) continue;
-    const how = isLate ? `had no answer within ${responseLimit}` : `failed (${error ?? outcome})`;
+    const how = isLate ? `had no response within ${responseLimit}` : `failed (${error ?? outcome})`;
     evidence.violation(
       operation.key,
       [operation],
-      () => `${wording(operation)} ${how} although nothing was broken.`,
+      () => `${wording(operation)} ${how} although no fault was active.`,
     );
   }
   if (calm.length === 0) evidence.undecided();

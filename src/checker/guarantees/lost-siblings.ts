@@ -53,8 +53,8 @@ function check(
       key.key,
       [proof, operation],
       () =>
-        `${quoted(write.id)} is lost: ${wording(proof)} proves that it was stored, but ${where}, nor a version ` +
-        `that supersedes it; instead there is ${found === "" ? "nothing" : found}.`,
+        `${quoted(write.id)} is lost: ${wording(proof)} proves that it was stored, but ${where}, or any version ` +
+        `that supersedes it; found instead: ${found === "" ? "nothing" : found}.`,
     );
   }
 }

@@ -36,7 +36,7 @@ function checkGets(key: KeyHistory, evidence: Evidence): void {
       key.key,
       [version.attempted, write.by, gone.operation, operation],
       () =>
-        `${quoted(version.id)} came back: ${wording(write.by)} was acknowledged over it, ` +
+        `${quoted(version.id)} came back: ${wording(write.by)} overwrote it and was acknowledged, ` +
         `${wording(gone.operation)} no longer saw it, but ${wording(operation)} does.`,
     );
   }
@@ -51,8 +51,8 @@ function checkFinal(key: KeyHistory, { node, record, version }: FinalRecord, evi
     key.key,
     [version.attempted, removed.ackedBy, gone.operation],
     () =>
-      `Replica ${node} holds ${quoted(record.version)} in the end: ${wording(removed.ackedBy)} was acknowledged over it, ` +
-      `and ${wording(gone.operation)} did not see it any more.`,
+      `Replica ${node} holds ${quoted(record.version)} at the end: ${wording(removed.ackedBy)} overwrote it and was acknowledged, ` +
+      `and ${wording(gone.operation)} no longer saw it.`,
   );
 }
 

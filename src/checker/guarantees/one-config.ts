@@ -51,7 +51,7 @@ function checkSame(one: SeenConfig, other: SeenConfig, evidence: Evidence): void
   evidence.violation(
     `version ${one.document.version}`,
     [],
-    () => `${one.node} went by ${a} from ${one.at} on, and ${other.node} by ${b} from ${other.at}.`,
+    () => `${one.node} used configuration ${a} from ${one.at}, but ${other.node} used ${b} from ${other.at}.`,
   );
 }
 
@@ -59,14 +59,14 @@ function checkResponse(asked: RequestedChange, versions: Versions, evidence: Evi
   const { change, document, call } = asked;
   if (document === undefined) return;
   const first = versions.get(document.version);
-  if (first !== undefined) checkSame(first, { node: "the answer", at: call, document }, evidence);
+  if (first !== undefined) checkSame(first, { node: "the response", at: call, document }, evidence);
   if (!isOfBucket(change)) return;
   evidence.examine();
   if (changed(document, change) === document) return;
   evidence.violation(
     `version ${document.version}`,
     [],
-    () => `It answers ${JSON.stringify(change)}, called at ${call}, and does not have it.`,
+    () => `This configuration was returned for the change ${JSON.stringify(change)}, called at ${call}, but does not contain it.`,
   );
 }
 
@@ -92,7 +92,7 @@ function checkStep(
     evidence.violation(
       `version ${version}`,
       [],
-      () => `The bucket ${name} was ${bucketText(before, name)} and is ${after}: nobody asked.`,
+      () => `Bucket ${name} changed from ${bucketText(before, name)} to ${after}, but no request asked for that.`,
     );
   }
 }
@@ -127,7 +127,7 @@ function checkLast({ asked, last }: ConfigHistory, evidence: Evidence): void {
     evidence.violation(
       `version ${newest}`,
       [],
-      () => `In the end ${node} still goes by version ${document.version}.`,
+      () => `At the end ${node} still uses configuration version ${document.version}.`,
     );
   }
 }

@@ -17,7 +17,7 @@ export function oneDot(history: History): Finding {
             key,
             [],
             () =>
-              `${sibling.dot} is ${quoted(before.version)}, and it is ${quoted(sibling.version)}.`,
+              `Dot ${sibling.dot} names two versions: ${quoted(before.version)} and ${quoted(sibling.version)}.`,
           );
         }
       }

@@ -38,7 +38,7 @@ function checkWrite(
       key,
       [...write.effective],
       () =>
-        `${quoted(write.id)} took effect again, with stamp ${stamp}, by ${wording(suspects[0])}, although it ` +
+        `${quoted(write.id)} took effect again, with timestamp ${stamp}, by ${wording(suspects[0])}, although it ` +
         `had been acknowledged: ${write.effective
           .filter((it) => it.outcome === "ok")
           .map((it) => wording(it))

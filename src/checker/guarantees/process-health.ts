@@ -38,7 +38,7 @@ export function processHealth(nodes: readonly NodeEvents[]): Finding {
     evidence.examine();
     for (const { at, how, expected } of exits) {
       if (expected) continue;
-      evidence.violation(node, [], () => `${node} ended unexpectedly at ${at}, ${how}.`);
+      evidence.violation(node, [], () => `${node} exited unexpectedly at ${at}, ${how}.`);
     }
     for (const line of log) {
       if (!SYMPTOMS.some((symptom) => symptom.test(line))) continue;

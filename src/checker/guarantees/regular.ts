@@ -68,6 +68,6 @@ function tooOldByTimestamp(
     [write.by, operation],
     () =>
       `${wording(operation)} is stale: ${wording(write.by)} had been acknowledged before the get was called, ` +
-      `and is newer by its stamp [${write.version.stamp}, against ${stamp}].`,
+      `and has a newer timestamp (${write.version.stamp} versus ${stamp}).`,
   );
 }

@@ -21,7 +21,7 @@ export function siblingLimit(history: History): Finding {
         key.key,
         [operation],
         () =>
-          `The get [${operation.call}, ${operation.end}] shows ${count} siblings, over ${most}.`,
+          `The get [${operation.call}, ${operation.end}] shows ${count} siblings, more than the limit of ${most}.`,
       );
     }
   }

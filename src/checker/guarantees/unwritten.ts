@@ -27,7 +27,7 @@ function checkKey(key: KeyHistory, evidence: Evidence): void {
       evidence.violation(
         key.key,
         [operation],
-        () => `${wording(operation)}: nobody attempted to write it.`,
+        () => `${wording(operation)}: no client attempted to write it.`,
       );
     } else if (version.attemptedAt > (operation.end ?? Infinity)) {
       const write = version.attempted;
@@ -43,7 +43,7 @@ function checkKey(key: KeyHistory, evidence: Evidence): void {
     evidence.violation(
       key.key,
       version.reads.slice(0, 1),
-      () => `Replica ${node} holds ${quoted(version.id)}: nobody attempted to write it.`,
+      () => `Replica ${node} holds ${quoted(version.id)}: no client attempted to write it.`,
     );
   }
 }

@@ -52,8 +52,8 @@ function checkTimestamps(key: KeyHistory, evidence: Evidence): void {
       key.key,
       [earlier, version.attempted, version.stampedBy],
       () =>
-        `${wording(earlier)} had been acknowledged with stamp ${stamp} before ` +
-        `${wording(version.attempted)} was called, but the later stamp is not greater: ${version.stamp}.`,
+        `${wording(earlier)} had been acknowledged with timestamp ${stamp} before ` +
+        `${wording(version.attempted)} was called, but the later timestamp is not greater: ${version.stamp}.`,
     );
   }
 }
@@ -67,7 +67,7 @@ function checkFinal(key: KeyHistory, evidence: Evidence): void {
     key.key,
     [final.version.ackedBy, overwritten.ackedBy],
     () =>
-      `Replica ${final.node} holds ${quoted(final.version.id)} in the end: ${wording(final.version.ackedBy)} had been ` +
+      `Replica ${final.node} holds ${quoted(final.version.id)} at the end: ${wording(final.version.ackedBy)} had been ` +
       `acknowledged before ${wording(overwritten.ackedBy)} was called.`,
   );
 }
@@ -84,7 +84,7 @@ function checkOneTimestamp(key: KeyHistory, version: VersionHistory, evidence: E
     key.key,
     [stampedBy, other],
     () =>
-      `${quoted(version.id)} has two stamps: ${stamp} (${wording(stampedBy)}) and ` +
+      `${quoted(version.id)} has two timestamps: ${stamp} (${wording(stampedBy)}) and ` +
       (other === undefined
         ? `${held?.record.stamp} at replica ${held?.node}.`
         : `${wording(other)}.`),
@@ -99,7 +99,7 @@ function checkAssignedOnce(key: string, write: LogicalWrite, evidence: Evidence)
     key,
     attempts,
     () =>
-      `${quoted(write.id)} was minted more often than it was attempted: stamps ${unclaimed.join(", ")} besides ` +
+      `${quoted(write.id)} has more timestamps than attempts: ${unclaimed.join(", ")} besides ` +
       `those of ${attempts.map((it) => wording(it)).join(", ")}.`,
   );
 }

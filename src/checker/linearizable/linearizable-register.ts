@@ -95,7 +95,7 @@ function searchOrder(key: KeyHistory, options: SearchOptions, evidence: Evidence
   const { verdict, stuck } = linearize(closeUnknown(operationsOf(key)), options);
   if (verdict === "unknown") evidence.undecided();
   if (verdict !== "false") return;
-  evidence.violation(key.key, [stuck], () => `No order can place ${wording(stuck)}.`);
+  evidence.violation(key.key, [stuck], () => `No linearization can place ${wording(stuck)}.`);
 }
 
 /**

@@ -113,7 +113,7 @@ class Parser {
     const type = reader.textOrNone("type");
     if (type === "replica") return this.#replica(reader);
     if (type === "record") return this.#record(reader);
-    this.#refuse("an operation has a process, other lines are of type replica or record");
+    this.#refuse("a line must have a process (an operation), or be of type replica or record");
   }
 
   #operation(reader: LineReader): void {

@@ -174,10 +174,10 @@ function contradiction(operation: AnyOperation): string | undefined {
       return contradictionOfGet(operation);
     case "read":
       if (outcome !== "ok" && operation.value !== undefined) {
-        return "a read without answer has no value";
+        return "a read without a response must not have a value";
       }
       return outcome === "ok" && operation.value === undefined
-        ? "a read that was answered needs a value"
+        ? "a read with a response needs a value"
         : undefined;
     case "add":
       return undefined;
@@ -197,12 +197,12 @@ function contradictionOfWrite({
   if (version === undefined) return `a ${kind} needs a value`;
   if (found !== undefined) {
     if (condition === undefined) return "found needs a condition";
-    if (outcome === "ok") return `found is only for a ${kind} that was refused`;
+    if (outcome === "ok") return `found is only for a ${kind} that was rejected`;
     if (end === undefined) return "found needs a return";
   }
   if (expired) return `a ${kind} does not expire`;
   if (causality !== undefined && causality.siblings.length > 0) {
-    return `a ${kind} is shown no siblings`;
+    return `a ${kind} must not list siblings`;
   }
   return undefined;
 }
@@ -221,7 +221,7 @@ function contradictionOfGet({
   if (causality !== undefined && version !== undefined) {
     return "a get of siblings has no value of its own";
   }
-  if (outcome !== "ok" && version !== undefined) return "a get without answer has no value";
+  if (outcome !== "ok" && version !== undefined) return "a get without a response must not have a value";
   if (version === undefined && stamp !== undefined) return "a stamp needs a value";
   if (version === undefined && expired) return "an expired get needs a value";
   return undefined;

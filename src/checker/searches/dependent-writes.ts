@@ -66,7 +66,7 @@ function checkTimestamps(key: KeyHistory, { known, wrote }: Steps, evidence: Evi
       key.key,
       [greatest.by.by, written.attempted, written.stampedBy],
       () =>
-        `${follows(greatest.by, written)}, and its stamp, ${written.stamp}, is not above ` +
+        `${follows(greatest.by, written)}, but its timestamp, ${written.stamp}, is not above ` +
         `${greatest.height}.`,
     );
   }
@@ -93,7 +93,7 @@ function checkSeen(key: KeyHistory, { known, wrote }: Steps, evidence: Evidence)
       key.key,
       [it.by, written.attempted, written.seen.firstEnded, lastCalled],
       () =>
-        `${follows(it, written)}, and yet the version that it follows was read later: ` +
+        `${follows(it, written)}, but the older version was read after it: ` +
         `${wording(written.seen.firstEnded)}, then ${wording(lastCalled)}.`,
     );
   }
@@ -112,8 +112,8 @@ function checkFinal(key: KeyHistory, { known, wrote }: Steps, evidence: Evidence
     key.key,
     [last.by, lost.ackedBy],
     () =>
-      `${follows(last, lost)}, and yet replica ${final.node} holds ${quoted(final.version.id)} in the end, ` +
-      `and none anything newer.`,
+      `${follows(last, lost)}, but replica ${final.node} holds ${quoted(final.version.id)} at the end, ` +
+      `and no replica holds anything newer.`,
   );
 }
 

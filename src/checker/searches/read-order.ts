@@ -68,7 +68,7 @@ function wentBack(
     key,
     [older, newer, earlier.operation, later.operation],
     () =>
-      `Reads went back: ${wording(earlier.operation)} ended before ${wording(later.operation)} was called. ` +
+      `Non-monotonic reads: ${wording(earlier.operation)} ended before ${wording(later.operation)} was called. ` +
       `The writes: ${wording(newer)}, and before it ${wording(older)}.`,
   );
 }

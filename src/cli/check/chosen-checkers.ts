@@ -8,7 +8,7 @@ const NOTHING: History = { operations: [], replicas: [] };
 /**
  * The checkers that fit the history or, of these, the ones that are named. `linearizable-register` fits every history
  * of registers, but has to be named unless the history shows that its bucket is strong, by its mode or by conditional
- * writes. Only strong buckets promise what it checks.
+ * writes. Only strong buckets guarantee what it checks.
  */
 export function chosenCheckers(
   history: History,
@@ -19,12 +19,12 @@ export function chosenCheckers(
   );
   if (kept === true && others === true) {
     const why = "some operations are on buckets that keep siblings, and some are not";
-    throw new CliError(EXIT.usage, why, "Check them separately: different promises hold for each.");
+    throw new CliError(EXIT.usage, why, "Check them separately: each mode has different guarantees.");
   }
   const modes = new Set(history.operations.map(({ mode }) => mode));
   if (modes.has("strong") && modes.has("lww")) {
     const why = "some operations are on strong buckets, and some are not";
-    throw new CliError(EXIT.usage, why, "Check them separately: different promises hold for each.");
+    throw new CliError(EXIT.usage, why, "Check them separately: each mode has different guarantees.");
   }
   const usual = checkersFor(history);
   if (names === undefined) return usual;

@@ -24,11 +24,11 @@ export function addCheck(program: KvCommand, shell: Shell, exits: Exits): void {
   const command = program
     .command("check")
     .argument("<FILE>", "the history, one JSON object per line, - for stdin")
-    .summary("check whether a saved history keeps the promises")
+    .summary("check a saved history for consistency violations")
     .description(DESCRIPTION)
-    .option("--replicas <FILE>", "what the replicas held at the end, if FILE does not say")
+    .option("--replicas <FILE>", "the replicas' final records, if they are not in FILE")
     .option("--checkers <NAME,…>", "run only these checkers", namesOf)
-    .option("--as-if-strict", "check as if every request had asked for majorities and sync")
+    .option("--as-if-strict", "check as if every request had used majorities and sync")
     .examples(
       "kv check history.jsonl",
       "kv check history.jsonl --replicas replicas.jsonl",
@@ -48,13 +48,13 @@ export function addCheck(program: KvCommand, shell: Shell, exits: Exits): void {
       await print(findings, output);
       if (seen.replicas.length === 0) {
         await output.note(
-          "without dumps of the replicas, writes that were lost and never read cannot be found",
+          "without dumps of the replicas, a lost write that was never read cannot be detected",
         );
       }
       if (checkers === undefined && isOfUnknownMode(history)) {
         await output.note(
-          'linearizability, which strong buckets promise, was not checked: no line says "mode": "strong"; ' +
-            "--checkers linearizable-register checks it all the same",
+          'linearizability, which strong buckets guarantee, was not checked: no line has "mode": "strong"; ' +
+            "use --checkers linearizable-register to check it anyway",
         );
       }
       return passed(findings) ? EXIT.ok : EXIT.checkFailed;
@@ -62,26 +62,26 @@ export function addCheck(program: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-const DESCRIPTION = `Checks a saved history of client operations, without a cluster. Each request is held to
-what its own n, r, w and durability promise. Which checkers run depends on what the history
-contains: registers, registers of buckets that keep siblings, sets or counters. Without dumps of
-the replicas, writes that were lost and never read cannot be found. The checkers assume
-readRepair=blocking: with background, reads may go back to older values, which they report.
+const DESCRIPTION = `Checks a saved history of client operations for consistency violations, without a cluster.
+Each request is checked against the guarantees of its own n, r, w and durability. The contents of
+the history decide which checkers run: registers, siblings, sets or counters. Without dumps of the
+replicas, a lost write that was never read cannot be detected. The checkers assume
+readRepair=blocking: with background, reads can be non-monotonic, which they report as violations.
 
-Each operation is one line. Times are whole nanoseconds of one clock; "return" is null if no answer
-came. "type" is ok, fail (it certainly had no effect) or info (its effect is unknown):
+Each operation is one line. Times are integer nanoseconds of one clock; "return" is null if there
+was no response. "type" is ok, fail (certainly not applied) or info (outcome unknown):
   {"process": 3, "key": "k1", "op": "put", "value": "3.17", "call": 12000, "return": 15000,
    "type": "ok", "node": "n2", "error": null, "n": 3, "r": 2, "w": 2, "durability": "sync"}
 op is put, delete or get, and "value" identifies a version. A get of a deleted key has the value of
 the delete; it has null if the key was never written or its value had expired. For a set or counter,
 op is add or read, without durability. A line may also have:
-  "mode"             of the bucket, lww or strong. What a strong one promises is checked if this says
-                     so, or if some writes are conditional
-  "stamp"            the stamp of the version
+  "mode"             the bucket's mode, lww or strong. Linearizability is checked if this is strong,
+                     or if some writes are conditional
+  "stamp"            the version's HLC timestamp
   "expiresAt"        when the version expires, on the same clock
-  "expires": true    the put had a time to live, whatever became of it
-  "inSession": true  the request carried the KV-Session of the answer before it
-  "condition"        of a conditional write (strong buckets only): the version that the key had to
+  "expires": true    the put had a TTL, even if its expiry time is unknown
+  "inSession": true  the request carried the KV-Session token of the previous response
+  "condition"        for a conditional write (strong buckets only): the version that the key had to
                      hold, {"version": "3.16"}, or {} if it had to hold none
   "found"            if the condition was not met: what the key held, in the same form
 Replicas have lines of their own:
@@ -90,8 +90,8 @@ Replicas have lines of their own:
    "tombstone": false, "digest": "9f3c"}
 In the file, each operation and each record is on one line.
 
-Exit code 0: every promise was kept. 9: a promise was broken, or a checker could not decide. 2: there
-are malformed lines, which are reported, and nothing was checked.`;
+Exit code 0: every guarantee held. 9: a guarantee was violated, or a checker could not decide.
+2: the file has malformed lines; they are reported, and nothing is checked.`;
 
 function namesOf(list: string): readonly string[] {
   const names = list.split(",").map((name) => name.trim());

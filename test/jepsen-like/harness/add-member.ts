@@ -24,7 +24,7 @@ export async function addMember(node: ClusterNode, members: readonly Endpoint[])
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
     }
-    if (tries === TRIES_MAX) throw new Error(`the members do not take ${node.id}`);
+    if (tries === TRIES_MAX) throw new Error(`the members did not accept ${node.id}`);
     await sleep(PAUSE_MS);
   }
 }

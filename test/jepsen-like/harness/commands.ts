@@ -17,7 +17,7 @@ export async function runAndJudge(options: RunOptions, out: string): Promise<boo
   const needs = needsOf(options, doctor);
   const lacks = lacking(doctor, [...needs]);
   if (lacks.length > 0)
-    throw new Error(`this machine cannot make these faults: ${lacks.join("; ")}`);
+    throw new Error(`this machine cannot inject these faults: ${lacks.join("; ")}`);
   const began = new Date().toISOString();
   const folder = join(out, `${began.replaceAll(":", "-").replace(/\..*/, "")}-${nameOf(options)}`);
   mkdirSync(folder, { recursive: true });
@@ -49,7 +49,7 @@ function tell(folder: string, judged: Judged): boolean {
   for (const state of neverSeen) console.log(`NEVER SEEN: ${state}`);
   if (anomalies.length > 0) {
     const names = anomalies.map(({ checker, violations }) => `${checker} (${violations.length})`);
-    console.log(`anomalies, whether or not a promise forbids them: ${names.join(", ")}`);
+    console.log(`anomalies, including those that the settings allow: ${names.join(", ")}`);
   }
   const report = join(folder, "report.html");
   writeFileSync(report, reportPage(judged));

@@ -14,7 +14,7 @@ const PROBES: readonly (readonly [need: Need, probe: () => boolean, lacks: strin
   ["namespaces", needsNetwork, "root, network namespaces, iproute2 and nftables"],
   ["loop disks", needsLoopDisks, "root, loop devices, xfsprogs or e2fsprogs, util-linux"],
   ["strace", needsFsyncFaults, "strace, and permission to trace"],
-  ["history", needsFormer, "git, and the whole history of the project"],
+  ["history", needsFormer, "git, and the project's full history"],
 ];
 
 /** Tries out what faults need; nothing stays behind. */

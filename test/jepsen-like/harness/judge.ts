@@ -131,14 +131,14 @@ function exitsOf({ exits }: RunFacts, id: string): readonly RecordedExit[] {
 }
 
 function exitText({ at, how, expected }: RecordedExit): string {
-  return `${how} at ${(at / 1e9).toFixed(1)} s${expected ? "" : ", by itself"}`;
+  return `${how} at ${(at / 1e9).toFixed(1)} s${expected ? "" : ", unexpectedly"}`;
 }
 
 /** A cluster that does not come back when everything is mended broke its promise of liveness. */
 function recovery({ recovered, unread }: RunFacts): Finding {
   const sentences = [
-    ...(recovered ? [] : ["The cluster did not come back by itself when everything was mended."]),
-    ...unread.map((what) => `${what} could not be read at R = N although nothing was broken.`),
+    ...(recovered ? [] : ["The cluster did not recover after all faults were healed."]),
+    ...unread.map((what) => `${what} could not be read at R = N although no fault was active.`),
   ];
   return {
     checker: "recovery",
@@ -185,18 +185,18 @@ function sometimesOf(
   const all = operationsOf(history);
   return new Map([
     ["an operation was acknowledged", all.filter(({ outcome }) => outcome === "ok").length],
-    ["a fault was there", faults.length],
+    ["a fault was injected", faults.length],
     ...(followed === undefined
       ? []
       : ([
-          ["a follower went on at another node", followed.moves],
+          ["a subscriber resumed on another node", followed.moves],
           ["a value expired", followed.brief],
         ] as const)),
     ...(changes === null
       ? []
       : ([
           ["a node was upgraded", changes.upgrades],
-          ["a node was taken back to the former release", changes.downgrades],
+          ["a node was rolled back to the previous release", changes.downgrades],
         ] as const)),
   ]);
 }

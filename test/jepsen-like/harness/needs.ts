@@ -31,7 +31,7 @@ export function needsOf(
         .concat(join === true && need === "namespaces" ? ["--join"] : [])
         .join(", ");
     throw new Error(
-      `one run has one kind of links: ${wanting("namespaces")} want namespaces, ${wanting("proxies")} proxies`,
+      `a run cannot use both kinds of links: namespaces for ${wanting("namespaces")}, proxies for ${wanting("proxies")}`,
     );
   }
   if (needs.delete("links") && !needs.has("namespaces") && !needs.has("proxies")) {

@@ -47,7 +47,7 @@ function repeated(what: string, everyMs: number, turn: (nth: number) => void): A
 
 const shapes = GRUDGE_NAMES.map((name): Fault => ({
   name: `partition-${name}`,
-  doc: `links are cut: ${name}`,
+  doc: `network partition: ${name}`,
   needs: LINKS,
   begin: (context) => cutFor(linksOf(context), grudge(context, name), "everything"),
 }));
@@ -55,7 +55,7 @@ const shapes = GRUDGE_NAMES.map((name): Fault => ({
 export const LINK_FAULTS: readonly Fault[] = [
   {
     name: "partition",
-    doc: "links are cut, in a shape that chance picks",
+    doc: "network partition of a random shape",
     needs: LINKS,
     begin(context) {
       const name = GRUDGE_NAMES[context.rng.below(GRUDGE_NAMES.length)] ?? "one";
@@ -65,7 +65,7 @@ export const LINK_FAULTS: readonly Fault[] = [
   ...shapes,
   {
     name: "syn-only",
-    doc: "one node can open no connections, nor have any opened to it; those that are open stay",
+    doc: "new connections to and from one node fail; established ones stay",
     needs: LINKS,
     begin(context) {
       const ways = linksOf(context);
@@ -77,7 +77,7 @@ export const LINK_FAULTS: readonly Fault[] = [
   },
   {
     name: "flapping",
-    doc: "links are cut and there again, several times a second",
+    doc: "links go down and up several times a second",
     needs: LINKS,
     begin(context) {
       const ways = linksOf(context);
@@ -102,7 +102,7 @@ export const LINK_FAULTS: readonly Fault[] = [
   },
   {
     name: "loss",
-    doc: "a quarter of the packets between two sides is lost",
+    doc: "25% packet loss between two groups of nodes",
     needs: ["namespaces"],
     begin(context) {
       const network = networkOf(context);
@@ -118,7 +118,7 @@ export const LINK_FAULTS: readonly Fault[] = [
   },
   {
     name: "delay",
-    doc: `what is sent between two sides arrives up to ${DELAY_MS_MAX} ms later`,
+    doc: `up to ${DELAY_MS_MAX} ms of delay between two groups of nodes`,
     needs: ["proxies"],
     begin(context) {
       const proxies = proxiesOf(context);
@@ -135,7 +135,7 @@ export const LINK_FAULTS: readonly Fault[] = [
   },
   {
     name: "resets",
-    doc: "connections between two sides are reset, again and again",
+    doc: "connections between two groups of nodes are reset repeatedly",
     needs: LINKS,
     begin(context) {
       const ways = linksOf(context);

@@ -59,7 +59,7 @@ function shared(
 ): readonly Fault[] {
   const drawn: Fault = {
     name,
-    doc: `${doc}: one, a minority, a majority or all, as chance picks`,
+    doc: `${doc}: one, a minority, a majority or all, at random`,
     needs,
     begin: (context) => begin(context, SHARES[context.rng.below(SHARES.length)] ?? "one"),
   };
@@ -85,7 +85,7 @@ async function onALostDisk(
   const [node] = someNodes(context, "one");
   if (node === undefined || context.w < 2) return { what: `${what}: W is too small`, end() {} };
   if (!(await context.isHealthy({ withinMs: WHOLE_MS_MAX })))
-    return { what: `${what}: nobody, not all are whole`, end() {} };
+    return { what: `${what}: skipped, not all nodes are in sync`, end() {} };
   await node.kill();
   await lose(node.data);
   return {
@@ -127,7 +127,7 @@ export const NODE_FAULTS: readonly Fault[] = [
   ...shared("kill", { doc: "processes are killed" }, kill),
   ...shared(
     "roll",
-    { doc: "nodes are stopped and started again, one after the other" },
+    { doc: "nodes are restarted one at a time" },
     (context, share) => {
       const nodes = someNodes(context, share);
       const rolling = restartEach(nodes);
@@ -136,11 +136,11 @@ export const NODE_FAULTS: readonly Fault[] = [
       return { what: `restarts, ${share}: ${idsOf(nodes)}`, end: () => rolling };
     },
   ),
-  ...shared("pause", { doc: "processes are stopped and go on later" }, pause),
+  ...shared("pause", { doc: "processes are paused and later resumed" }, pause),
   ...shared("power", { doc: "machines lose power", needs: ["loop disks"] }, cut),
   {
     name: "starve",
-    doc: "one process gets a twentieth of the time",
+    doc: "one process runs only 5% of the time",
     needs: [],
     begin(context) {
       const nodes = someNodes(context, "one");
@@ -164,7 +164,7 @@ export const NODE_FAULTS: readonly Fault[] = [
   },
   {
     name: "wipe",
-    doc: "a node comes back with an empty directory",
+    doc: "a node restarts with an empty data directory",
     needs: [],
     begin: (context) =>
       onALostDisk(context, {
@@ -189,7 +189,7 @@ export const NODE_FAULTS: readonly Fault[] = [
   },
   {
     name: "clock",
-    doc: "the wall clock of one node jumps, and back in the end",
+    doc: "the wall clock of one node jumps, and is reset at the end",
     needs: [],
     begin(context) {
       const { clocks, rng } = context;
@@ -224,7 +224,7 @@ export const NODE_FAULTS: readonly Fault[] = [
   },
   {
     name: "io-error",
-    doc: "the fsyncs of one node fail, which ends it",
+    doc: "the fsyncs of one node fail, which makes it exit",
     needs: ["strace"],
     async begin(context) {
       const nodes = someNodes(context, "one").filter(({ running }) => running);
@@ -242,7 +242,7 @@ export const NODE_FAULTS: readonly Fault[] = [
   },
   {
     name: "disk-full",
-    doc: "the disk of one node has no space left, or little",
+    doc: "the disk of one node is full or nearly full",
     needs: ["loop disks"],
     begin(context) {
       const nodes = someNodes(context, "one");
@@ -258,7 +258,7 @@ export const NODE_FAULTS: readonly Fault[] = [
   },
   {
     name: "swap",
-    doc: "two nodes are started on each other's directories, which they must refuse",
+    doc: "two nodes are started on each other's data directories, which they must reject",
     needs: [],
     async begin(context) {
       // A node that is down may have no directory, because the fault before may have wiped it.

@@ -80,5 +80,5 @@ function heldInTheEnd(key: string, replicas: readonly ReplicaState[]): string {
     const record = records.get(key);
     return record === undefined ? [] : [[node, JSON.stringify(record)]];
   });
-  return holding.length === 0 ? "" : table(["node", "what it holds in the end"], holding);
+  return holding.length === 0 ? "" : table(["node", "final record"], holding);
 }

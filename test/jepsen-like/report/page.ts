@@ -1,5 +1,5 @@
 import type { Finding } from "../../../src/checker/history.ts";
-import { clusterConfigOf, escapeMarkup, paragraph, table } from "../../support/markup.ts";
+import { htmlPage, escapeMarkup, paragraph, table } from "../../support/markup.ts";
 import type { Judged } from "../harness/judge.ts";
 import { evidence, STYLE } from "./evidence.ts";
 
@@ -14,14 +14,14 @@ export function reportPage(judged: Judged): string {
   const { name, verdict, command, commit, counts, neverSeen } = results;
   const broken = new Set(namesOf(findings));
   const others = anomalies.filter(({ checker }) => !broken.has(checker));
-  return clusterConfigOf(`${name}: ${WORDS[verdict]}`, [
+  return htmlPage(`${name}: ${WORDS[verdict]}`, [
     STYLE,
     `<pre>${escapeMarkup(command)}</pre>`,
     paragraph(`${counts.ok} ok, ${counts.fail} fail, ${counts.info} info; commit ${commit}`),
     ...neverSeen.map((state) => paragraph(`Never seen: ${state}. The run proves little.`)),
     verdicts(findings),
     ...findings.map((finding) => violations(finding, judged)),
-    ...(others.length === 0 ? [] : [heading("Not promised here, but a strict store holds it")]),
+    ...(others.length === 0 ? [] : [heading("Anomalies that these settings allow, but strict quorums would prevent")]),
     ...others.map((finding) => violations(finding, judged)),
     heading("Faults"),
     table(

@@ -85,7 +85,7 @@ const ALL: readonly Workload[] = [
   },
   {
     name: "churn",
-    doc: "keys are deleted and written anew all the time",
+    doc: "keys are constantly deleted and rewritten",
     mode: "lww",
     client: mix({ put: 0.35, delete: 0.35 }),
     readBack: "registers",
@@ -131,14 +131,14 @@ const ALL: readonly Workload[] = [
   },
   {
     name: "siblings",
-    doc: "writes with the context of a read, and a few blind ones, beside each other",
+    doc: "concurrent writes with the context of a read, and a few blind writes",
     mode: "siblings",
     client: informed({ delete: 0 }),
     readBack: "registers",
   },
   {
     name: "cas-register",
-    doc: "writes and deletes by compare-and-set with the ETag of a read, and a few of whatever is there",
+    doc: "writes and deletes by compare-and-set with the ETag of a read, and a few that accept any existing version",
     mode: "strong",
     client: informed({ delete: 0.15 }),
     readBack: "registers",

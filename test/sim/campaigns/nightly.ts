@@ -169,7 +169,7 @@ function textOf(result: NightlyResult, passed: boolean): string {
     command,
     ...failures.map(failureText),
     ...result.belowFloors.map(
-      ({ state, count, floor }) => `BELOW ITS FLOOR: ${state}: ${count} of ${floor}`,
+      ({ state, count, floor }) => `BELOW ITS MINIMUM COUNT: ${state}: ${count} of ${floor}`,
     ),
     ...Object.entries(sometimes).map(([state, count]) => `  ${state}: ${count}`),
   ];

@@ -129,13 +129,13 @@ export function attempt(
       resolve(operation);
     };
     const giveUp = time.after(plan.timeoutMs + PATIENCE_MS, () => {
-      sometimes.note("a client heard nothing");
+      sometimes.note("a client got no response");
       if (machine.steadySince(begun)) {
         world.liveness.violation(
           plan.key,
           [],
           () =>
-            `${plan.kind} through ${machine.id}, called at ${call}, had no answer ${PATIENCE_MS} ms after its deadline.`,
+            `${plan.kind} through ${machine.id}, called at ${call}, had no response ${PATIENCE_MS} ms after its deadline.`,
         );
       }
       end("unknown", undefined);
@@ -206,7 +206,7 @@ function written({ kind, writeId, value }: Plan): Pick<Version, "writeId" | "con
 /** Only a learned stamp lifts a new one far above the wall clock of its coordinator. */
 function noteSkew({ sometimes }: World, stamp: number | undefined, wallMs: number): void {
   if (stamp !== undefined && stamp > (wallMs + LEARNED_AHEAD_MS) * TIMESTAMPS_PER_MS) {
-    sometimes.note("a write learned a stamp above its own clock");
+    sometimes.note("a timestamp query returned a timestamp ahead of the local clock");
   }
 }
 
@@ -216,7 +216,7 @@ function noteGuard(world: World, { key }: Plan, { message }: KvError): void {
   world.liveness.violation(
     key,
     [],
-    () => `No two clocks were ever more than ${spreadMs} ms apart, and a node says: ${message}.`,
+    () => `Clock skew never exceeded ${spreadMs} ms, but a node reports: ${message}.`,
   );
 }
 

@@ -41,7 +41,7 @@ function clog(world: World, { id }: SupervisedMachine): () => void {
     ]);
   for (const [from, to] of pairs) {
     network.setFate(from, to, () => {
-      sometimes.note("a message was held up");
+      sometimes.note("a message was delayed");
       return [free];
     });
   }

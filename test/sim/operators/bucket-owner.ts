@@ -85,7 +85,7 @@ export class BucketOwner {
     liveness.examine();
     const { outcome, code } = await time.settled(this.#makeLast(usual), { withinMs: LAST_MS_MAX });
     if (outcome === "ok") return;
-    liveness.violation("", [], () => `No bucket can change although nothing is broken: ${code}.`);
+    liveness.violation("", [], () => `A bucket change fails although no fault is active: ${code}.`);
   }
 
   async #work(): Promise<void> {

@@ -90,7 +90,7 @@ export class Steward {
       if (this.#seen.layout.isFullMember(machine.id)) continue;
       if (machine.isBroken) {
         if (this.#rng.fraction() >= MENDED_SHARE) continue;
-        sometimes.note("a node that was taken for dead came back");
+        sometimes.note("a node that was removed as dead came back");
         machine.mend();
       } else if (machine.hasLeft || machine.wasBroken) {
         sometimes.note("a node left");
@@ -112,7 +112,7 @@ export class Steward {
       );
     const isDue = now.document.voters !== undefined && this.#rng.fraction() < BROKEN_SHARE;
     if (!isDue || !this.#mayBreak) return this.#ask(drawMove(this.#world, this.#rng));
-    sometimes.note("a machine broke for good");
+    sometimes.note("a machine failed permanently");
     any(
       this.#rng,
       machines.filter((it) => now.members.includes(it)),
@@ -162,13 +162,13 @@ export class Steward {
 
 /** What a campaign has to see of such changes. */
 function statesOf(change: ConfigChange): readonly string[] {
-  if (change.kind === "take-back") return ["a change of the members was taken back"];
+  if (change.kind === "take-back") return ["a membership change was cancelled"];
   if (change.kind !== "plan") return ["the members changed"];
   const { dead, adjust, sizes, join, leave } = change;
   return [
     "the members changed",
     ...(dead.length > 0 ? ["a dead member was removed"] : []),
-    ...(adjust.length > 0 ? ["a member got another place or weight"] : []),
+    ...(adjust.length > 0 ? ["a member's zone or weight changed"] : []),
     ...(sizes.size > 0 ? ["a bucket got another N"] : []),
     ...(join.length + leave.length > 1 ? ["several members changed at once"] : []),
   ];

@@ -94,7 +94,7 @@ class Follower {
 
   #take({ changes, cursor }: ChangesResult): void {
     for (const change of changes) {
-      this.#world.sometimes.note("a follower was told a change");
+      this.#world.sometimes.note("a subscriber received a change");
       const key = utf8Text(change.key) ?? "";
       const held = heldBy(change);
       this.#checkOrder(key, change);
@@ -156,7 +156,7 @@ export class Followers {
         hasEnded = await this.#hearOut(follower);
       }
       if (hasEnded) await this.#compare(follower);
-      else liveness.violation("", [], () => "A follower does not hear the end of the changes.");
+      else liveness.violation("", [], () => "A subscriber never reaches the end of the change feed.");
     }
   }
 
@@ -232,14 +232,14 @@ export class Followers {
   /** What a follower was told last has to be what a reader finds. */
   async #compare(follower: Follower): Promise<void> {
     for (const reversal of follower.reversals) {
-      this.#evidence.violation(reversal, [], () => "A follower was told an older version later.");
+      this.#evidence.violation(reversal, [], () => "A subscriber received an older version after a newer one.");
     }
     this.#evidence.examine(keysOf(this.#world.scenario).length);
     for (const { held = "nothing", key, told = "nothing" } of await this.#differing(follower)) {
       this.#evidence.violation(
         key,
         [],
-        () => `A follower has ${told}, but the bucket has ${held}.`,
+        () => `A subscriber has ${told}, but the bucket has ${held}.`,
       );
     }
   }

@@ -29,8 +29,8 @@ export async function checkCaughtUp(world: World, keys: readonly string[]): Prom
       key,
       [],
       () =>
-        `Its replicas still differ, and so did all that did ${ONE_MORE_MS_MAX / 1_000} s ago, although nothing is ` +
-        `broken and they are compared all the time.`,
+        `Its replicas still differ, and no key has converged in the last ${ONE_MORE_MS_MAX / 1_000} s, although no ` +
+        `fault is active and anti-entropy runs continuously.`,
     );
   }
 }

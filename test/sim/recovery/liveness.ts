@@ -56,7 +56,7 @@ export async function checkWhole(world: World, keys: readonly string[]): Promise
         world.operations.slice(-WHOLE_ATTEMPTS_MAX),
         () =>
           `A ${kind} through ${machine.id} did not succeed in ${WHOLE_ATTEMPTS_MAX} attempts of ${WHOLE_MS_MAX} ms ` +
-          `although nothing is broken any more.`,
+          `although all faults have been healed.`,
       );
     }
   }

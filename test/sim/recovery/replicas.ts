@@ -56,7 +56,7 @@ export async function readEverywhere(world: World): Promise<readonly ReplicaStat
           liveness.violation(
             key,
             [],
-            () => `A get at R=N through ${id} fails although nothing is broken: ${error.message}.`,
+            () => `A get at R=N through ${id} fails although no fault is active: ${error.message}.`,
           );
         }),
         { withinMs: HEAL_MS_MAX },
@@ -115,7 +115,7 @@ function recordState(
 ): RecordState {
   const bytes = fullBytes(machine.disk, address);
   if (machine.disk.get(valueKey(address)) !== undefined) {
-    world.sometimes.note("a record stood apart from its outline");
+    world.sometimes.note("a value was stored separately from its metadata");
   }
   const forgotten = world.forgotten.state(address, bytes);
   if (forgotten !== undefined) return forgotten;

@@ -11,15 +11,15 @@ export function countScenario(scenario: Scenario, sometimes: Sometimes): void {
   if (changesBuckets === true || joiners !== undefined) {
     sometimes.note("runs that change members, N or buckets");
   }
-  if (follows === true) sometimes.note("runs with followers");
-  if (coordinators !== undefined) sometimes.note("runs with nodes without data");
+  if (follows === true) sometimes.note("runs with subscribers");
+  if (coordinators !== undefined) sometimes.note("runs with coordinator-only nodes");
 }
 
 export function countOutcomes(operations: readonly Operation[], sometimes: Sometimes): void {
   const acknowledged = new Set<string>();
   for (const { kind, outcome, version, error } of operations) {
     const isRefused = outcome === "not-applied" && error !== "condition-unmet";
-    if (isRefused) sometimes.note("a quorum was refused");
+    if (isRefused) sometimes.note("a quorum was unavailable");
     if (kind === "get" || version === undefined) continue;
     if (outcome === "unknown") sometimes.note("a write's outcome was unknown");
     if (outcome === "ok") acknowledged.add(version);
@@ -38,7 +38,7 @@ export function countStates(
   { machines, sometimes }: World,
 ): void {
   sometimes.note("a node restarted", lives - 1);
-  sometimes.note("a node ended itself", incidents.length);
+  sometimes.note("a node exited on its own", incidents.length);
   for (const { id } of machines) {
     sometimes.note("a read found a stale replica", telemetry.count("staleReplies", id));
   }
@@ -48,9 +48,9 @@ export function countStates(
   for (const { level, message } of telemetry.lines) {
     if (level === "error") sometimes.note(`log error: ${message}`);
   }
-  sometimes.note("a write was recognised", telemetry.count("knownWrites"));
-  sometimes.note("a session asked further replicas", telemetry.count("sessionReads"));
-  sometimes.note("a record was forgotten", telemetry.count("forgottenRecords"));
+  sometimes.note("a write was deduplicated", telemetry.count("knownWrites"));
+  sometimes.note("a session read queried extra replicas", telemetry.count("sessionReads"));
+  sometimes.note("a record was garbage-collected", telemetry.count("forgottenRecords"));
   sometimes.note("replicas were found to differ", telemetry.count("antiEntropyKeys", "different"));
   sometimes.note(
     "an expired value left a record that stays",
@@ -58,18 +58,18 @@ export function countStates(
   );
   sometimes.note("a damaged record was repaired", telemetry.count("recordRepairs", "repaired"));
   for (const result of ["won", "wasted"]) {
-    sometimes.note("a spare was asked beside a silent replica", telemetry.count("hedges", result));
+    sometimes.note("a hedged request was sent", telemetry.count("hedges", result));
   }
   for (const { id } of machines) {
     sometimes.note("a peer was suspect", telemetry.count("suspicions", id));
   }
   for (const { message } of telemetry.lines) {
     if (/^(resync complete|the directory is whole again)/.test(message))
-      sometimes.note("a node was whole again");
-    if (/^(entering idle mode|nothing happens)/.test(message)) sometimes.note("a node rested");
+      sometimes.note("a node finished a resync");
+    if (/^(entering idle mode|nothing happens)/.test(message)) sometimes.note("a node entered idle mode");
     if (message.startsWith("the disk is ")) sometimes.note("a disk was full");
   }
   for (const op of ["read", "learn"]) {
-    sometimes.note("a spare replica was asked", telemetry.count("spareRequests", op));
+    sometimes.note("a hedged or fallback request was sent", telemetry.count("spareRequests", op));
   }
 }

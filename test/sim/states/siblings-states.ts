@@ -24,10 +24,10 @@ export function countSiblings(
   }
   sometimes.note("siblings were merged", operations.filter(isMerge(conflicts)).length);
   for (const { id: self, telemetry } of machines) {
-    sometimes.note("a write among siblings was recognised", telemetry.count("knownWrites"));
+    sometimes.note("a siblings write was deduplicated", telemetry.count("knownWrites"));
     for (const { id } of machines) {
       const minted = telemetry.count("replicaAnswers", id, "mint", "ok");
-      if (id !== self) sometimes.note("a write was forwarded to who minted it", minted);
+      if (id !== self) sometimes.note("a write was forwarded to its sequencer", minted);
     }
   }
   countDots(replicas, operations, sometimes);
@@ -47,7 +47,7 @@ function countDots(
   const shown = operations.flatMap(({ causality }) => causality?.siblings ?? []);
   const actors = new Set(shown.map(({ dot }) => dot.slice(0, dot.indexOf("-"))));
   const directories = new Set([...actors].map((actor) => actor.slice(0, DIRECTORY_HEX)));
-  sometimes.note("a node minted as somebody new", actors.size - directories.size);
+  sometimes.note("a node wrote under a new actor id", actors.size - directories.size);
 }
 
 function isMerge(conflicts: ReadonlySet<string>): (operation: Operation) => boolean {

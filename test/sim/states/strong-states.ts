@@ -8,11 +8,11 @@ export function countStrong({ operations, machines, sometimes }: World): void {
       const outbid = (phase: string): number =>
         telemetry.count("replicaAnswers", id, phase, "outbid");
       sometimes.note("a ballot was too low", outbid("promise"));
-      sometimes.note("a lead was lost", outbid("accept"));
+      sometimes.note("a proposer was preempted in the accept phase", outbid("accept"));
       const forwarded = telemetry.count("replicaAnswers", id, "mint", "ok");
-      sometimes.note("an operation was forwarded to who proposes", forwarded);
+      sometimes.note("an operation was forwarded to its proposer", forwarded);
     }
-    sometimes.note("a register knew a write", telemetry.count("knownWrites"));
+    sometimes.note("a strong write was deduplicated", telemetry.count("knownWrites"));
     const copied = telemetry.count("resyncRecords");
     sometimes.note("a register was copied into a lost directory", copied);
   }
@@ -20,13 +20,13 @@ export function countStrong({ operations, machines, sometimes }: World): void {
   for (const { kind, outcome, version, condition, found } of operations) {
     if (found !== undefined) {
       sometimes.note(
-        found.version === undefined ? "nothing was there to match" : "something else was there",
+        found.version === undefined ? "a condition failed on an absent key" : "a condition failed on another version",
       );
     }
     if (kind === "get") continue;
     if (outcome === "ok" && condition !== undefined) sometimes.note("a condition was met");
     const isDecided = outcome === "unknown" && version !== undefined && seen.has(version);
-    if (isDecided) sometimes.note("a write in doubt was decided");
+    if (isDecided) sometimes.note("a write of unknown outcome was decided");
   }
 }
 

@@ -85,7 +85,7 @@ export const ROWS: readonly Row[] = [
   {
     name: "stamps",
     faults: ["skew", "jump", "drift"],
-    strong: { what: "writes learn the newest stamp first", change: {} },
+    strong: { what: "writes query the newest timestamp first", change: {} },
     weak: {
       what: "a build whose writes trust their wall clocks",
       change: {},
@@ -133,8 +133,8 @@ export const ROWS: readonly Row[] = [
   {
     name: "availability",
     faults: ["cut"],
-    strong: { what: "R=1 W=1 of N=3: every node that is up answers", change: { r: 1, w: 1 } },
-    weak: { what: "R=2 W=2 of N=3: a minority refuses", change: { r: 2, w: 2 } },
+    strong: { what: "R=1 W=1 of N=3: every node that is up responds", change: { r: 1, w: 1 } },
+    weak: { what: "R=2 W=2 of N=3: a minority rejects requests", change: { r: 2, w: 2 } },
     seeds: 5,
     anomalies: ["available"],
   },

@@ -72,8 +72,8 @@ describe("durability: an acknowledged write is held in the end, or superseded", 
     const operations = [put("a", 0, 1, { stamp: 9 }), put("b", 2, 3, { stamp: 5 })];
     const { violations } = durability(history(operations, holding(["a", 9], ["a", 9], ["a", 9])));
     expect(violations.map(({ sentence }) => sentence)).toEqual([
-      'put of "b" by client 0 [2, 3, stamp 5] was acknowledged and is lost: the newest that any replica ' +
-        'holds is "a" at n1, stamp 9, acknowledged before this one was called.',
+      'put of "b" by client 0 [2, 3, timestamp 5] was acknowledged and is lost: the newest that any replica ' +
+        'holds is "a" at n1, timestamp 9, acknowledged before this one was called.',
     ]);
   });
 
@@ -132,7 +132,7 @@ describe("what replicas hold was written by somebody", () => {
   test("a replica with a version that nobody attempted", () => {
     const seen = history([put("a", 0, 1)], holding(["a", 1], ["x", 2]));
     expect(unwritten(seen).violations.map(({ sentence }) => sentence)).toEqual([
-      'Replica n2 holds "x": nobody attempted to write it.',
+      'Replica n2 holds "x": no client attempted to write it.',
     ]);
   });
 

@@ -37,7 +37,7 @@ describe("a run is judged by what it left", () => {
     expect(violated({ facts: { exits: [exit] } })).toEqual(["process-health"]);
     expect(violated({ facts: { exits: [{ ...exit, expected: true }] } })).toEqual([]);
     const { nodes } = judged({ facts: { exits: [exit] } }).results;
-    expect(nodes.map(({ exits }) => exits)).toEqual([[], ["code 1 at 5.0 s, by itself"], []]);
+    expect(nodes.map(({ exits }) => exits)).toEqual([[], ["code 1 at 5.0 s, unexpectedly"], []]);
   });
 
   test("a cluster that does not come back has no calm, and that is no pass", () => {
@@ -52,7 +52,7 @@ describe("a run is judged by what it left", () => {
   test("a run without a fault has shown nothing", () => {
     expect(judged({ faults: [] }).results).toMatchObject({
       verdict: "unknown",
-      neverSeen: ["a fault was there"],
+      neverSeen: ["a fault was injected"],
     });
   });
 });

@@ -22,13 +22,13 @@ describe("what a run needs of the machine", () => {
     const run = { faults: ["partition"], join: true, releases: "mixed" } as const;
     expect([...needsOf(run, UNABLE)]).toEqual(["history", "namespaces"]);
     expect([...needsOf({ ...run, faults: ["kill"] }, UNABLE)]).toEqual(["history"]);
-    expect(() => needsOf({ ...run, links: "proxies" }, ABLE)).toThrow("--join want namespaces");
+    expect(() => needsOf({ ...run, links: "proxies" }, ABLE)).toThrow("namespaces for --join");
   });
 
   test.each([
-    [["loss", "delay"], undefined, "loss want namespaces, delay proxies"],
-    [["delay"], "namespaces", "--links want namespaces, delay proxies"],
-    [["loss"], "proxies", "loss want namespaces, --links proxies"],
+    [["loss", "delay"], undefined, "namespaces for loss, proxies for delay"],
+    [["delay"], "namespaces", "namespaces for --links, proxies for delay"],
+    [["loss"], "proxies", "namespaces for loss, proxies for --links"],
   ] as const)("%j with links %s cannot be had", (faults, links, said) => {
     expect(() => needsOf({ faults, links }, ABLE)).toThrow(said);
   });

@@ -116,7 +116,7 @@ describe("a set whose sizes are not told: a read may be stale, and the last ones
     const collections = [added, read([], 3, 4), read(["x"], 5, 6)];
     expect(setFull({ ...history([]), collections })).toMatchObject({
       verdict: "true",
-      note: "stable 1, of them stale before 1, for 2 in the median and 2 at most; lost 0, never read 0",
+      note: "stable 1, of which initially stale 1 (stale time: median 2, max 2); lost 0, never read 0",
     });
   });
 
@@ -124,7 +124,7 @@ describe("a set whose sizes are not told: a read may be stale, and the last ones
     const collections = [added, read(["x"], 3, 4), read([], 5, 6)];
     expect(setFull({ ...history([]), collections })).toMatchObject({
       verdict: "false",
-      note: "stable 0, of them stale before 0; lost 1, never read 0",
+      note: "stable 0, of which initially stale 0; lost 1, never read 0",
     });
   });
 });

@@ -59,7 +59,7 @@ describe("a set", () => {
       name: "an element that a read in between did not show",
       seen: of(add("a", 0, 1), read([], 2, 3), read(["a"], 4, 5)),
       verdict: "false",
-      says: '"a" was missing for a while',
+      says: '"a" was temporarily missing',
     },
     {
       name: "an addition of unknown outcome that was never seen",
@@ -82,7 +82,7 @@ describe("a set", () => {
       name: "an element that nobody added",
       seen: of(add("a", 0, 1), read(["a", "b"], 2, 3)),
       verdict: "false",
-      says: "nobody added it",
+      says: "no client added it",
     },
     {
       name: "an element from the future",
@@ -115,7 +115,7 @@ describe("a set", () => {
     });
     const stale = [add("a", 0, 1), read([], 2, 3), read(["a"], 4, 5)].map(weak);
     expect(setFull(of(...stale))).toMatchObject({ verdict: "true" });
-    expect(setFull(of(...stale)).note).toContain("of them stale before 1");
+    expect(setFull(of(...stale)).note).toContain("of which initially stale 1");
     const lost = [add("a", 0, 1), read([], 2, 3)].map(weak);
     expect(setFull(of(...lost)).verdict).toBe("unknown");
   });

@@ -17,9 +17,9 @@ describe("while nothing is broken", () => {
   });
 
   test.each<[string, Operation, string]>([
-    ["waits", put("a", 100), "had no answer within 10 although nothing was broken"],
-    ["is answered late", put("a", 100, 111), "had no answer within 10"],
-    ["fails", refused("a", 100, 101), "failed (not-applied) although nothing was broken"],
+    ["waits", put("a", 100), "had no response within 10 although no fault was active"],
+    ["is answered late", put("a", 100, 111), "had no response within 10"],
+    ["fails", refused("a", 100, 101), "failed (not-applied) although no fault was active"],
     [
       "fails with a code",
       { ...refused("a", 100, 101), error: "write-unavailable" },

@@ -130,8 +130,8 @@ test("the sentence tells both gets and both writes", () => {
   const { violations } = monotonicReads(history(operations));
   expect(violations[0]?.operations).toEqual(operations);
   expect(violations[0]?.sentence).toBe(
-    'Reads went back: get of "b" by client 0 [3, 4] ended before get of "a" by client 0 [5, 6] was ' +
-      'called. The writes: put of "b" by client 0 [2, no answer, unknown], and before it put of "a" by ' +
+    'Non-monotonic reads: get of "b" by client 0 [3, 4] ended before get of "a" by client 0 [5, 6] was ' +
+      'called. The writes: put of "b" by client 0 [2, no response, unknown], and before it put of "a" by ' +
       "client 0 [0, 1].",
   );
 });

@@ -92,8 +92,8 @@ describe("a value that was removed, N=3 R=W=2", () => {
     const { verdict, violations } = noResurrection(history([...deleted, get("b", 4, 5)], left));
     expect(verdict).toBe("false");
     expect(violations[0]?.sentence).toBe(
-      'Replica n3 holds "a" in the end: delete of "b" by client 0 [2, 3] was acknowledged over it, and get ' +
-        'of "b" by client 0 [4, 5] did not see it any more.',
+      'Replica n3 holds "a" at the end: delete of "b" by client 0 [2, 3] overwrote it and was acknowledged, and get ' +
+        'of "b" by client 0 [4, 5] no longer saw it.',
     );
     expect(noResurrection(history(deleted, left)).verdict).toBe("true");
   });

@@ -17,8 +17,8 @@ describe("a retry after the acknowledgement", () => {
     });
     const again = oneEffect(history([FIRST, put("a", 2, 3, { stamp: 101 })]));
     expect(again.violations[0]?.sentence).toBe(
-      '"a" took effect again, with stamp 101, by put of "a" by client 0 [2, 3, stamp 101], although it had been ' +
-        'acknowledged: put of "a" by client 0 [0, 1, stamp 100], put of "a" by client 0 [2, 3, stamp 101].',
+      '"a" took effect again, with timestamp 101, by put of "a" by client 0 [2, 3, timestamp 101], although it had been ' +
+        'acknowledged: put of "a" by client 0 [0, 1, timestamp 100], put of "a" by client 0 [2, 3, timestamp 101].',
     );
   });
 
@@ -94,6 +94,6 @@ test("an attempt mints once: two unknown attempts explain two stamps, not three"
   const gets = [5, 6, 7].map((stamp, i) => get("a", 2 + 2 * i, 3 + 2 * i, { stamp }));
   expect(writeOrder(history([...attempts, ...gets.slice(0, 2)])).verdict).toBe("true");
   expect(writeOrder(history([...attempts, ...gets])).violations[0]?.sentence).toMatch(
-    /^"a" was minted more often than it was attempted: stamps 5, 6, 7 besides those of put of "a"/,
+    /^"a" has more timestamps than attempts: 5, 6, 7 besides those of put of "a"/,
   );
 });

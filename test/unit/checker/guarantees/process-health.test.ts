@@ -17,7 +17,7 @@ describe("the processes of a run", () => {
     const exits = [{ at: 7, how: "code 1", expected: false }];
     const { verdict, violations } = processHealth([{ node: "n1", exits, log: CALM }]);
     expect(verdict).toBe("false");
-    expect(violations[0]?.sentence).toBe("n1 ended unexpectedly at 7, code 1.");
+    expect(violations[0]?.sentence).toBe("n1 exited unexpectedly at 7, code 1.");
   });
 
   test.each([

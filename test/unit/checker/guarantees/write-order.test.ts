@@ -93,7 +93,7 @@ describe("which writes are held against each other", () => {
 test("a version with another stamp at a replica than its write was told", () => {
   const seen = history([put("a", 0, 1, { stamp: 9 })], holding(["a", 9], ["a", 10]));
   expect(writeOrder(seen).violations[0]?.sentence).toBe(
-    '"a" has two stamps: 9 (put of "a" by client 0 [0, 1, stamp 9]) and 10 at replica n2.',
+    '"a" has two timestamps: 9 (put of "a" by client 0 [0, 1, timestamp 9]) and 10 at replica n2.',
   );
 });
 
