@@ -12,14 +12,25 @@ import { oneDot } from "./guarantees/one-dot.ts";
 import { oneEffect } from "./guarantees/one-effect.ts";
 import { outcomeHonesty } from "./guarantees/outcome-honesty.ts";
 import { regular } from "./guarantees/regular.ts";
-import { SESSION_CHECKERS } from "./sessions/session-checkers.ts";
+import { monotonicWrites } from "./sessions/monotonic-writes.ts";
+import { readYourWrites } from "./sessions/read-your-writes.ts";
+import { sessionMonotonicReads } from "./sessions/session-monotonic-reads.ts";
+import { writesFollowReads } from "./sessions/writes-follow-reads.ts";
 import { sessionFloor } from "./sessions/session-floor.ts";
 import { setFull } from "./collections/set-full.ts";
 import { siblingLimit } from "./guarantees/sibling-limit.ts";
 import { unwritten } from "./guarantees/unwritten.ts";
 import { writeOrder } from "./guarantees/write-order.ts";
 
-/** What a bucket that keeps one version promises, except to requests that ask for less. */
+/** The four session guarantees, which apply to each client process separately. */
+export const SESSION_CHECKERS: readonly Checker[] = [
+  readYourWrites,
+  sessionMonotonicReads,
+  monotonicWrites,
+  writesFollowReads,
+];
+
+/** The guarantees of an `lww` bucket. Each checker exempts requests that ask for weaker quorums or durability. */
 export const LWW_CHECKERS: readonly Checker[] = [
   unwritten,
   outcomeHonesty,
@@ -34,20 +45,20 @@ export const LWW_CHECKERS: readonly Checker[] = [
   ...SESSION_CHECKERS,
 ];
 
-/** What sets and counters promise, in whatever bucket they are kept. */
+/** The guarantees of sets and counters, in a bucket of any mode. */
 export const COLLECTION_CHECKERS: readonly Checker[] = [setFull, counter];
 
-/** What a strong bucket promises: the same, and linearizability. */
+/** The guarantees of a `strong` bucket: those of `lww`, plus linearizability. */
 export const STRONG_CHECKERS: readonly Checker[] = [...LWW_CHECKERS, linearizableRegister];
 
-/** Checks a promise about single versions on every sibling that was seen. */
+/** Applies a checker of single versions to every sibling that was observed. */
 export function ofEachSibling(checker: Checker): Checker {
   return (history) => checker(indexed(history).oneByOne);
 }
 
 /**
- * What a bucket that keeps siblings promises, except to requests that ask for less. `one-effect` is not among it: two
- * replicas may mint one attempt, even under one stamp, and a history cannot tell that from a second effect.
+ * The guarantees of a `siblings` bucket. `one-effect` is not among them: two replicas may each create a version for
+ * one attempt, even with the same timestamp, and a history cannot distinguish that from a duplicate write.
  */
 export const SIBLINGS_CHECKERS: readonly Checker[] = [
   ofEachSibling(unwritten),
@@ -64,7 +75,7 @@ export function checkAll(history: History, checkers: readonly Checker[]): readon
   return checkers.map((checker) => checker(it));
 }
 
-/** Whether all findings are `true`: one that is `unknown` has not passed. */
+/** Whether every verdict is `true`. An `unknown` verdict is not a pass. */
 export function passed(findings: readonly Finding[]): boolean {
   return findings.every(({ verdict }) => verdict === "true");
 }

@@ -1,6 +1,6 @@
 /**
- * One operation on a set or a counter, as its client saw it. It sums up requests to many keys, or
- * many rounds of read, change and write. Times and outcomes mean the same as in `Operation`.
+ * One operation on a set or a counter, as its client saw it. It may stand for requests to many keys, or for
+ * many read-modify-write rounds. Times and outcomes mean the same as in `Operation`.
  */
 interface Common {
   readonly client: number;
@@ -9,7 +9,7 @@ interface Common {
   readonly call: number;
   readonly end: number | undefined;
   readonly outcome: "ok" | "not-applied" | "unknown";
-  /** Given if all requests of the operation had the same sizes. */
+  /** N, R and W, if all requests of the operation used the same. */
   readonly sizes?: CollectionSizes | undefined;
   readonly node?: string | undefined;
   readonly error?: string | undefined;
@@ -21,13 +21,13 @@ export interface CollectionSizes {
   readonly w: number;
 }
 
-/** To a set: an element that nobody else adds. To a counter: an amount, which may be negative. */
+/** Adds a unique element to a set, or an amount, which may be negative, to a counter. */
 export interface Addition extends Common {
   readonly kind: "add";
   readonly value: string | number;
 }
 
-/** Its value is undefined if the read was not answered. */
+/** `value` is undefined if the read got no response. */
 export interface CollectionRead extends Common {
   readonly kind: "read";
   readonly value: readonly string[] | number | undefined;

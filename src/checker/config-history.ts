@@ -1,28 +1,28 @@
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
 
-/** A cluster document that a node went by, from this instant on. */
+/** A cluster configuration that a node used from time `at` on. */
 export interface SeenConfig {
   readonly node: string;
   readonly at: number;
   readonly document: ClusterConfig;
 }
 
-/** One attempt to change the document, as whoever asked for it saw it. */
+/** One attempt to change the cluster configuration, as its caller saw it. */
 export interface RequestedChange {
   readonly change: ConfigChange;
   readonly call: number;
-  /** As of a client's operation: an attempt in doubt may take effect at any time, or never. */
+  /** As for a client operation: an `unknown` attempt may take effect at any time, or never. */
   readonly outcome: "ok" | "not-applied" | "unknown";
-  /** In the answer, if the outcome is ok: the document with the change. */
+  /** If the outcome is ok: the configuration in the response, which contains the change. */
   readonly document: ClusterConfig | undefined;
 }
 
-/** What became of the cluster document in a run. */
+/** The history of the cluster configuration in one run. */
 export interface ConfigHistory {
-  /** In the order of their instants. */
+  /** Sorted by time. */
   readonly seen: readonly SeenConfig[];
   readonly asked: readonly RequestedChange[];
-  /** What each member goes by in the end, when nothing is broken any more. */
+  /** The configuration that each member uses at the end, after all faults were healed. */
   readonly last: readonly SeenConfig[];
 }

@@ -1,9 +1,9 @@
 import type { AnyOperation, Finding, Violation } from "./history.ts";
 
-/** A broken build fails thousands of reads, and the first few say as much as all of them. */
+/** A buggy build can fail thousands of reads; the first few violations are enough to diagnose it. */
 export const VIOLATIONS_MAX = 20;
 
-/** What a checker found so far. */
+/** Collects one checker's violations and counts, and turns them into a `Finding`. */
 export class Evidence {
   readonly #checker: string;
   readonly #violations: Violation[] = [];

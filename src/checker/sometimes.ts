@@ -1,6 +1,6 @@
 /**
- * Counts of interesting states (a stale replica was seen, a read was repaired, a quorum was refused).
- * A campaign in which a required state never came up proves little, however many of its runs passed.
+ * Coverage counters for interesting states, such as "a read found a stale replica". A campaign that never
+ * reached a required state proves little, however many of its runs passed.
  */
 export class Sometimes {
   readonly #counts = new Map<string, number>();

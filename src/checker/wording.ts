@@ -2,7 +2,7 @@ import type { CollectionOperation } from "./collection-operation.ts";
 import { isOfCollection } from "./history.ts";
 import type { AnyOperation } from "./history.ts";
 
-/** `get of "a7" by client 3 [120, 131]`, and what else matters of its answer. */
+/** Describes an operation for a violation message, for example `get of "a7" by client 3 [120, 131]`. */
 export function wording(operation: AnyOperation | undefined): string {
   if (operation === undefined) return "no operation of the history";
   const { kind, client, call, end, outcome } = operation;
@@ -29,7 +29,7 @@ function collectionWording({ kind, value }: CollectionOperation): string {
 }
 
 /**
- * Escapes control characters. In the name of a node, for example, they could forge lines, or do worse to a terminal.
+ * Escapes control characters, so that input such as a node name cannot forge output lines or control the terminal.
  */
 export function onOneLine(text: string): string {
   return text.replace(

@@ -2,9 +2,9 @@ import type { CollectionOperation } from "../collection-operation.ts";
 import type { History, Operation } from "../history.ts";
 
 /**
- * The same history as if every request had asked for majorities and for durability. The checkers
- * hold each request only to what its own sizes promise. So whatever they find here, but not in the
- * history itself, is an anomaly that its clients accepted.
+ * The same history as if every request had used majority quorums and `sync` durability. The checkers
+ * hold each request only to the guarantees of its own settings. So a violation that appears here, but not in the
+ * original history, is an anomaly that the clients' weaker settings allow.
  */
 export function asIfStrict(history: History): History {
   return {

@@ -7,18 +7,18 @@ import { indexed } from "../indexed/indexed-history.ts";
 import { wording } from "../wording.ts";
 
 /**
- * With more uncertain additions than this, if their amounts differ, a read is checked against the
- * bounds of its sum only.
+ * Above this many uncertain additions, a read is checked only against the lower and upper bound of the sum,
+ * because enumerating all subsets is exponential.
  */
 export const PENDING_MAX = 12;
 
 /**
  * Every read of a counter returns the sum of all additions that were acknowledged before it was
- * called, and of some of the others that were called before it ended. An addition that was proven
- * without effect never counts, and any other counts once at most, however many attempts it took. So
- * the last read, after all answers, is exact except for the additions of unknown outcome.
+ * called, and of some of the others that were called before it ended. A `not-applied` addition never
+ * counts, and any other counts at most once, however many attempts it took. So a read after all
+ * responses is exact, except for the additions of unknown outcome.
  *
- * If the sizes of a read and an earlier addition do not ensure that the two meet, that addition may or may not count.
+ * If the quorums of a read and an earlier addition need not overlap, that addition may or may not count.
  */
 export function counter(history: History): Finding {
   const evidence = new Evidence("counter");

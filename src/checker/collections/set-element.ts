@@ -2,17 +2,17 @@ import { meets } from "../indexed/collection-history.ts";
 import type { CompletedRead, CollectionHistory } from "../indexed/collection-history.ts";
 import type { Addition, CollectionOperation, CollectionRead } from "../collection-operation.ts";
 
-/** A read that does not show an element, and an earlier operation that had told that the element is there. */
+/** A read that lacks an element, and an earlier operation that confirmed the element. */
 export interface Absence {
   readonly read: CollectionRead;
   readonly toldBy: CollectionOperation;
 }
 
-/** All that a history tells of one element of a set. */
+/** The history of one element of a set. */
 export class SetElement {
   readonly name: string;
   readonly additions: Addition[] = [];
-  /** Reads that show it, in the order of their calls. */
+  /** The reads that returned the element, sorted by call time. */
   readonly shownBy: CollectionRead[] = [];
   readonly #shown = new Set<CollectionRead>();
 
@@ -30,7 +30,7 @@ export class SetElement {
     return this.#shown.has(read);
   }
 
-  /** Additions that were not proven without effect. */
+  /** The additions that may have taken effect. */
   get effective(): readonly Addition[] {
     return this.additions.filter(({ outcome }) => outcome !== "not-applied");
   }
@@ -42,8 +42,8 @@ export class SetElement {
   }
 
   /**
-   * An operation that told before this read that the element is there. If `must`, the read is certain
-   * to have met it; otherwise it may have.
+   * An operation that confirmed the element before this read was called. If `must`, their quorums must
+   * certainly overlap; otherwise it is enough that they may.
    */
   toldBefore(read: CollectionRead, must: boolean): CollectionOperation | undefined {
     const counts = (told: CollectionOperation): boolean => {
@@ -96,7 +96,7 @@ export function firstStale(element: SetElement, reads: Reads): Absence | undefin
 }
 
 /**
- * How long after the element was known the last read was called that does not show it; 0 for an
+ * The time from the element's confirmation to the call of the last read that lacks it; 0 for an
  * element that was stable from the start.
  */
 export function staleFor(element: SetElement, reads: Reads): number {

@@ -9,17 +9,17 @@ import { SetTally } from "./set-tally.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**
- * Every element that is known to be in a set stays there; elements are unique, and nobody removes
- * one. In the words of Jepsen's `set-full`, an element is
+ * An element that is known to be in a set stays there; elements are unique and never removed.
+ * In the terms of Jepsen's `set-full`, an element is
  *
- * - known, once its addition was acknowledged or a read had shown it;
- * - stable, if the last reads show it, and stale before that if a read that was called when it was known did not;
- * - lost, if the last reads do not show it.
+ * - known, once its addition was acknowledged or a read returned it;
+ * - stable, if the last reads return it, and initially stale if an earlier read missed it although it was known;
+ * - lost, if the last reads do not return it.
  *
- * A lost element is a violation. A stale read is a violation if the sizes are known and make the read
- * meet what had told of the element (R + W > N); otherwise it is only counted. It is also a violation
- * if a read shows an element that nobody had added, or whose additions were all proven without effect,
- * or if it lists an element twice. If elements are known and none is stable or lost, nothing is proven.
+ * A lost element is a violation. A stale read is a violation if its quorum must overlap that of the operation that
+ * confirmed the element (R + W > N); otherwise it is only counted. It is also a violation if a read returns
+ * an element that no client added, or whose additions were all `not-applied`, or if it lists an element
+ * twice. If elements are known but none is stable or lost, the verdict is `unknown`.
  */
 export function setFull(history: History): Finding {
   const evidence = new Evidence("set-full");
@@ -58,7 +58,7 @@ function checkOnce(key: string, { operation, value }: Read, evidence: Evidence):
   );
 }
 
-/** An element that was shown although nobody can have added it by then. */
+/** Finds a read that returned the element before any client can have added it. */
 function unfounded({ name, additions, effective, shownBy }: SetElement): Broken | undefined {
   const called = effective[0]?.call ?? Infinity;
   const early = shownBy.find(({ end = Infinity }) => end < called || effective.length === 0);

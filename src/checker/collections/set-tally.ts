@@ -1,8 +1,8 @@
-/** What became of the elements of sets, as Jepsen counts them. */
+/** Counts stable, lost and never-read set elements, as Jepsen does. */
 export class SetTally {
   lost = 0;
   neverRead = 0;
-  /** For each stable element, how long after it was known reads did not show it. */
+  /** For each stable element: how long reads still missed it after it was known. */
   readonly #staleFor: number[] = [];
 
   stable(staleFor: number): void {
@@ -18,7 +18,7 @@ export class SetTally {
     return this.#staleFor.length + this.lost;
   }
 
-  /** undefined: there were none. */
+  /** undefined if there were no elements. */
   get text(): string | undefined {
     if (this.isEmpty) return undefined;
     const stale = this.#staleFor.filter((it) => it > 0).sort((a, b) => a - b);

@@ -5,8 +5,8 @@ import type { KeyHistory } from "../indexed/key-history.ts";
 import { quoted } from "../wording.ts";
 
 /**
- * In the end all N replicas of a key hold equal bytes. A history does not say which nodes these are, but it does say
- * how many. So a key that fewer than N nodes hold is missing somewhere. Without dumps of the replicas nothing is proven.
+ * At the end, all N replicas of a key store identical bytes. A history gives N but not which nodes are the replicas,
+ * so a key on fewer than N nodes is a violation. Without dumps of the replicas the verdict is `unknown`.
  */
 export function convergence(history: History): Finding {
   const evidence = new Evidence("convergence");

@@ -7,9 +7,9 @@ import type { VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**
- * Every write that was acknowledged and asked for durability is still held in the end, or was superseded. The
- * version that superseded it has a greater stamp (or the same one, and another tie-break decided) and is not certainly
- * older by times. Which replicas hold it is left to `convergence`. Without dumps of the replicas nothing is proven.
+ * Every acknowledged `sync` write is still stored at the end, or was superseded. The superseding version must have a
+ * greater timestamp (or an equal one, with a tie-break deciding), and must not precede it in real time. `convergence`
+ * checks which replicas store it. Without dumps of the replicas the verdict is `unknown`.
  */
 export function durability(history: History): Finding {
   const evidence = new Evidence("durability");

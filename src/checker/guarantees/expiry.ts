@@ -5,7 +5,7 @@ import type { KeyHistory } from "../indexed/key-history.ts";
 import type { VersionHistory } from "../indexed/version-history.ts";
 import { wording } from "../wording.ts";
 
-/** How far one node's wall clock was ahead of the history's clock during the run, at least and at most. */
+/** The minimum and maximum by which one node's wall clock was ahead of the history's clock during the run. */
 export interface ClockRange {
   readonly least: number;
   readonly greatest: number;
@@ -14,13 +14,13 @@ export interface ClockRange {
 /** The clocks of the nodes that take part in one operation. */
 export interface Deciding {
   readonly coordinator: ClockRange;
-  /** Of all replicas of the key, R of which answer. */
+  /** The clocks of all replicas of the key; R of them respond. */
   readonly replicas: readonly ClockRange[];
 }
 
 export interface ExpiryOptions {
   readonly clockOffsetMaxMs?: number;
-  /** undefined, for an operation: any node may have coordinated it, and any may be a replica of its key. */
+  /** If this returns undefined, any node may have been the operation's coordinator or a replica of its key. */
   readonly decidingOn?: (operation: Operation) => Deciding | undefined;
 }
 
@@ -28,23 +28,23 @@ export interface ExpiryOptions {
 export const GRANULARITY = 1;
 
 /**
- * A version with an expiry counts as absent from then on, as far as clocks agree. The most advanced clock of the
- * coordinator and of R replicas decides, but nobody's counts for more than `clockOffsetMaxMs` beyond the coordinator's.
- * So
+ * A version with a TTL counts as absent after its expiry, within the clock skew. The most advanced clock among the
+ * coordinator and R replicas decides, but no clock counts for more than `clockOffsetMaxMs` ahead of the coordinator's.
+ * Therefore:
  *
  * - a get reports the version as expired only if some clock can have passed the expiry before the get ended;
- * - a get returns the version alive only if the coordinator's clock and R others can have been before the expiry when
- *   the get was called: those of the R replicas whose clocks were furthest behind. R−1 wrong clocks revive nothing,
- *   unless one of them is the coordinator's, and further behind than a node notices;
- * - once the version was reported as expired it is not returned alive again, except within the
- *   difference of the clocks. This needs no knowledge of the expiry itself;
- * - all operations that tell the expiry of one version tell the same. A version that was attempted several times may be
- *   two with one stamp, each with an expiry of its own, and is not judged if it was told two;
- * - only a version that was written with a time to live expires at all.
+ * - a get returns the version only if the coordinator's clock and the R slowest replica clocks can all have been
+ *   before the expiry when the get was called. So R−1 wrong clocks cannot revive a version, unless one of them is the
+ *   coordinator's and lags by more than a node detects;
+ * - once the version was reported as expired it is not returned again, except within the clock skew. This
+ *   check does not need the expiry time;
+ * - all operations report the same expiry time for one version. A write with several attempts may be two versions
+ *   with one timestamp and different expiry times, so it is skipped if two times were reported;
+ * - only a version that was written with a TTL expires.
  *
- * For all other promises, a get that was told of an expired version has read that version.
+ * For all other checkers, a get that reported an expired version has read that version.
  *
- * @param clocks of all nodes that replicas may be on.
+ * @param clocks the clocks of all nodes that may be replicas.
  */
 export function expiry(clocks: readonly ClockRange[], options: ExpiryOptions = {}): Checker {
   const bounds = new Bounds(clocks, options);
@@ -88,12 +88,12 @@ class Bounds {
 
 /** What is known about the expiry of one version. */
 interface Lifetime {
-  /** The operation that told the expiry. */
+  /** The operation that reported the expiry time. */
   readonly teller: Operation | undefined;
   readonly expiresAt: number | undefined;
   /** Among the gets that reported the version as expired, the one that ended first. */
   readonly firstGone: Operation | undefined;
-  /** No attempt at the version came with a time to live. */
+  /** No attempt to write the version had a TTL. */
   readonly stays: boolean;
 }
 
@@ -140,7 +140,9 @@ function objection(
     if (expiresAt === undefined && stays)
       return "reports as expired a version that never had a TTL";
     const tooEarly = expiresAt !== undefined && bounds.latest(read) < expiresAt;
-    return tooEarly ? `reports as expired a version that does not expire until ${expiresAt}` : undefined;
+    return tooEarly
+      ? `reports as expired a version that does not expire until ${expiresAt}`
+      : undefined;
   }
   if (expiresAt !== undefined && bounds.earliest(read) >= expiresAt) {
     return `returns a version that expired at ${expiresAt}`;

@@ -5,10 +5,10 @@ import type { Sighting, SiblingHistory } from "../indexed/sibling-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**
- * Siblings are concurrent: a version is never seen beside one that its writer had seen. A writer has
- * seen what the context that it sent tells of. Where blind writes overwrite, it has also seen what
- * enough replicas had shown before the write was called. No get shows one write twice, nor what an acknowledged
- * delete had removed.
+ * Siblings are concurrent: a version never appears together with one that its writer had seen. A writer has
+ * seen the versions that its causal context covers. If blind writes overwrite, it has also seen the versions that
+ * enough replicas had returned before the write was called. No get returns one write twice, or a version that an
+ * acknowledged delete had removed.
  */
 export function falseSiblings(history: History): Finding {
   const evidence = new Evidence("false-siblings");

@@ -2,25 +2,25 @@ import { Evidence } from "../evidence.ts";
 import type { AnyOperation, Finding } from "../history.ts";
 import { wording } from "../wording.ts";
 
-/** A time in which nothing was broken, on the clock of the history. */
+/** A period without faults, on the history's clock. */
 export interface QuiescentPeriod {
   readonly from: number;
   readonly to: number;
 }
 
 export interface LivenessOptions {
-  /** The time within which an operation has to be answered, in the unit of the history's times. */
+  /** The time within which an operation must get a response, in the history's time unit. */
   readonly responseLimit: number;
-  /** Each calm time begins when the cluster has had time to recover from the fault before it. */
+  /** Each period begins once the cluster has had time to recover from the previous fault. */
   readonly calm: readonly QuiescentPeriod[];
-  /** Codes of refusals that are right although nothing is broken. */
+  /** Error codes that are legitimate even without a fault. */
   readonly excused?: readonly string[];
 }
 
 /**
- * While nothing is broken, every operation succeeds within its bound. One that waits or fails then
- * is stuck on a fault that is over. An operation is judged only if its whole bound lies within a
- * calm time. Without calm times nothing is proven.
+ * While no fault is active, every operation succeeds within `responseLimit`. An operation that hangs or fails then
+ * shows that the cluster has not recovered. An operation is checked only if its full time limit lies within a
+ * quiescent period. Without such periods the verdict is `unknown`.
  */
 export function liveness(
   operations: readonly AnyOperation[],

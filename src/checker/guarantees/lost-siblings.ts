@@ -5,20 +5,20 @@ import type { Sighting, SiblingHistory, SiblingWrite } from "../indexed/sibling-
 import { quoted, wording } from "../wording.ts";
 
 /**
- * In buckets that keep siblings nothing that was acknowledged disappears unless a write that had seen it superseded
- * it. This includes durability, read after write, and reads that never go back. A get must show a version, or something that may
- * have superseded it, if before the get was called
+ * In a `siblings` bucket, an acknowledged version disappears only if a write that had seen it supersedes it. This
+ * covers durability, read-after-write and monotonic reads. A get must return a version, or one that may have
+ * superseded it, if before the get was called
  *
  * - W replicas had acknowledged the version, with R + W > N, or
- * - another get had shown it and ended, with R + R' > N.
+ * - another get had returned it and ended, with R + R' > N.
  *
- * In the same way, what all replicas together hold in the end must account for every acknowledged
- * version, if the replicas were dumped.
+ * Likewise, if the replicas were dumped, their final records together must account for every acknowledged
+ * version.
  *
- * Versions whose write renounced durability may disappear, because power loss may take them. So may those that have
- * expired, because replicas drop them.
+ * Versions written with `async` durability may disappear, because a power loss can lose them. So may expired
+ * versions, because replicas drop them.
  *
- * @param clockAhead how far the clocks of nodes were ahead of the history's, at most: what expires does so earlier then
+ * @param clockAhead the most that any node's clock was ahead of the history's; versions can expire that much earlier
  */
 export function lostSiblings(history: History, { clockAhead = 0 } = {}): Finding {
   const evidence = new Evidence("lost-siblings");

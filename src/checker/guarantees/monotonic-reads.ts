@@ -4,15 +4,15 @@ import { indexed } from "../indexed/indexed-history.ts";
 import { checkReadOrder } from "../searches/read-order.ts";
 
 /**
- * Reads never go back: if one get of a key ended before another was called, by whatever clients, the later one does
- * not return an older version. Which version is older is told
+ * Monotonic reads, across all clients: if one get of a key ended before another was called, the later one does
+ * not return an older version. Which version is older is decided
  *
- * - by stamps, where the API told them, for any two gets with R + R' > N;
- * - by times, among gets with R > N/2: a version is older if it had been acknowledged before the write of the
+ * - by timestamps, where responses had them, for any two gets with R + R' > N;
+ * - by real time, among gets with R > N/2: a version is older if it was acknowledged before the write of the
  *   other was called. It is also a violation if no order of the versions explains all gets, as in v, z, v, or
- *   a version and then nothing. So new-then-old reads of unacknowledged writes are found without stamps, too.
+ *   a version and then nothing. This finds new-then-old reads of unacknowledged writes even without timestamps.
  *
- * Versions whose write renounced durability do not count as seen, because power loss may take them.
+ * Versions written with `async` durability do not count as seen, because a power loss can lose them.
  */
 export function monotonicReads(history: History): Finding {
   const evidence = new Evidence("monotonic-reads");

@@ -8,9 +8,9 @@ import type { VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**
- * A version that an acknowledged write has overwritten or deleted, and that was then seen to be gone, never returns. No
- * get returns it that had to find the write that removed it, and no replica holds it in the end, not even one that
- * missed a delete. `regular` objects to these gets, too; they are the ones that users cannot explain by a slow replica.
+ * A version never comes back once an acknowledged write has overwritten or deleted it and a get has seen it gone. No
+ * get whose quorum overlaps that write returns it, and no replica stores it at the end, not even one that missed a
+ * delete. `regular` reports these gets too; this checker isolates those that a lagging replica cannot explain.
  */
 export function noResurrection(history: History): Finding {
   const evidence = new Evidence("no-resurrection");
@@ -25,7 +25,7 @@ export function noResurrection(history: History): Finding {
 function checkGets(key: KeyHistory, evidence: Evidence): void {
   const goneFrom = new Map<VersionHistory, Read | undefined>();
   for (const { read, write } of missedWrites(key.readsByCall, key.acknowledgements)) {
-    // A store that stays stale fails thousands of reads, and further ones say no more than these.
+    // A store that stays stale fails thousands of reads; stop once enough violations are recorded.
     if (evidence.isFull) return;
     const { operation, version } = read;
     if (version === key.nothing) continue;

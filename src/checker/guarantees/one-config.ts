@@ -9,13 +9,14 @@ import { Evidence } from "../evidence.ts";
 import type { Finding, History } from "../history.ts";
 
 /**
- * There is one cluster document, and no acknowledged change of it is lost.
+ * The cluster configuration has a single history, and no acknowledged change is lost.
  *
- * - Documents of one version are equal, whichever nodes went by them, and whenever.
- * - The answer to a change is a document that has it.
- * - From one version to the next a bucket changes only as somebody had asked, in an attempt that could still take
- *   effect, or because a transfer to another N has ended. So a version that was made of an older one than the last is found: it undoes what came between.
- * - In the end all members go by one document, which is no older than any that was acknowledged.
+ * - Configurations with the same version number are equal, on every node and at any time.
+ * - The response to a change is a configuration that contains it.
+ * - From one version to the next, a bucket changes only as requested by an attempt that could still take effect, or
+ *   because a transfer to another N has finished. This detects a version that was derived from a stale one, because it
+ *   undoes the changes in between.
+ * - At the end all members use the same configuration, which is no older than any acknowledged one.
  */
 export function oneConfig({ documents }: History): Finding {
   const evidence = new Evidence("one-document");
@@ -32,7 +33,7 @@ export function oneConfig({ documents }: History): Finding {
 
 type Versions = ReadonlyMap<number, SeenConfig>;
 
-/** By number, who was the first to go by a version. */
+/** For each version number, the first node that used it. */
 function versionsIn({ seen }: ConfigHistory, evidence: Evidence): Versions {
   const versions = new Map<number, SeenConfig>();
   for (const one of seen) {
@@ -51,7 +52,8 @@ function checkSame(one: SeenConfig, other: SeenConfig, evidence: Evidence): void
   evidence.violation(
     `version ${one.document.version}`,
     [],
-    () => `${one.node} used configuration ${a} from ${one.at}, but ${other.node} used ${b} from ${other.at}.`,
+    () =>
+      `${one.node} used configuration ${a} from ${one.at}, but ${other.node} used ${b} from ${other.at}.`,
   );
 }
 
@@ -66,7 +68,8 @@ function checkResponse(asked: RequestedChange, versions: Versions, evidence: Evi
   evidence.violation(
     `version ${document.version}`,
     [],
-    () => `This configuration was returned for the change ${JSON.stringify(change)}, called at ${call}, but does not contain it.`,
+    () =>
+      `This configuration was returned for the change ${JSON.stringify(change)}, called at ${call}, but does not contain it.`,
   );
 }
 
@@ -92,12 +95,13 @@ function checkStep(
     evidence.violation(
       `version ${version}`,
       [],
-      () => `Bucket ${name} changed from ${bucketText(before, name)} to ${after}, but no request asked for that.`,
+      () =>
+        `Bucket ${name} changed from ${bucketText(before, name)} to ${after}, but no request asked for that.`,
     );
   }
 }
 
-/** The document as it is when its transfer has ended. */
+/** The configuration as it will be when its transfer has finished. */
 function settled(document: ClusterConfig): ClusterConfig {
   const buckets = [...document.buckets].map(
     ([name, bucket]) => [name, { ...bucket, ...bucket.next }] as const,
@@ -136,7 +140,7 @@ function isOfBucket(change: ConfigChange): change is BucketChange {
   return change.kind === "put" || change.kind === "remove";
 }
 
-/** The same document if it has the change; undefined if it cannot take it. */
+/** Applies the change. Returns the same object if it already contains the change, and undefined if it rejects it. */
 function changed(document: ClusterConfig, change: BucketChange): ClusterConfig | undefined {
   try {
     return changedConfig(document, change);

@@ -3,7 +3,7 @@ import type { Finding, History, SeenSibling } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 import { quoted } from "../wording.ts";
 
-/** A dot names one version for ever: even an actor that forgot what it minted never mints the same dot again. */
+/** A dot identifies one version permanently: even an actor that has lost its state never reuses a dot. */
 export function oneDot(history: History): Finding {
   const evidence = new Evidence("one-dot");
   for (const { key, gets, records } of indexed(history).siblings) {

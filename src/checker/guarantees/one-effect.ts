@@ -7,10 +7,10 @@ import { queriesFrom } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**
- * A retry has no second effect as long as the record remembers the write. An attempt that is called after
- * another attempt of the same write had been acknowledged by a W quorum finds that one, and is acknowledged
- * with its stamp instead of being minted again. So every stamp of a write was minted by an attempt that was
- * called before the first acknowledgement, or when the record may have forgotten the write.
+ * Retries are idempotent as long as the record retains the write id. An attempt that is called after a W quorum has
+ * acknowledged another attempt of the same write finds that attempt, and returns its timestamp instead of getting a
+ * new one. So every timestamp of a write belongs to an attempt that was called before the first acknowledgement, or
+ * after the write id may have been evicted.
  */
 export function oneEffect(history: History): Finding {
   const evidence = new Evidence("one-effect");
@@ -32,7 +32,7 @@ function checkWrite(
   for (const stamp of write.timestamps) {
     if (stamp === undefined) continue;
     const suspects = [...write.stampedBy(stamp), ...write.unstamped];
-    // An attempt that need not have found the acknowledged one may have minted this stamp, which is no violation.
+    // An attempt that was not certain to find the acknowledged one may have been assigned this timestamp: no violation.
     if (suspects.length === 0 || suspects.some((it) => !recognised.includes(it))) continue;
     evidence.violation(
       key,
@@ -47,7 +47,7 @@ function checkWrite(
   }
 }
 
-/** What the records of one key remember, as far as its writes tell. */
+/** The deduplication window of one key: which write ids its records must still retain, judging by its writes. */
 class Window {
   readonly #others: readonly (readonly [LogicalWrite, Operation])[];
   readonly #newest: number;
@@ -76,8 +76,8 @@ class Window {
   }
 
   /**
-   * Whether few enough writes can stand above the acknowledged one by then. Those with its own stamp can: among them the
-   * hash of the write id decides.
+   * Whether too few newer writes can exist by `until` to evict the acknowledged one. Writes with an equal timestamp count
+   * as newer, because the hash of the write id breaks the tie.
    */
   #remembers(write: LogicalWrite, { acked, until }: { acked: Operation; until: number }): boolean {
     const { stamp } = acked;

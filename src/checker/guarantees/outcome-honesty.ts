@@ -5,8 +5,8 @@ import type { KeyHistory } from "../indexed/key-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**
- * If all attempts at a version were answered `not-applied`, it is never read and no replica
- * holds it in the end. (Elsewhere such a read is called an aborted read.)
+ * If all attempts at a version returned `not-applied`, it is never read and no replica stores it at the
+ * end. (The literature calls such a read an aborted read.)
  */
 export function outcomeHonesty(history: History): Finding {
   const evidence = new Evidence("outcome-honesty");

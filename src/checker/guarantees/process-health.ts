@@ -1,16 +1,16 @@
 import { Evidence } from "../evidence.ts";
 import type { Finding } from "../history.ts";
 
-/** How a process of a node ended. */
+/** How a node's process exited. */
 export interface NodeExit {
   readonly at: number;
   /** `code 1`, `SIGKILL`. */
   readonly how: string;
-  /** The harness had ended it, or had made it end itself. */
+  /** The harness stopped the process, or injected a fault that makes it exit. */
   readonly expected: boolean;
 }
 
-/** What one node of a run did by itself. */
+/** The exits and the log of one node in a run. */
 export interface NodeEvents {
   readonly node: string;
   readonly exits: readonly NodeExit[];
@@ -31,7 +31,7 @@ const SYMPTOMS = [
 /** How much of a log line is kept as evidence: its beginning. */
 const EVIDENCE_CHARS_MAX = 300;
 
-/** No node ends unless it was made to, and none reports a bug of its own. */
+/** No node exits unexpectedly, and none logs a bug. */
 export function processHealth(nodes: readonly NodeEvents[]): Finding {
   const evidence = new Evidence("process-health");
   for (const { node, exits, log } of nodes) {

@@ -10,15 +10,15 @@ import { wording } from "../wording.ts";
  * Read after write: a get called after a write was acknowledged returns that write or something
  * that supersedes it. What it returns is too old
  *
- * - by times, if it had been acknowledged before that write was called. (A regular register of many
+ * - by real time, if it was acknowledged before that write was called. (A regular register of many
  *   writers may not return it: Shao, Welch, Pierce and Lee, "Multiwriter consistency conditions for
  *   shared memory registers", SIAM J. Comput. 40(1), 2011.) "Nothing" is always too old;
- * - by stamps, where the API told them, if its stamp is the smaller one.
+ * - by timestamps, where responses had them, if its timestamp is smaller.
  *
- * The promise holds between one get and one write if R + W > N for the R of the get and the W of the write.
- * It is not enough that each of the two satisfies this with the bucket's other size: they may still miss each
- * other. Writes that renounced durability are not held against a get, because power loss may take them and a
- * history does not tell when power was lost.
+ * The guarantee holds between one get and one write if R + W > N for the R of the get and the W of the write.
+ * It is not enough that each satisfies this with the bucket's default for the other size: their quorums may still
+ * not overlap. A get may miss a write with `async` durability, because a power loss can lose it and a
+ * history does not record power losses.
  */
 export function regular(history: History): Finding {
   const evidence = new Evidence("regular");

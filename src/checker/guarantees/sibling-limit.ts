@@ -3,10 +3,10 @@ import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 
 /**
- * Each replica stops minting at `siblingsMax` siblings of its own, so a key never has more than N
- * times as many. It has more than `siblingsMax` only if a replica minted before it had heard of a
- * write that another one had minted. Siblings with a time to live may have expired by the clock of the replica
- * that minted the next, so they do not count here.
+ * Each replica stops creating versions at `siblingsMax` siblings, so a key never has more than N times as many. It
+ * exceeds `siblingsMax` only if a replica created a version before it received one that another replica had created.
+ * Siblings with a TTL are not counted, because they may have expired on the clock of the replica that created the
+ * next version.
  */
 export function siblingLimit(history: History): Finding {
   const evidence = new Evidence("sibling-bound");

@@ -9,13 +9,13 @@ import type { VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**
- * Writes of one key that do not overlap are ordered as they happened, whatever the clocks say.
+ * Writes to one key that do not overlap in time are ordered as they happened, regardless of clock skew.
  *
- * - A version whose write was called after another write had been acknowledged has the greater
- *   stamp, wherever both stamps are known, even if only from a get. (It minted after it had learned,
- *   so this holds even if its own acknowledgement is missing.)
- * - What the replicas hold in the end had not been acknowledged before another acknowledged write was called.
- * - An attempt mints once, so a write has no more stamps than attempts. Otherwise reads could see v, z, v.
+ * - A write that was called after another was acknowledged has the greater timestamp, wherever both
+ *   timestamps are known, even if only from a get. (Its timestamp is assigned after the timestamp query phase,
+ *   so this holds even if it was never acknowledged.)
+ * - The replicas' final version was not acknowledged before another acknowledged write was called.
+ * - An attempt gets one timestamp, so a write has no more timestamps than attempts. Otherwise reads could see v, z, v.
  */
 export function writeOrder(history: History): Finding {
   const evidence = new Evidence("write-order");
@@ -91,7 +91,7 @@ function checkOneTimestamp(key: KeyHistory, version: VersionHistory, evidence: E
   );
 }
 
-/** Checks a write that was attempted again. Refused attempts are left to `outcome-honesty`. */
+/** Checks a write that was retried. Rejected attempts are left to `outcome-honesty`. */
 function checkAssignedOnce(key: string, write: LogicalWrite, evidence: Evidence): void {
   const { attempts, effective, unclaimed, unstamped } = write;
   if (attempts.length < 2 || effective.length === 0 || unclaimed.length <= unstamped.length) return;

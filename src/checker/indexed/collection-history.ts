@@ -1,12 +1,12 @@
 import type { Addition, CollectionOperation, CollectionRead } from "../collection-operation.ts";
 
-/** A read that was answered, with what it was answered. */
+/** A successful read and its result. */
 export interface CompletedRead<T> {
   readonly operation: CollectionRead;
   readonly value: T;
 }
 
-/** What a history tells of one set or counter. */
+/** The history of one set or counter. */
 export interface CollectionHistory<A, T> {
   readonly key: string;
   readonly additions: readonly (Addition & { readonly value: A })[];
@@ -58,8 +58,8 @@ function collections<A extends Addition["value"], T extends CollectionRead["valu
 }
 
 /**
- * Whether a read is certain to meet what an earlier operation told of. When that operation has ended, W replicas
- * hold an addition, and R replicas hold what a read showed. undefined: the history does not tell the sizes of both.
+ * Whether a read's quorum must overlap that of an earlier operation. When that operation has ended, W replicas store
+ * an addition, and R replicas store what a read returned. undefined if the history lacks the quorum sizes of either.
  */
 export function meets(
   { sizes: read }: CollectionOperation,

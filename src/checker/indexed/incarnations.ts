@@ -2,18 +2,18 @@ import type { History, Operation, Present, ReplicaState } from "../history.ts";
 import type { LogicalWrite, WritesOfKey } from "./logical-writes.ts";
 
 /**
- * The same history, in which each incarnation of a write, which is (write, stamp), has a version
- * identity of its own. A write that is attempted again while the outcome of its first attempt is unknown
- * may be minted twice. The two are separate versions: each is ordered, read and superseded by itself.
+ * The same history, in which each incarnation of a write, a pair (write, timestamp), has its own version
+ * identity. A write that is retried while the outcome of its first attempt is unknown may get two timestamps.
+ * The two are separate versions: each is ordered, read and superseded independently.
  *
- * An attempt or a get that was told a stamp names that incarnation. If a version was seen under a stamp that
- * no attempt was told, any of the attempts without a stamp may have minted it. It then counts as written
- * since the earliest call of these, with an unknown outcome. This is sound: the acknowledgement of one
- * incarnation is never taken for that of another, and a call is at worst taken to be earlier than it was.
- * Both only weaken what is promised. In the same way an attempt without a stamp may have minted a version
- * that a later attempt found and was told of, so it counts among the attempts at that version as well.
+ * An attempt or a get that returned a timestamp identifies that incarnation. If a version was seen with a timestamp
+ * that no attempt returned, any attempt without a timestamp may have created it. It then counts as written from the
+ * earliest call of those attempts, with an unknown outcome. This is sound: the acknowledgement of one incarnation is
+ * never attributed to another, and at worst a call is assumed to be earlier than it was. Both only weaken the
+ * guarantee that is checked. Likewise, an attempt without a timestamp may have created a version that a later attempt
+ * found and returned, so it also counts among the attempts at that version.
  *
- * A write that was attempted once keeps its identity, and so does a write whose stamp nobody was told.
+ * A write keeps its identity if it was attempted once, or if its timestamp is never known.
  */
 export function splitIncarnations(
   history: History,
@@ -30,7 +30,7 @@ export function splitIncarnations(
     if (kind === "get" || split.get(key)?.has(version ?? "") !== true) {
       return [renamed(operation, split)];
     }
-    // What the client was told about the key is kept, separately from what became of the write.
+    // The version that a conditional write found is kept, separately from the outcome of the write.
     return found === undefined ? [] : [{ ...renamed(operation, split), outcome: "not-applied" }];
   });
   return {
@@ -45,7 +45,7 @@ function isSplit(write: LogicalWrite): boolean {
   return false;
 }
 
-/** Whether each attempt mints one version at most. Where siblings are kept, two replicas may mint the same attempt. */
+/** Whether each attempt creates at most one version. In a `siblings` bucket, two replicas may each create one. */
 function assignsOnce({ attempts }: LogicalWrite): boolean {
   return attempts.every(({ causality }) => causality === undefined);
 }
@@ -63,7 +63,7 @@ function* attemptsOf(split: ReadonlyMap<string, WritesOfKey>): Generator<Operati
   }
 }
 
-/** The attempts that may have minted an incarnation. */
+/** The attempts that may have created an incarnation. */
 function sequencersOf(write: LogicalWrite, stamp: number | undefined): readonly Operation[] {
   const claims = write.stampedBy(stamp);
   const others = assignsOnce(write) ? write.unstamped : write.effective;
@@ -72,7 +72,7 @@ function sequencersOf(write: LogicalWrite, stamp: number | undefined): readonly 
     return [...claims, ...others.filter((it) => it.call < call).map(inDoubt)];
   }
   if (others.length > 0) return others.map(inDoubt);
-  // No attempt can have minted it. That it exists at all is reported by other checkers.
+  // No attempt can have created it. Other checkers report that as a violation.
   const refused = write.attempts.filter(({ outcome }) => outcome === "not-applied");
   return refused.length > 0 ? refused : write.effective.map(inDoubt);
 }
@@ -82,7 +82,7 @@ function inDoubt(attempt: Operation): Operation {
 }
 
 /**
- * Renames the versions that an operation read, asked for or found. The version that it writes is
+ * Renames the versions that an operation read, required or found. The version that it writes is
  * renamed in `attemptsOf`.
  */
 function renamed(operation: Operation, split: ReadonlyMap<string, WritesOfKey>): Operation {

@@ -10,8 +10,8 @@ import { siblingHistories } from "./sibling-history.ts";
 import type { SiblingHistory } from "./sibling-history.ts";
 
 /**
- * A history that is sorted by key and version once, for all checkers. `operations` and `writes` are
- * as clients see them; `keys` tells the incarnations of one write apart.
+ * A history indexed by key and version, built once for all checkers. `operations` and `writes` are
+ * as clients see them; `keys` distinguishes the incarnations of one write.
  */
 export class IndexedHistory implements History {
   readonly operations: readonly Operation[];
@@ -49,7 +49,7 @@ export class IndexedHistory implements History {
     return (this.#siblings ??= siblingHistories(this));
   }
 
-  /** The same history as if every sibling had been read, and were held, by itself. */
+  /** The same history as if every sibling had been read and stored separately. */
   get oneByOne(): IndexedHistory {
     return (this.#oneByOne ??= new IndexedHistory(oneByOne(this)));
   }
@@ -74,7 +74,7 @@ function firstExpiries(operations: readonly Operation[]): ReadonlyMap<string, nu
 }
 
 /**
- * Whether a get that found nothing may have found an expired version: the API says that there is
+ * Whether a get that found nothing may have found an expired version: the API reports that there is
  * one, but not which. Such a get proves nothing.
  */
 function mayBeExpired(

@@ -5,20 +5,20 @@ import { sessionsOf } from "./session.ts";
 import type { Session } from "./session.ts";
 import { VersionHistory } from "./version-history.ts";
 
-/** A get that was answered, and what it returned. */
+/** A successful get and the version that it returned. */
 export interface Read {
   readonly operation: Operation;
   readonly version: VersionHistory;
 }
 
-/** What one replica holds in the end, and what else is known of that version. */
+/** One replica's final record, and the history of that version. */
 export interface FinalRecord {
   readonly node: string;
   readonly record: ReplicaRecord;
   readonly version: VersionHistory;
 }
 
-/** All that a history tells of one key. Promises are made key by key, so checkers go key by key. */
+/** The history of one key. Guarantees apply per key, so checkers work key by key. */
 export class KeyHistory {
   readonly key: string;
   readonly operations: Operation[] = [];
@@ -26,10 +26,10 @@ export class KeyHistory {
   /** The version that a get returns if it finds nothing, not even a tombstone. */
   readonly nothing = new VersionHistory(undefined);
   readonly reads: Read[] = [];
-  /** The conditional writes that were told that the key held something else than they asked for. */
+  /** The conditional writes whose condition was not met. */
   readonly unmet: Operation[] = [];
   readonly finals: FinalRecord[] = [];
-  /** How many replicas the key has; 0 if no operation tells. */
+  /** The key's number of replicas; 0 if no operation gives it. */
   n = 0;
   #readsByCall: readonly Read[] | undefined;
   #readsByEnd: readonly Read[] | undefined;
@@ -50,8 +50,8 @@ export class KeyHistory {
     }
     if (found !== undefined) this.unmet.push(operation);
     if (operation.kind !== "get") {
-      // A write without an identity was never read by anybody, so it becomes a version of its own under a
-      // name that nobody uses.
+      // A write without an identity was never read, so it becomes a separate version under an
+      // otherwise unused name.
       this.version(operation.version ?? `unnamed ${this.operations.length}`).attempt(operation);
     } else if (operation.outcome === "ok") {
       const { version: id } = operation;

@@ -1,17 +1,17 @@
 import type { History, Operation, Present } from "../history.ts";
 
 /**
- * What a client regards as one write: all its attempts, which share an identity, and the stamps
- * under which its versions were seen. Each attempt that had an effect minted one stamp at most, so a
+ * What a client regards as one write: all its attempts, which share an identity, and the timestamps
+ * with which its versions were seen. Each attempt that took effect was assigned at most one timestamp, so a
  * write that was attempted twice may have become two versions.
  */
 export class LogicalWrite {
   readonly id: string;
   readonly attempts: Operation[] = [];
-  /** Those that were not proven without effect. */
+  /** The attempts that may have taken effect. */
   readonly effective: Operation[] = [];
   /**
-   * The stamps that gets, conditions and replicas tell; undefined stands for a version that was seen without its stamp.
+   * The timestamps seen in gets, conditions and replicas; undefined stands for a version seen without its timestamp.
    */
   readonly sighted = new Set<number | undefined>();
 
@@ -19,24 +19,24 @@ export class LogicalWrite {
     this.id = id;
   }
 
-  /** Effective attempts that were not told their stamp: each may have minted one that is seen. */
+  /** Effective attempts that returned no timestamp. Each may have been assigned one that is seen later. */
   get unstamped(): readonly Operation[] {
     return this.effective.filter(({ stamp }) => stamp === undefined);
   }
 
-  /** Effective attempts that were told this stamp: they minted it, or found it minted. */
+  /** Effective attempts that returned this timestamp, either newly assigned or found by deduplication. */
   stampedBy(stamp: number | undefined): readonly Operation[] {
     return stamp === undefined ? [] : this.effective.filter((it) => it.stamp === stamp);
   }
 
-  /** All stamps that anybody was told, in no particular order. */
+  /** All known timestamps of the write, in no particular order. */
   get timestamps(): ReadonlySet<number | undefined> {
     const timestamps = new Set(this.sighted);
     for (const { stamp } of this.effective) if (stamp !== undefined) timestamps.add(stamp);
     return timestamps;
   }
 
-  /** Stamps that were seen although no effective attempt was told them. */
+  /** Timestamps that were seen although no effective attempt returned them. */
   get unclaimed(): readonly number[] {
     return [...this.sighted].filter(
       (stamp): stamp is number => stamp !== undefined && this.stampedBy(stamp).length === 0,

@@ -1,9 +1,9 @@
 import type { History, Operation, ReplicaState } from "../history.ts";
 
 /**
- * The same history, in which every sibling that a get was shown is a get of its own, and every sibling
- * that a replica holds is held by a replica of its own. It serves to check what is promised of each
- * version by itself: that somebody wrote it, that its outcome was told truly, that it expires in time.
+ * The same history, with a separate get for every sibling that a get returned, and a separate replica for
+ * every sibling that a replica stores. This lets the single-version checkers run on siblings: a client wrote
+ * the version, its outcome was reported truthfully, and it expires on time.
  */
 export function oneByOne({ operations, replicas, collections }: History): History {
   return {

@@ -10,16 +10,16 @@ import type { VersionHistory } from "./version-history.ts";
  */
 export interface Session {
   readonly client: number;
-  /** Its gets that were answered, in the order of their calls. */
+  /** Its successful gets, sorted by call time. */
   readonly reads: readonly Read[];
   readonly readsByEnd: readonly Read[];
-  /** Those of its writes that were acknowledged and asked for durability. */
+  /** Its acknowledged `sync` writes. */
   readonly acknowledgements: readonly Acknowledgement[];
-  /** The versions that its writes may have minted. */
+  /** The versions that its writes may have created. */
   readonly wrote: readonly VersionHistory[];
 }
 
-/** The sessions of the processes that did more than one thing with the key. To the others no order is promised. */
+/** The sessions of the processes with more than one operation on the key. A single operation has no order to check. */
 export function sessionsOf(key: KeyHistory): readonly Session[] {
   const byClient = new Map<number, SessionOfKey>();
   for (const operation of key.operations) {

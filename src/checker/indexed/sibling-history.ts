@@ -2,8 +2,8 @@ import type { History, Operation, SeenSibling } from "../history.ts";
 import { queriesFrom } from "./version-history.ts";
 
 /**
- * The siblings that were seen together: those that a get was shown, or those that all replicas
- * together hold in the end.
+ * Siblings that were observed together: those that one get returned, or those that all replicas
+ * together store at the end.
  */
 export interface Sighting {
   /** undefined if these are the siblings on the replicas. */
@@ -14,16 +14,16 @@ export interface Sighting {
 /** What a client regards as one write, under the identity that its attempts share. */
 export class SiblingWrite {
   readonly id: string;
-  /** Those that were not proven without effect. */
+  /** The attempts that may have taken effect. */
   readonly attempts: Operation[] = [];
   readonly acknowledgements: Operation[] = [];
   /** Gets that showed it. */
   readonly gets: Operation[] = [];
   /** Earliest call of any attempt. */
   call = Infinity;
-  /** No attempt renounced durability. */
+  /** No attempt used `async` durability. */
   sync = true;
-  /** All attempts came without a context, in a bucket where this means that they supersede what is there. */
+  /** All attempts were blind writes, in a bucket where blind writes overwrite existing siblings. */
   overwrites = true;
   /** Earliest call of any attempt, if the write is a delete. */
   deletesFrom = Infinity;
@@ -43,7 +43,7 @@ export class SiblingWrite {
     if (operation.durability === "async") this.sync = false;
     if (!overwrites(operation)) this.overwrites = false;
     const { kind, call, expires } = operation;
-    // Nobody was told when it expires.
+    // The expiry time was never reported, so assume the earliest possible.
     const { expiresAt = expires === true ? call : Infinity } = operation;
     if (kind === "delete") this.deletesFrom = Math.min(this.deletesFrom, call);
     this.expiresAt = Math.min(this.expiresAt, expiresAt);
@@ -71,26 +71,26 @@ export function overwrites({ causality }: Operation): boolean {
   return causality?.blindWrites === "overwrite" && causality.sent === undefined;
 }
 
-/** What the answers that carried one context have told. */
+/** What is known from the responses that carried one causal context. */
 interface Context {
   readonly shown: Map<string, SeenSibling>;
   readonly writtenBy: Set<SiblingWrite>;
   /**
-   * The writes that the context tells of. Worked out when somebody asks, and forgotten when another answer tells more.
+   * The writes that the context covers. Computed on demand, and invalidated when another response adds information.
    */
   told: readonly SiblingWrite[] | undefined;
 }
 
 /**
- * A write that may have superseded others. `by` is when it had taken effect, for an attempt without
- * an answer that tells.
+ * A write that may have superseded others. `by` is the time by which it had taken effect, for an attempt whose
+ * response does not give that time.
  */
 interface Covering {
   readonly write: SiblingWrite;
   readonly by: number;
 }
 
-/** All that a history tells of one key of a bucket that keeps siblings. */
+/** The history of one key in a `siblings` bucket. */
 export class SiblingHistory {
   readonly key: string;
   readonly writes = new Map<string, SiblingWrite>();
@@ -131,23 +131,23 @@ export class SiblingHistory {
   }
 
   /**
-   * The writes that may rightly be missing from a sighting, because a write that had seen them superseded them:
+   * The writes that may legitimately be missing from a sighting, because a write that had seen them superseded them:
    *
-   * - a write with a context supersedes what the answers with that context told of, and all that this had superseded;
+   * - a write with a context supersedes the writes that the context covers, and all that those had superseded;
    * - a blind write that overwrites supersedes whatever was called before it ended;
    * - deletes and writes that have expired are not shown, and replicas may have dropped them, and with them the proof
    *   of what they superseded.
    *
-   * Nothing else can be superseded. A blind write that was never answered counts as ended when its
-   * versions had been shown, or when another write had seen it. If neither is known, it supersedes
+   * Nothing else can be superseded. A blind write without a response counts as ended when a get had returned its
+   * versions, or when another write had seen it. If neither is known, it supersedes
    * nothing more than the write that superseded it.
    *
-   * @param clockAhead how far the clocks of nodes were ahead of the history's, at most
+   * @param clockAhead the most that any node's clock was ahead of the history's
    */
   maySupersede({ operation, siblings }: Sighting, clockAhead: number): ReadonlySet<SiblingWrite> {
     const covered = new Set<SiblingWrite>();
     const byCall = (this.#byCall ??= [...this.writes.values()].toSorted((a, b) => a.call - b.call));
-    // A replica may hold a version that no get was ever shown, and that may have taken effect at any time.
+    // A replica may store a version that no get ever returned, and that may have taken effect at any time.
     const heldUntil = operation === undefined ? Infinity : -Infinity;
     const open = siblings.flatMap(({ version }): Covering[] => {
       const write = this.writes.get(version);
@@ -171,7 +171,7 @@ export class SiblingHistory {
       if (before !== undefined && !(by > before)) continue;
       expanded.set(write, by);
       for (const attempt of write.attempts) {
-        // When the attempt was called, its writer had been told of these.
+        // The writer had seen these when the attempt was called.
         for (const other of this.#told(attempt.causality?.sent)) cover(other, attempt.call);
         if (!overwrites(attempt)) continue;
         const end = attempt.end ?? Math.max(by, write.shownAt);
@@ -213,8 +213,8 @@ export class SiblingHistory {
   }
 
   /**
-   * Which of the siblings an acknowledged delete had certainly removed before. No get shows a delete, so this is all
-   * that tells of its effect.
+   * The siblings that an acknowledged delete had certainly removed earlier. Gets never return a tombstone, so this is
+   * the only way to check a delete's effect.
    */
   *deleted({ operation, siblings }: Sighting): Generator<{
     readonly sibling: SeenSibling;
@@ -237,9 +237,9 @@ export class SiblingHistory {
   }
 
   /**
-   * Whether the write was blind and its learn round certain to meet this version, because a get had shown it from
-   * enough replicas before. That the version had been acknowledged proves nothing: two replicas may mint one attempt
-   * under one stamp, and a client that was told the stamp cannot tell which of the two versions it belongs to.
+   * Whether the write was blind and its timestamp query phase had to find this version, because an earlier get had
+   * returned it from enough replicas. An acknowledgement of the version is not enough: two replicas may each create a
+   * version for one attempt with the same timestamp, and the client cannot know which of the two was acknowledged.
    */
   #overwrote(write: SiblingWrite, { version, dot }: SeenSibling): boolean {
     const other = this.writes.get(version);
@@ -267,7 +267,7 @@ export class SiblingHistory {
     }
   }
 
-  /** The writes that the answers with this context told of. If gets showed values, these are all that live. */
+  /** The writes in the responses that carried this context. If gets returned values, these are all the live ones. */
   #told(sent: string | undefined): readonly SiblingWrite[] {
     const context = sent === undefined ? undefined : this.#contexts.get(sent);
     if (context === undefined) return [];

@@ -3,8 +3,8 @@ import { emptyZone, widen } from "./zones.ts";
 import type { Zone } from "./zones.ts";
 
 /**
- * All that a history tells of one version of one key. An `id` of undefined stands for "nothing was
- * ever known", with which every key begins: it counts as written on every replica before all else.
+ * The history of one version of one key. An `id` of undefined stands for the initial state, "never
+ * written", which counts as written on every replica before everything else.
  */
 export class VersionHistory {
   readonly id: string | undefined;
@@ -13,7 +13,7 @@ export class VersionHistory {
   readonly reads: Operation[] = [];
   /** Earliest call of any attempt. */
   attemptedAt = Infinity;
-  /** Among the attempts that were not proven without effect, the one that was called first, and its call. */
+  /** The first-called attempt among those that may have taken effect, and its call time. */
   written: Operation | undefined;
   call = -Infinity;
   /** How many such attempts there are. */
@@ -23,9 +23,9 @@ export class VersionHistory {
   ackedBy: Operation | undefined;
   /** W of that acknowledgement: at least this many replicas hold the version or something newer. */
   w = 0;
-  /** The greatest {@link queriesFrom} of its attempts, because any of them may have minted it. */
+  /** The greatest {@link queriesFrom} of its attempts, because any of them may have created it. */
   queriesFrom = 0;
-  /** No attempt renounced durability. What power loss may take is not promised to be seen again. */
+  /** No attempt used `async` durability. A version that a power loss can lose is not guaranteed to be seen again. */
   sync = true;
   stamp: number | undefined;
   stampedBy: Operation | undefined;
@@ -72,7 +72,7 @@ export class VersionHistory {
     return this.written ?? this.attempts[0];
   }
 
-  /** When gets of a majority, which meet each other, saw the version: their first end and their last call. */
+  /** When majority gets, whose quorums overlap, saw the version: their first end and their last call. */
   get seen(): Zone {
     if (this.#seen === undefined) {
       this.#seen = emptyZone(this.id);
@@ -91,7 +91,7 @@ export class VersionHistory {
     this.stamp ??= record.stamp;
   }
 
-  /** Notes the stamp that a condition, or the answer to one, gave for this version. */
+  /** Records the timestamp that a condition, or the response to one, gave for this version. */
   named({ stamp }: Present): void {
     this.stamp ??= stamp;
   }
@@ -103,29 +103,29 @@ export class VersionHistory {
   }
 }
 
-/** Whether this may be two versions: several attempts share the identity, and nobody was told a stamp. */
+/** Whether this may be two versions: several attempts share the identity, and no timestamp is known. */
 export function isAmbiguous({ effective, stamp }: VersionHistory): boolean {
   return effective > 1 && stamp === undefined;
 }
 
-/** Any two gets of which this is true meet in some replica. */
+/** The quorums of any two such gets overlap. */
 export function isMajority({ n, r }: Operation): boolean {
   return r > n / 2;
 }
 
 /**
- * The least W with which an earlier write must have been acknowledged for the learn round of this
- * attempt to be certain to meet it: L + W > N with L = max(R, N + 1 − R). Infinity: no W suffices, the
- * request asks for R + W ≤ N and may learn from fewer than L.
+ * The smallest W with which an earlier write must have been acknowledged for this attempt's timestamp query
+ * phase to be certain to find it: L + W > N with L = max(R, N + 1 − R). Infinity if no W suffices: the
+ * request has R + W ≤ N and may query fewer than L replicas.
  */
 export function queriesFrom({ n, r, w }: Operation): number {
   return r + w > n ? Math.min(r, n + 1 - r) : Infinity;
 }
 
 /**
- * Whether `earlier` is certainly older than `later`, by times alone: it was acknowledged before
- * the other was called, so the other's learn round met it and stamped above it. The later write need
- * not have been acknowledged in turn, because it minted after it had learned.
+ * Whether real time alone proves that `earlier` is older than `later`: it was acknowledged before `later` was
+ * called, so the timestamp query phase of `later` found it and chose a greater timestamp. `later` need
+ * not have been acknowledged, because its timestamp is assigned after that phase.
  */
 export function precedes(earlier: VersionHistory, later: VersionHistory): boolean {
   return earlier.sync && earlier.surelyAckedAt < later.call && earlier.w >= later.queriesFrom;

@@ -1,7 +1,7 @@
 import type { Operation } from "../history.ts";
 
 /**
- * When one version was current, as far as its operations tell: from the first end of any of them, or
+ * The minimum interval in which one version was current: from the first end of any of its operations, or
  * earlier, until the last call of any, or later. A version comes before another if any operation of the
  * one ended before any operation of the other was called, which is to say `one.firstEnd < other.lastCall`.
  */
@@ -44,7 +44,7 @@ export function widen(zone: Zone, operation: Operation, end = operation.end ?? I
  * The conflicts that keep the zones from being put in an order: there are none if and only if an order exists.
  *
  * This is the test of Gibbons and Korach ("Testing shared memories", SIAM J. Comput. 26(4), 1997) for
- * histories in which every read tells its write: no two forward zones (firstEnd < lastCall) overlap,
+ * histories in which every read identifies its write: no two forward zones (firstEnd < lastCall) overlap,
  * and no backward zone lies within a forward one. Both are one condition: no two zones each come
  * before the other. Looking at pairs is enough. In a shortest cycle of three or more, zone i does not
  * come before zone i+2 (that would be a shortcut), hence firstEnd(i) ≥ lastCall(i+2) > firstEnd(i+1),
@@ -52,7 +52,7 @@ export function widen(zone: Zone, operation: Operation, end = operation.end ?? I
  *
  * The sweep by firstEnd compares each zone only with the earlier one that ends last. If a zone conflicts
  * with another of the earlier ones alone, that one also conflicts with the one that ends last, and this
- * was found before. So the answer is empty when it should be, although it does not list every pair.
+ * was found before. So the result is empty when it should be, although it does not list every pair.
  */
 export function conflictsOf(zones: readonly Zone[]): readonly Conflict[] {
   const conflicts: Conflict[] = [];

@@ -4,18 +4,18 @@ import type { Operation } from "../history.ts";
  * Drops or closes the writes of unknown outcome, which a linearizability search would otherwise try
  * at every instant. This is sound where each version was attempted once, tombstones included:
  *
- * - a write that was never seen is dropped: whether and when it took effect makes no difference to anybody;
+ * - a write that was never seen is dropped: whether and when it took effect is unobservable;
  * - a write that was seen took effect before the first operation that saw it ended, and is closed at that end.
  *
- * A version is seen by a get that returned it, by a conditional write that followed upon it, and by
- * a conditional write that was refused because of it. An unknown write stays open in two cases:
+ * A version is seen by a get that returned it, by a conditional write that required it, and by
+ * a conditional write that failed on it. An unknown write stays open in two cases:
  *
  * - several attempts share its version, so another attempt may be the one that was seen;
- * - it is a delete, or a put with a time to live, and somebody found that the key held nothing, for
- *   which it may be the reason.
+ * - it is a delete, or a put with a TTL, and some operation found the key absent, which the write
+ *   may explain.
  *
- * Gets that were not answered and writes proven without effect are dropped (`outcome-honesty`
- * watches the latter). What a refused write was told about the key stays, as a look at the key.
+ * Gets without a response and `not-applied` writes are dropped (`outcome-honesty` checks the
+ * latter). The version that a failed conditional write found is kept, as a read of the key.
  */
 export function closeUnknown(operations: readonly Operation[]): readonly Operation[] {
   const byKey = new Map<string, Sightings>();
@@ -41,7 +41,7 @@ function closed(operation: Operation, sightings: Sightings | undefined): readonl
     return sightings.mayExplainAbsence(operation) ? [open] : [];
   }
   if (sighting.writes > 1 || sighting.firstSeenEnd === Infinity) return [open];
-  // The maximum keeps the end from lying before the call if somebody saw the version before it was attempted.
+  // `Math.max` keeps the end from preceding the call if the version was seen before it was attempted.
   return [{ ...operation, outcome: "ok", end: Math.max(call, sighting.firstSeenEnd) }];
 }
 
@@ -65,8 +65,8 @@ class Sightings {
       return;
     }
     if (outcome === "not-applied") return;
-    // A write of unknown outcome may have taken place, so the version that it asked for may have been
-    // there, at any time.
+    // A write of unknown outcome may have taken effect, so the version that it required may have been
+    // current, at any time.
     if (condition !== undefined) this.#see(condition.version, outcome === "ok" ? end : Infinity);
     if (version !== undefined) this.of(version).writes += 1;
   }

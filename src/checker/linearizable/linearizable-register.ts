@@ -14,14 +14,14 @@ import type { Conflict, Zone } from "../indexed/zones.ts";
 
 /**
  * Each key is a linearizable register: all its operations, of all clients, fit one order that respects
- * real time. In this order every get returns the version written last, and every conditional write follows
- * upon what it asked for, or was refused because of what was there. `lww` buckets do not promise this.
+ * real time. In this order every get returns the version written last, and every conditional write directly follows
+ * the version that it required, or failed on the version that it found. `lww` buckets do not guarantee this.
  *
- * Keys are independent (linearizability is local: Herlihy and Wing, TOPLAS 12(3), 1990). Where every
- * version was written once, the zones of the versions decide, in n log n. A version whose attempts were
- * all told one stamp was written once, too: a retry found it. Where attempts share a version and no stamp
- * is told, each may have taken effect, so the bounded search decides, or gives up as `unknown`. The
- * search also decides where writes are conditional, because these order versions otherwise than by times.
+ * Keys are independent (linearizability is local: Herlihy and Wing, TOPLAS 12(3), 1990). If every version was written
+ * once, the zone test (`zones.ts`) decides in O(n log n). A version whose attempts all returned the same timestamp was
+ * also written once: the retries were deduplicated. If attempts share a version and no timestamp is known, each may
+ * have taken effect, so a bounded search (`wgl.ts`) decides, or gives up with `unknown`. The search is also used for
+ * conditional writes, because conditions constrain the order beyond real time.
  */
 export function linearizableRegister(history: History, options: SearchOptions = {}): Finding {
   const evidence = new Evidence("linearizable-register");
@@ -43,7 +43,7 @@ function checkZones(key: KeyHistory, evidence: Evidence): void {
   if (key.nothing.reads.length > 0) zones.push(zoneOf(key.nothing));
   for (const version of key.versions.values()) {
     if (version.reads.length > 0 && !readAfterCall(key, version, evidence)) continue;
-    // A version that nobody read and nobody acknowledged never ends, and so conflicts with nothing.
+    // A version that was neither read nor acknowledged has no end, and so conflicts with nothing.
     zones.push(zoneOf(version));
   }
   for (const conflict of conflictsOf(zones)) noOrder(key, conflict, evidence);
@@ -100,7 +100,7 @@ function searchOrder(key: KeyHistory, options: SearchOptions, evidence: Evidence
 
 /**
  * The operations on a key, for the search. A version that was written once stands as one write, whichever
- * attempt wrote it, followed by those of its attempts that may have taken effect and been forgotten.
+ * attempt wrote it, followed by those of its attempts that may have taken effect before their write id was evicted.
  */
 function operationsOf(key: KeyHistory): readonly Operation[] {
   const writes = [...key.versions.values()].flatMap((version) => {
@@ -113,7 +113,7 @@ function operationsOf(key: KeyHistory): readonly Operation[] {
     const { expiresAt } = version.ackedBy ?? written;
     const { stamp } = version;
     const write = { ...asWrite(written), call, end, outcome, stamp, expiresAt } as const;
-    // They get no version: all that anybody saw of them is that the key held nothing.
+    // They get no version: their only observable effect is that the key held nothing.
     const earlier = evictedAttempts(version, key).map((it) => ({ ...it, version: undefined }));
     return [write, ...earlier.map(asWrite)];
   });
@@ -122,7 +122,7 @@ function operationsOf(key: KeyHistory): readonly Operation[] {
   return [...writes, ...reads, ...looks];
 }
 
-/** The write without what it was told about the key, which stands as an operation of its own. */
+/** The write without `found`, which becomes a separate read-only operation. */
 function asWrite(operation: Operation): Operation {
   return operation.found === undefined ? operation : { ...operation, found: undefined };
 }

@@ -5,29 +5,29 @@ import type { Operation, Present } from "../history.ts";
 export type Held = number;
 export const NOTHING: Held = -1;
 
-/** What an operation asks of the register, if it does not ask for a version. */
+/** What an operation requires of the register, if not a specific version. */
 const NO_VERSION = -2;
 const ANYTHING = -3;
 const IMPOSSIBLE = -4;
 
 /**
- * What the operations on one key do to a register, and what they ask of it. A get, and a write whose condition was not
- * met, ask that it holds what their clients were told. A conditional write asks that it holds what the condition names.
+ * The sequential model of one key: what each operation writes and what it requires. A get, and a write whose condition
+ * was not met, require the version that they reported. A conditional write requires the version in its condition.
  *
- * A version that expires is over at some time, and never present again. Nobody tells when. It counts as over once
- * an operation says so, or needs it to be, but not before some clock can have passed its expiry, if that is known.
+ * A version with a TTL expires at an unobserved time, and is never present again. It counts as expired once an
+ * operation reports or requires that, but not before some clock can have passed its expiry time, if that is known.
  */
 export class RegisterModel {
   readonly #operations: readonly Operation[];
   /** The version that each operation writes. */
   readonly #written: Int32Array;
-  /** What each operation asks for: a version, or one of the constants above. */
+  /** What each operation requires: a version, or one of the constants above. */
   readonly #asked: Int32Array;
   /** The versions that are deletes: they leave nothing present. */
   readonly #deletes = new Set<Held>();
-  /** The versions that may be over, each with the earliest time at which it can be. */
+  /** The versions that may expire, each with the earliest time at which it can. */
   readonly #expiring = new Map<Held, number>();
-  /** Those of them that some operation found missing before they can have been over. */
+  /** Those of them that some operation found missing before they can have expired. */
   readonly #missed = new Set<Held>();
   readonly #numbers = new Map<string, Held>();
 
@@ -51,13 +51,13 @@ export class RegisterModel {
     return 4 * this.#operations.length;
   }
 
-  /** Whether the operation writes nothing. It may still show that a version is over. */
+  /** Whether the operation writes nothing. It may still show that a version has expired. */
   isLook(index: number): boolean {
     const { kind, found } = this.#operations[index] ?? {};
     return kind === "get" || found !== undefined;
   }
 
-  /** Whether the operation asks that the key holds no version, or tells that it held none. */
+  /** Whether the operation requires, or reports, that the key holds no version. */
   needsAbsence(index: number): boolean {
     return this.#asked[index] === NO_VERSION;
   }
@@ -66,13 +66,13 @@ export class RegisterModel {
     return held === NOTHING || this.#deletes.has(held) || held >= this.size;
   }
 
-  /** Whether no version is present, or the one that is held may be taken to be over as soon as that is needed. */
+  /** Whether no version is present, or the current one may be treated as expired when needed. */
   mayBeAbsent(held: Held): boolean {
     return this.isAbsent(held) || (this.#expiring.has(held) && !this.#missed.has(held));
   }
 
   /**
-   * Writes of unknown outcome that nobody saw, in the order of their calls. All that they can explain
+   * Writes of unknown outcome that no operation saw, sorted by call time. All that they can explain
    * is why the key held nothing.
    */
   unseen(): readonly number[] {
@@ -90,7 +90,7 @@ export class RegisterModel {
     return this.#asked[index] !== ANYTHING;
   }
 
-  /** The writes whose stamps are known, in the order of the stamps. */
+  /** The writes whose timestamps are known, sorted by timestamp. */
   stamped(): readonly number[] {
     const timestampOf = (index: number): number => this.#operations[index]?.stamp ?? NaN;
     const known = [...this.#operations.keys()].filter(
@@ -124,7 +124,7 @@ export class RegisterModel {
 
   #askedBy({ kind, version, condition, found }: Operation): Held {
     if (kind === "get") return version === undefined ? NOTHING : this.#numberOf(version);
-    // The client was told that the key held just what it asked for, and was refused all the same.
+    // The write failed its condition although the key held exactly the required version.
     if (found !== undefined && found.version === condition?.version) return IMPOSSIBLE;
     const present: Present | undefined = found ?? condition;
     if (present === undefined) return ANYTHING;

@@ -4,13 +4,13 @@ import { NOTHING, RegisterModel } from "./register-model.ts";
 import type { Held } from "./register-model.ts";
 import { Timeline } from "./timeline.ts";
 
-/** Bound on the search of one key, which is exponential at worst; its memory grows with the steps. */
+/** Step limit for the search of one key, which is exponential at worst; its memory grows with the steps. */
 export const STEPS_MAX = 250_000;
 
 export interface SearchOptions {
   readonly stepsMax?: number;
   /**
-   * How far the clock of any node was ahead of the history's clock at most. No version is over earlier
+   * The most that any node's clock was ahead of the history's clock. No version expires earlier
    * than this allows.
    */
   readonly clockAhead?: number;
@@ -26,23 +26,23 @@ export interface Linearization {
 
 /**
  * Whether the operations on one register can be put in an order that respects real time. In this order every
- * get returns the version written last, every conditional write follows upon what it asked for, and every one
- * that was refused finds what it was told. Writes of unknown outcome may come at any time after their call, or
- * never. Gets without an answer and writes without effect must not be in the input (`closeUnknown` drops them).
+ * get returns the version written last, every conditional write follows the version that it required, and every failed
+ * one finds the version that it reported. Writes of unknown outcome may come at any time after their call, or
+ * never. Gets without a response and writes without effect must not be in the input (`closeUnknown` drops them).
  *
  * This is the search of Wing and Gong ("Testing and verifying concurrent objects", JPDC 17, 1993):
  * repeatedly choose an operation that was called before any open one returned, until none is left; on a dead
- * end go back. It has the memory of Lowe ("Testing for linearizability", CCPE 29(4), 2017): the same set of
+ * end, backtrack. It uses Lowe's memoisation ("Testing for linearizability", CCPE 29(4), 2017): the same set of
  * operations with the same version left behind is not tried twice. Three things are added for registers:
  *
  * - a get that fits now is never worth postponing, because it changes nothing;
  * - a write of a version that was written before may be a retry that found it, and then it changes nothing either;
- * - a write of unknown outcome that nobody saw can only explain why a key held nothing. Any of them
+ * - a write of unknown outcome that no operation saw can only explain why a key held nothing. Any of them
  *   explains it equally well, so the search tries just one, right before it is needed.
  *
  * Operations that touch at one instant are concurrent.
  *
- * If stamps are known, the writes are first tried in the order of their stamps. For a correct store
+ * If timestamps are known, the writes are first tried in timestamp order. For a correct store
  * this order is right, and it leaves next to nothing to choose. If nothing fits this order, that
  * proves nothing, and all other orders are tried.
  */

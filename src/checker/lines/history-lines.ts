@@ -16,23 +16,23 @@ import { operationLine, operationOf, siblingFields, siblingOf } from "./operatio
  *
  * The first nine fields are on every line of an operation (which stands on one line):
  *
- * - `process` did one operation at a time; after an `info` its client went on under another number;
+ * - `process` runs one operation at a time; after an `info` its client continues under another number;
  * - `op` is put, delete or get of a register. `value` is then the identity of the version: that of the delete if a get
- *   found a deleted key, null if it found nothing or was not answered. For a set or counter `op` is add or read, and
+ *   found a deleted key, null if it found nothing or got no response. For a set or counter `op` is add or read, and
  *   `value` is the element, the amount, the list of elements, or the sum;
- * - `call` and `return` are whole nanoseconds of one monotonic clock; `return` null: no answer came;
+ * - `call` and `return` are integer nanoseconds of one monotonic clock; `return` is null if there was no response;
  * - `type` is ok, fail (proven to have had no effect) or info (unknown);
- * - `node` is the one that was asked, null where that is not known; `error` a code, or null.
+ * - `node` received the request, null if unknown; `error` is an error code, or null.
  *
- * Details follow; what is undefined, empty, or not `expired`, is left out. `mode` is that of the bucket, lww or strong.
- * Without it, only conditional writes show that a bucket is strong, and promises more. In a bucket that keeps siblings they end with
- * `causality`, which holds the siblings that a get was shown. The siblings that a replica holds are in its records:
+ * Optional fields follow, omitted if undefined or empty (`expired` if false). `mode` is the bucket's, lww or strong.
+ * Without it, only conditional writes show that a bucket is strong. In a `siblings` bucket a line ends with
+ * `causality`, which holds the siblings that a get returned. A replica's siblings are in its records:
  *
  *     {…,"op":"put",…,"causality":{"blindWrites":"overwrite","siblingsMax":32,"sent":"AQ4f","context":"AQ5c"}}
  *     {…,"op":"get","value":null,…,"causality":{…,"siblings":[{"version":"a7","dot":"9e-2k","stamp":77}]}}
  *     {"type":"record",…,"siblings":[{"version":"a7","dot":"9e-2k","stamp":77}]}
  *
- * A conditional write, to a key of a strong bucket, names in `condition` the version that it was to follow upon and, if
+ * A conditional write, to a key of a strong bucket, has in `condition` the version that it required and, if
  * something else was there, that version in `found`. An empty object stands for no version: the key had never been
  * written or was deleted, or its version had expired:
  *
@@ -40,7 +40,7 @@ import { operationLine, operationOf, siblingFields, siblingOf } from "./operatio
  *     {…,"op":"put",…,"type":"fail",…,"error":"condition-unmet",…,"condition":{},"found":{"version":"3.17"}}
  *
  * A field that this format does not know is an error, not a comment: a misspelt `stamp` would otherwise
- * leave promises unchecked. Blank lines are allowed.
+ * leave guarantees unchecked. Blank lines are allowed.
  */
 export function* historyLines({ operations, replicas, collections }: History): Generator<string> {
   for (const operation of operations) yield operationLine(operation);

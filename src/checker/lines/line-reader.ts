@@ -1,6 +1,6 @@
 type Fields = { readonly [name: string]: unknown };
 
-/** Reads the fields of one JSON object and keeps the first thing that is wrong with it. */
+/** Reads and validates the fields of one JSON object, and keeps the first error. */
 export class LineReader {
   readonly #fields: Fields;
   readonly #read = new Set<string>();
@@ -21,7 +21,7 @@ export class LineReader {
     return isObject(parsed) ? new LineReader(parsed) : undefined;
   }
 
-  /** The first thing that is wrong with the line. A field that nobody has read is wrong, too. */
+  /** The line's first error. A field that was never read counts as an unknown field. */
   problem(): string | undefined {
     if (this.#problem !== undefined) return this.#problem;
     const unknown = Object.keys(this.#fields).find((name) => !this.#read.has(name));
@@ -43,7 +43,7 @@ export class LineReader {
     return this.#wrong(name, "a string", undefined);
   }
 
-  /** undefined if the field is null. A missing field is wrong. */
+  /** undefined if the field is null. A missing field is an error. */
   textOrNull(name: string): string | undefined {
     const value = this.#take(name);
     if (value === null || typeof value === "string") return value ?? undefined;
@@ -118,7 +118,7 @@ export class LineReader {
     return this.#wrong(name, `one of ${choices.join(", ")}`, choices[0]);
   }
 
-  /** undefined if the field is missing. What is wrong within the object is wrong with the line. */
+  /** undefined if the field is missing. An error in the nested object is an error of the line. */
   objectOrNone<T>(name: string, read: (reader: LineReader) => T): T | undefined {
     const value = this.#take(name);
     if (value === undefined) return undefined;

@@ -161,7 +161,7 @@ export function siblingOf(reader: LineReader): SeenSibling {
   };
 }
 
-/** What contradicts itself in the operation, so that no client can have seen it. */
+/** Describes a contradiction between the operation's fields, if there is one. */
 function contradiction(operation: AnyOperation): string | undefined {
   const { call, end, outcome } = operation;
   if (end !== undefined && end < call) return "return is before call";
@@ -221,7 +221,8 @@ function contradictionOfGet({
   if (causality !== undefined && version !== undefined) {
     return "a get of siblings has no value of its own";
   }
-  if (outcome !== "ok" && version !== undefined) return "a get without a response must not have a value";
+  if (outcome !== "ok" && version !== undefined)
+    return "a get without a response must not have a value";
   if (version === undefined && stamp !== undefined) return "a stamp needs a value";
   if (version === undefined && expired) return "an expired get needs a value";
   return undefined;

@@ -24,9 +24,9 @@ export interface Steps {
 
 /**
  * Checks that what a process writes is newer than what it knew when it called the write. This must hold
- * if the learn round of the write was certain to meet one of the `reach` replicas. A violation can show
+ * if the write's timestamp query phase had to reach one of the `reach` replicas. A violation can show
  *
- * - in the stamps;
+ * - in the timestamps;
  * - in the gets of any client, which never return the known version after the newer one was seen;
  * - in what the replicas hold in the end.
  *
@@ -46,7 +46,7 @@ export function checkDependentWrites(key: KeyHistory, steps: Steps, evidence: Ev
   checkFinal(key, { known, wrote }, evidence);
 }
 
-/** A version that was read before anybody can have written it is left to `unwritten`. */
+/** A version that was read before any client can have written it is left to `unwritten`. */
 function isUsable({ version, by }: Known): boolean {
   return version.sync && !isAmbiguous(version) && version.call <= (by.end ?? Infinity);
 }

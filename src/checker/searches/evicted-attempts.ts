@@ -2,16 +2,16 @@ import type { Operation } from "../history.ts";
 import type { KeyHistory } from "../indexed/key-history.ts";
 import type { VersionHistory } from "../indexed/version-history.ts";
 
-/** How many of the newest writes that it merged a record remembers. */
+/** How many of its most recent write ids a record retains. */
 export const RECENT_MAX = 16;
-/** Of these it remembers only those within 10 minutes of its newest stamp, at 2,048 stamps a millisecond. */
+/** It retains only those within 10 minutes of its newest timestamp, at 2,048 timestamps a millisecond. */
 export const RECENT_TIMESTAMPS = 10 * 60_000 * 2_048;
 
 /**
- * Attempts of unknown outcome that may have taken effect and were no longer remembered when a retry came, so that
- * the retry took effect again under a stamp of its own. Only attempts that leave a key without a value are given.
- * Of any other either somebody was told the stamp, which tells the two versions apart (`incarnations.ts`), or it
- * mattered to nobody. A write that followed upon a version is left out as well, because it cannot do so twice.
+ * Attempts of unknown outcome that may have taken effect, and whose write id was evicted before a retry arrived, so
+ * that the retry took effect again with a new timestamp. Only attempts that leave the key without a value are returned.
+ * Any other attempt either has a known timestamp, which separates the two versions (`incarnations.ts`), or had no
+ * observable effect. A write that is conditional on a version is also left out, because it cannot succeed twice.
  */
 export function evictedAttempts(version: VersionHistory, key: KeyHistory): readonly Operation[] {
   if (version.effective < 2) return [];

@@ -6,13 +6,13 @@ import { Peaks } from "./peaks.ts";
 export interface MissedWrite {
   readonly read: Read;
   readonly write: Acknowledgement;
-  /** What tells which of the two is older. */
+  /** How the version is known to be older: by real time or by timestamps. */
   readonly older: "by-times" | "by-stamps";
 }
 
 /**
  * Those of the given gets that returned too old a version, each with one of the acknowledged writes
- * that it missed. `regular` says what is too old, and for which sizes this is promised.
+ * that it missed. `regular` defines "too old", and the quorums for which this is guaranteed.
  *
  * @param reads in the order of their calls
  * @param acknowledgements in the order of their ends

@@ -7,9 +7,9 @@ export interface Peak<T> {
 }
 
 /**
- * Greatest heights so far, kept apart by the quorums that a promise depends on. The requests of a
- * history use few quorum sizes, so the classes are few and a scan of them is as good as constant;
- * with this a checker walks a key's operations once instead of comparing them pair by pair.
+ * Running maxima, one for each combination of quorum sizes that a guarantee depends on. A history uses few
+ * quorum sizes, so there are few classes and scanning them takes nearly constant time. This lets a
+ * checker make one pass over a key's operations instead of comparing them pairwise.
  */
 export class Peaks<T> {
   readonly #peaks: Peak<T>[] = [];

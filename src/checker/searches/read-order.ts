@@ -22,7 +22,7 @@ export function checkReadOrder(reads: Reads, evidence: Evidence): void {
 }
 
 /**
- * Compares each get with the greatest stamp, and with the version written last, among the gets that ended before it.
+ * Compares each get with the greatest timestamp, and with the version written last, among the gets that ended before it.
  */
 function checkPairs({ key, byCall, byEnd }: Reads, evidence: Evidence): void {
   const timestamps = new Peaks<Read>();
@@ -77,7 +77,7 @@ function wentBack(
 function checkOrder({ key, byCall }: Reads, evidence: Evidence): void {
   const zones = new Map<VersionHistory, Zone>();
   for (const { operation, version } of byCall) {
-    // A version that several attempts share, without a stamp, may be two versions.
+    // A version that several attempts share, without a timestamp, may be two versions.
     if (!version.sync || !isMajority(operation) || isAmbiguous(version)) continue;
     const zone = zones.get(version) ?? zoneOf(version);
     zones.set(version, zone);

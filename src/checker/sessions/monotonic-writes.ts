@@ -4,9 +4,9 @@ import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 
 /**
- * The third session guarantee: what a process writes to a key is newer than its own writes to that
- * key that had been acknowledged before. (`writeOrder` checks the same for all processes, by stamps
- * and by what is held in the end; this checker also looks at what gets return.)
+ * Monotonic writes, the third session guarantee: a process's write to a key is newer than its own earlier
+ * acknowledged writes to that key. (`writeOrder` checks the same across all processes, from timestamps
+ * and final records; this checker also uses the results of gets.)
  */
 export function monotonicWrites(history: History): Finding {
   const evidence = new Evidence("monotonic-writes");

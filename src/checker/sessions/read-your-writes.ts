@@ -7,8 +7,8 @@ import { wording } from "../wording.ts";
 /**
  * The first of the four session guarantees (Terry et al., "Session guarantees for weakly consistent replicated
  * data", PDIS 1994); a session is a process. A get returns nothing older than the writes of its own process
- * that had been acknowledged before. `regular` says what is older and when this is promised. It checks each
- * get against the writes of all clients; this checker tells how often a process would notice by itself.
+ * that were acknowledged before. `regular` defines "older" and the quorums for which this is guaranteed. It checks each
+ * get against the writes of all clients; this checker shows how often a single process would notice a violation.
  */
 export function readYourWrites(history: History): Finding {
   const evidence = new Evidence("read-your-writes");

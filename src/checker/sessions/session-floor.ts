@@ -17,9 +17,9 @@ interface Known {
 }
 
 /**
- * What is promised to a process that carries a session token from answer to answer, whatever R and W it
- * asks for. No get of a key returns an older version than the process has read or written there before. No
- * write is older than what the process has read, written or tried to write there. Only stamps are compared.
+ * The guarantees for a process that passes its session token from each response to the next request, with any R and
+ * W. No get returns an older version of a key than the process has already read or written. No write is older than a
+ * version that the process has read, written or tried to write. Only timestamps are compared.
  */
 export function sessionFloor({ operations }: History): Finding {
   const evidence = new Evidence("session-floor");
@@ -38,10 +38,10 @@ export function sessionFloor({ operations }: History): Finding {
 function check(operation: Operation, { seen, tried, written }: Known, evidence: Evidence): void {
   const { kind, key, outcome, version, stamp } = operation;
   if (outcome !== "ok") return;
-  // A retry may have found the version of an earlier attempt, as it was.
+  // A retry may have been deduplicated, and then has the timestamp of the earlier attempt.
   if (kind !== "get" && written.has(version)) return;
   const floor = kind === "get" ? seen : tried;
-  // A version without its stamp proves nothing. Neither does absence if what was seen may have expired.
+  // A version without a timestamp proves nothing. Neither does absence, if the version seen may have expired.
   const isTold = version === undefined ? seen?.by.expiresAt === undefined : stamp !== undefined;
   if (!isTold) return;
   evidence.examine();

@@ -4,7 +4,7 @@ import { indexed } from "../indexed/indexed-history.ts";
 import { checkReadOrder } from "../searches/read-order.ts";
 
 /**
- * The second session guarantee: what a process reads of a key never goes back. This is what
+ * Monotonic reads, the second session guarantee: a process never reads an older version than before. This is what
  * `monotonicReads` checks for the gets of all processes together.
  */
 export function sessionMonotonicReads(history: History): Finding {

@@ -4,9 +4,9 @@ import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 
 /**
- * The fourth session guarantee: what a process writes to a key is newer than what it had read there,
- * whether or not that was acknowledged. A get writes back what it returns, so R replicas hold it
- * once the get has ended, and the learn round of the write meets one of them if R ≥ N + 1 − L.
+ * Writes follow reads, the fourth session guarantee: a process's write to a key is newer than any version that it has
+ * read there, acknowledged or not. Read repair leaves the returned version on R replicas by the time the get ends,
+ * and the write's timestamp query, to L replicas, reaches one of them if R ≥ N + 1 − L.
  */
 export function writesFollowReads(history: History): Finding {
   const evidence = new Evidence("writes-follow-reads");

@@ -19,12 +19,20 @@ export function chosenCheckers(
   );
   if (kept === true && others === true) {
     const why = "some operations are on buckets that keep siblings, and some are not";
-    throw new CliError(EXIT.usage, why, "Check them separately: each mode has different guarantees.");
+    throw new CliError(
+      EXIT.usage,
+      why,
+      "Check them separately: each mode has different guarantees.",
+    );
   }
   const modes = new Set(history.operations.map(({ mode }) => mode));
   if (modes.has("strong") && modes.has("lww")) {
     const why = "some operations are on strong buckets, and some are not";
-    throw new CliError(EXIT.usage, why, "Check them separately: each mode has different guarantees.");
+    throw new CliError(
+      EXIT.usage,
+      why,
+      "Check them separately: each mode has different guarantees.",
+    );
   }
   const usual = checkersFor(history);
   if (names === undefined) return usual;

@@ -125,17 +125,13 @@ async function restartEach(nodes: readonly ClusterNode[]): Promise<void> {
 
 export const NODE_FAULTS: readonly Fault[] = [
   ...shared("kill", { doc: "processes are killed" }, kill),
-  ...shared(
-    "roll",
-    { doc: "nodes are restarted one at a time" },
-    (context, share) => {
-      const nodes = someNodes(context, share);
-      const rolling = restartEach(nodes);
-      // `end` reports a failure.
-      rolling.catch(() => undefined);
-      return { what: `restarts, ${share}: ${idsOf(nodes)}`, end: () => rolling };
-    },
-  ),
+  ...shared("roll", { doc: "nodes are restarted one at a time" }, (context, share) => {
+    const nodes = someNodes(context, share);
+    const rolling = restartEach(nodes);
+    // `end` reports a failure.
+    rolling.catch(() => undefined);
+    return { what: `restarts, ${share}: ${idsOf(nodes)}`, end: () => rolling };
+  }),
   ...shared("pause", { doc: "processes are paused and later resumed" }, pause),
   ...shared("power", { doc: "machines lose power", needs: ["loop disks"] }, cut),
   {

@@ -21,7 +21,9 @@ export function reportPage(judged: Judged): string {
     ...neverSeen.map((state) => paragraph(`Never seen: ${state}. The run proves little.`)),
     verdicts(findings),
     ...findings.map((finding) => violations(finding, judged)),
-    ...(others.length === 0 ? [] : [heading("Anomalies that these settings allow, but strict quorums would prevent")]),
+    ...(others.length === 0
+      ? []
+      : [heading("Anomalies that these settings allow, but strict quorums would prevent")]),
     ...others.map((finding) => violations(finding, judged)),
     heading("Faults"),
     table(

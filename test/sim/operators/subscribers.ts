@@ -156,7 +156,8 @@ export class Followers {
         hasEnded = await this.#hearOut(follower);
       }
       if (hasEnded) await this.#compare(follower);
-      else liveness.violation("", [], () => "A subscriber never reaches the end of the change feed.");
+      else
+        liveness.violation("", [], () => "A subscriber never reaches the end of the change feed.");
     }
   }
 
@@ -232,7 +233,11 @@ export class Followers {
   /** What a follower was told last has to be what a reader finds. */
   async #compare(follower: Follower): Promise<void> {
     for (const reversal of follower.reversals) {
-      this.#evidence.violation(reversal, [], () => "A subscriber received an older version after a newer one.");
+      this.#evidence.violation(
+        reversal,
+        [],
+        () => "A subscriber received an older version after a newer one.",
+      );
     }
     this.#evidence.examine(keysOf(this.#world.scenario).length);
     for (const { held = "nothing", key, told = "nothing" } of await this.#differing(follower)) {

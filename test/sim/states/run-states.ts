@@ -66,7 +66,8 @@ export function countStates(
   for (const { message } of telemetry.lines) {
     if (/^(resync complete|the directory is whole again)/.test(message))
       sometimes.note("a node finished a resync");
-    if (/^(entering idle mode|nothing happens)/.test(message)) sometimes.note("a node entered idle mode");
+    if (/^(entering idle mode|nothing happens)/.test(message))
+      sometimes.note("a node entered idle mode");
     if (message.startsWith("the disk is ")) sometimes.note("a disk was full");
   }
   for (const op of ["read", "learn"]) {

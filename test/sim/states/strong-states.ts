@@ -20,7 +20,9 @@ export function countStrong({ operations, machines, sometimes }: World): void {
   for (const { kind, outcome, version, condition, found } of operations) {
     if (found !== undefined) {
       sometimes.note(
-        found.version === undefined ? "a condition failed on an absent key" : "a condition failed on another version",
+        found.version === undefined
+          ? "a condition failed on an absent key"
+          : "a condition failed on another version",
       );
     }
     if (kind === "get") continue;

@@ -152,7 +152,8 @@ export class SupervisedMachine extends Machine {
     if (this.isUp || this.#isBroken) return;
     const program = this.#world.programs.next(this);
     if (program !== this.#program && this.lives > 0 && !this.isCoordinator) {
-      const moved = program === PRESENT ? "was upgraded" : "was rolled back to the previous release";
+      const moved =
+        program === PRESENT ? "was upgraded" : "was rolled back to the previous release";
       this.#world.sometimes.note(`a node ${moved}`);
     }
     this.#program = program;

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { asIfStrict } from "../../../../src/checker/collections/as-if-strict.ts";
-import { checkAll } from "../../../../src/checker/check-all.ts";
+import { checkAll, SESSION_CHECKERS } from "../../../../src/checker/check-all.ts";
 import { Evidence } from "../../../../src/checker/evidence.ts";
 import { checkDependentWrites } from "../../../../src/checker/searches/dependent-writes.ts";
 import type { Known } from "../../../../src/checker/searches/dependent-writes.ts";
@@ -9,7 +9,6 @@ import type { Checker, History, Operation } from "../../../../src/checker/histor
 import { KeyHistory } from "../../../../src/checker/indexed/key-history.ts";
 import { monotonicWrites } from "../../../../src/checker/sessions/monotonic-writes.ts";
 import { readYourWrites } from "../../../../src/checker/sessions/read-your-writes.ts";
-import { SESSION_CHECKERS } from "../../../../src/checker/sessions/session-checkers.ts";
 import { sessionMonotonicReads } from "../../../../src/checker/sessions/session-monotonic-reads.ts";
 import { writesFollowReads } from "../../../../src/checker/sessions/writes-follow-reads.ts";
 import { forAll } from "../../core/support/for-all.ts";
