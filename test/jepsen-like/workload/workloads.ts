@@ -138,7 +138,7 @@ const ALL: readonly Workload[] = [
   },
   {
     name: "cas-register",
-    doc: "writes and deletes by compare-and-set with the ETag of a read, and a few that accept any existing version",
+    doc: "writes and deletes by compare-and-set with the ETag of a read, and a few unconditional ones",
     mode: "strong",
     client: informed({ delete: 0.15 }),
     readBack: "registers",

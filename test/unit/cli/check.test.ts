@@ -72,7 +72,7 @@ describe("the exit code", () => {
     const [single, unknown] = [await checked(fleeting("lww")), await checked(fleeting())];
     expect([single.exitCode, unknown.exitCode]).toEqual([0, 0]);
     expect(single.stderr).not.toContain("linearizability");
-    expect(unknown.stderr).toContain('no line says "mode": "strong"');
+    expect(unknown.stderr).toContain('no line has "mode": "strong"');
     const both = history([...fleeting("strong").operations, ...fleeting("lww").operations], []);
     expect((await checked(both)).exitCode).toBe(2);
   });
@@ -205,7 +205,7 @@ describe("flags", () => {
     expect(exitCode).toBe(9);
     const alone = await checked(history(operations));
     expect(alone).toMatchObject({ exitCode: 0 });
-    expect(alone.stderr).toContain("writes that were lost and never read cannot be found");
+    expect(alone.stderr).toContain("a lost write that was never read cannot be detected");
   });
 
   test("--checkers: only these; linearizability has to be asked for", async () => {
