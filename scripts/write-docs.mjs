@@ -1,12 +1,14 @@
-// Writes docs/errors.md, docs/options.md and docs/kv.md from the built code.
+// Writes docs/errors.md, docs/options.md, docs/kv.md and docs/reference/metrics.md from the built code.
 // With --check it writes nothing and exits 1 when a page is stale.
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { renderErrors, renderKv, renderOptions } from "./docs/render.mjs";
+import { renderErrors, renderKv, renderMetrics, renderOptions } from "./docs/render.mjs";
 
 const root = join(import.meta.dirname, "..");
-const [core, cli] = ["core", "cli"].map((folder) => join(root, "dist", "src", folder));
+const [core, cli, ports] = ["core", "cli", "ports"].map((folder) =>
+  join(root, "dist", "src", folder),
+);
 if (!existsSync(core)) {
   console.error("dist/ is missing: run `npm run build` first");
   process.exit(1);
@@ -21,6 +23,7 @@ const { OPTION_DOCS } = await import(join(core, "config", "option-docs.js"));
 const { EXIT, EXIT_DOC } = await import(join(cli, "exit-code.js"));
 const { SETTINGS } = await import(join(cli, "settings", "table.js"));
 const { buildProgram } = await import(join(cli, "program.js"));
+const { METRICS } = await import(join(ports, "metrics.js"));
 // The program is only described. Its commands never run.
 const program = buildProgram(process, () => () => Promise.resolve());
 
@@ -36,6 +39,7 @@ const pages = [
       nodeFlags: OPTION_NAMES.map(flagOf),
     }),
   ],
+  ["docs/reference/metrics.md", renderMetrics(METRICS)],
 ];
 const check = process.argv.includes("--check");
 for (const [file, text] of pages) {

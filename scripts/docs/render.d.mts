@@ -6,8 +6,11 @@ import type { ERRORS } from "../../src/core/errors.ts";
 import type { EXIT, EXIT_DOC } from "../../src/cli/exit-code.ts";
 import type { KvCommand } from "../../src/cli/kv-command.ts";
 import type { SETTINGS } from "../../src/cli/settings/table.ts";
+import type { METRICS } from "../../src/ports/metrics.ts";
 
 export function renderErrors(errors: typeof ERRORS, docs: typeof ERROR_DOCS): string;
+
+export function renderMetrics(metrics: typeof METRICS): string;
 
 export function renderOptions(
   options: typeof OPTIONS,

@@ -8,15 +8,15 @@ import { folderPrefix } from "../../support/processes/leftovers.ts";
 import { needs } from "../../support/needs.ts";
 import { KV, kv } from "../../support/processes/real-kv.ts";
 
-/** The scripts in a chapter of docs/OPERATIONS.md. */
+/** The scripts in a chapter of docs/operate/backup.md. */
 async function scriptsOf(title: string): Promise<readonly string[]> {
-  const page = await readFile("docs/OPERATIONS.md", "utf8");
+  const page = await readFile("docs/operate/backup.md", "utf8");
   const chapter = page.split(/^## /m).find((text) => text.startsWith(`${title}\n`)) ?? "";
   return [...chapter.matchAll(/^```sh\n(.*?)^```/gms)].map(([, script = ""]) => script);
 }
 
 test.skipIf(!needs("openssl"))(
-  "the scripts of docs/OPERATIONS.md bring a cluster with TLS and users into a new one",
+  "the scripts of docs/operate/backup.md bring a cluster with TLS and users into a new one",
   async () => {
     const folder = await mkdtemp(folderPrefix("test"));
     const authority = Authority.found(folder, "authority");
@@ -46,7 +46,8 @@ test.skipIf(!needs("openssl"))(
       return ran.stdout.toString();
     };
     try {
-      const [backUp = "", restore = ""] = await scriptsOf("Back up and restore");
+      const [backUp = ""] = await scriptsOf("Create a backup");
+      const [restore = ""] = await scriptsOf("Restore a backup");
       await using from = await startCluster({ nodes: 1, nodeEnv });
       const look = "./kv bucket ls -o jsonl; ./kv get k -b carts; ./kv get k -b locks";
       const before = await run(

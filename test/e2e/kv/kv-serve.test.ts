@@ -47,8 +47,8 @@ describe("kv serve", () => {
     client.close();
   });
 
-  test("the restart that docs/OPERATIONS.md shows waits for a request that holds the node", async () => {
-    const operations = await readFile(join(ROOT, "docs/OPERATIONS.md"), "utf8");
+  test("the restart that docs/operate/upgrade.md shows waits for a request that holds the node", async () => {
+    const operations = await readFile(join(ROOT, "docs/operate/upgrade.md"), "utf8");
     const [, restart = ""] =
       /^```sh\n([^`]*serve --config data\/n3\.json)$/m.exec(operations) ?? [];
     const [port, peerPort] = await freePorts(2);

@@ -36,7 +36,7 @@ function haproxyEdits({ ca, cert, key }: ProxyFiles): readonly Edit[] {
 
 /** Taken from the manual itself, so that tests try what operators copy. */
 function manualLines(language: string, paths: Readonly<Record<string, string>>): string {
-  const manual = readFileSync(join(PROJECT, "docs/OPERATIONS.md"), "utf8");
+  const manual = readFileSync(join(PROJECT, "docs/operate/proxies.md"), "utf8");
   const lines = new RegExp(`^\`\`\`${language}\n([^\`]+)`, "m").exec(manual)?.[1];
   if (lines === undefined) throw new Error(`the manual has no lines for ${language}`);
   return lines.replaceAll(

@@ -1,6 +1,11 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { renderErrors, renderKv, renderOptions } from "../../../scripts/docs/render.mjs";
+import {
+  renderErrors,
+  renderKv,
+  renderMetrics,
+  renderOptions,
+} from "../../../scripts/docs/render.mjs";
 import { addressText } from "../../../src/core/address.ts";
 import { flagOf, OPTION_NAMES, OPTIONS, variableOf } from "../../../src/core/config/config.ts";
 import { OPTION_DOCS } from "../../../src/core/config/option-docs.ts";
@@ -9,6 +14,7 @@ import { buildProgram } from "../../../src/cli/program.ts";
 import { SETTINGS } from "../../../src/cli/settings/table.ts";
 import { ERROR_DOCS } from "../../../src/core/error-docs.ts";
 import { ERRORS, isErrorCode } from "../../../src/core/errors.ts";
+import { METRICS } from "../../../src/ports/metrics.ts";
 import { idleShell } from "../../support/processes/shell.ts";
 
 const errorsPage = renderErrors(ERRORS, ERROR_DOCS);
@@ -17,11 +23,13 @@ const kvPage = renderKv(
   buildProgram(idleShell(), () => async () => undefined),
   { exit: EXIT, exitDoc: EXIT_DOC, settings: SETTINGS, nodeFlags: OPTION_NAMES.map(flagOf) },
 );
+const metricsPage = renderMetrics(METRICS);
 
 describe.each([
   ["docs/errors.md", errorsPage],
   ["docs/options.md", optionsPage],
   ["docs/kv.md", kvPage],
+  ["docs/reference/metrics.md", metricsPage],
 ])("%s", (file, text) => {
   test("is what `npm run docs` writes", () => {
     expect(readFileSync(new URL(`../../../${file}`, import.meta.url), "utf8")).toBe(text);
@@ -36,6 +44,12 @@ describe.each([
     const cells = rows.map((row) => row.split(/(?<!\\)\|/).length);
     expect(rows.length).toBeGreaterThan(2);
     expect(new Set(cells).size).toBe(1);
+  });
+
+  test("has no table cell over 200 characters", () => {
+    const rows = text.split("\n").filter((line) => line.startsWith("|"));
+    const cells = rows.flatMap((row) => row.split(/(?<!\\)\|/));
+    expect(cells.filter((cell) => cell.trim().length > 200)).toEqual([]);
   });
 });
 
@@ -61,6 +75,15 @@ describe("the page of options", () => {
   test.each(names)("lists %s by flag, variable and file key with its doc", (name) => {
     const start = `| \`${flagOf(name)}\` | \`${variableOf(name)}\` | \`${name}\` |`;
     const row = optionsPage.split("\n").find((line) => line.startsWith(start));
-    expect(row).toContain(OPTION_DOCS[name].replaceAll("|", "\\|"));
+    const doc = OPTION_DOCS[name];
+    const isBelow = row?.includes("below the table") === true;
+    expect(isBelow ? optionsPage : row).toContain(
+      isBelow ? `\n- \`${flagOf(name)}\`: ${doc}\n` : doc.replaceAll("|", "\\|"),
+    );
   });
+});
+
+test.each(Object.values(METRICS))("the page of metrics lists $name with its help", (metric) => {
+  expect(metricsPage).toContain(`\n| \`${metric.name}\` | ${metric.kind} |`);
+  expect(metricsPage).toContain(metric.help);
 });

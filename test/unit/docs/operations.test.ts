@@ -1,14 +1,16 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
+import { KvClient } from "../../../src/client/client.ts";
+import { PROPERTIES } from "../../../src/core/buckets/bucket-properties.ts";
 import { OPTIONS } from "../../../src/core/config/config.ts";
 
 const MiB = 1024 * 1024;
 
-test("the memory that docs/OPERATIONS.md and docker-compose.yml allow a node holds all that may wait there", () => {
-  const page = readFileSync("docs/OPERATIONS.md", "utf8");
-  const allowed = Number(/allow (\d+) GiB a node/.exec(page)?.[1]) * 1024 * MiB;
-  const usual = Number(/takes about (\d+) MB/.exec(page)?.[1]) * 1e6;
+test("the memory that docs/operate/sizing.md and docker-compose.yml allow a node holds all that may wait there", () => {
+  const page = readFileSync("docs/operate/sizing.md", "utf8");
+  const allowed = Number(/Allow (\d+) GiB per node/.exec(page)?.[1]) * 1024 * MiB;
+  const usual = Number(/uses about (\d+) MB/.exec(page)?.[1]) * 1e6;
   const of = ({ default: bytes = Infinity }: { readonly default: number | undefined }) => bytes;
   const waiting = of(OPTIONS.clientBytesMax) + of(OPTIONS.commitQueueBytesMax);
   expect(allowed).toBeGreaterThan(usual + waiting + 2 * of(OPTIONS.peerQueueBytesMax));
@@ -16,4 +18,16 @@ test("the memory that docs/OPERATIONS.md and docker-compose.yml allow a node hol
     readonly services: { readonly kv1: { readonly mem_limit: string } };
   };
   expect(compose.services.kv1.mem_limit).toBe(`${allowed / 1024 / MiB}g`);
+});
+
+test("docs/reference/buckets.md lists every bucket property", () => {
+  const page = readFileSync("docs/reference/buckets.md", "utf8");
+  const listed = [...page.matchAll(/^\| `(\w+)` +\|/gm)].map(([, name]) => name);
+  expect(new Set(listed)).toEqual(new Set(Object.keys(PROPERTIES)));
+});
+
+test("docs/CLIENT.md lists every method of the client", () => {
+  const [, reference = ""] = readFileSync("docs/CLIENT.md", "utf8").split("\n## Methods\n");
+  const methods = Object.getOwnPropertyNames(KvClient.prototype);
+  expect(methods.filter((name) => !reference.includes(`\`${name}(`))).toEqual(["constructor"]);
 });
