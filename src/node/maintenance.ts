@@ -62,48 +62,74 @@ export class Maintenance {
   readonly #formerNames: RemovedBucketNames;
   readonly #damageRepair: DamageRepair;
 
-  constructor(options: MaintenanceOptions, given: MaintenanceModules) {
-    const { coordinator, documents, holdings, membership, replicas, store } = given;
-    const { tombstoneGc, resync } = holdings;
-    const modules = {
-      ...given,
-      ...store.records,
-      tombstoneGc,
-      repair: (key: RecordKey, count: number) => coordinator.repair(key, count),
-      renewActor: () => store.renewActor(),
-      isBehind: () => documents.isBehind,
-      isSteady: () => membership.propagation.isSteady,
-      isServing: () => coordinator.isServing,
-    };
-    this.antiEntropy = new AntiEntropy(options, modules);
-    this.completion = new ChangeRecovery(modules);
+  constructor(options: MaintenanceOptions, modules: MaintenanceModules) {
+    const { changes, clock, coordinator, document, documents, holdings } = modules;
+    const { membership, programs, replicas, rng, store, telemetry } = modules;
+    const { commits, storage, stored } = store;
+    const { tombstoneGc } = holdings;
+    const self = options.id;
+    const repair = (key: RecordKey, count: number) => coordinator.repair(key, count);
     const isThere = (member: NodeId): boolean =>
-      member === options.id || membership.isAtLeast(member, "late");
-    this.enrolment = new VoterEnrolment({ ...modules, isThere, self: options.id });
-    this.stage = new Stage({ ...modules, self: options.id });
-    this.#hints = new Hints(options, modules);
+      member === self || membership.isAtLeast(member, "late");
+
+    this.antiEntropy = new AntiEntropy(options, {
+      clock,
+      document,
+      repair,
+      replicas,
+      telemetry,
+      tombstoneGc,
+    });
+    this.completion = new ChangeRecovery({ changes, clock, documents, telemetry });
+    this.enrolment = new VoterEnrolment({
+      self,
+      changes,
+      clock,
+      documents,
+      isThere,
+      membership,
+      store,
+      telemetry,
+    });
+    this.stage = new Stage({ self, documents, holdings, membership });
+    this.#hints = new Hints(options, {
+      clock,
+      document,
+      isServing: () => coordinator.isServing,
+      repair,
+      replicas,
+      telemetry,
+    });
     replicas.watch((peer, key) => this.missed(peer, key));
     this.#sweeper = new Sweeper(options, {
-      ...modules,
+      clock,
       clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
+      commits,
+      document,
+      isBehind: () => documents.isBehind,
+      storage,
+      telemetry,
     });
-    this.#valueCheck = new ValueCheck(modules);
-    this.#formerNames = new RemovedBucketNames(options, modules);
+    this.#valueCheck = new ValueCheck({ clock, commits, storage, stored, telemetry });
+    this.#formerNames = new RemovedBucketNames(options, {
+      changes,
+      clock,
+      document,
+      isSteady: () => membership.propagation.isSteady,
+      replicas,
+      telemetry,
+    });
     this.finaliser = new Finaliser(options, {
-      ...modules,
+      changes,
+      clock,
+      documents,
       isClockSafe: () => membership.clockGuard.isRight(),
+      programs,
+      rng,
+      telemetry,
     });
-    this.#damageRepair = new DamageRepair(options, {
-      ...modules,
-      actor: () => store.directory.actor,
-    });
-    this.transfers = new Transfers({
-      ...modules,
-      isThere,
-      remembered: (member) => resync.remembered(member),
-      stage: this.stage,
-      wakeOwnership: () => holdings.wake(),
-    });
+    this.#damageRepair = createDamageRepair(options, modules);
+    this.transfers = createTransfers(modules, this.stage, isThere);
   }
 
   /** Records a hint: the peer has missed a write of this key. */
@@ -133,4 +159,37 @@ export class Maintenance {
     await this.#sweeper.close();
     await this.#valueCheck.close();
   }
+}
+
+function createDamageRepair(
+  options: MaintenanceOptions,
+  { clock, document, replicas, store, telemetry }: MaintenanceModules,
+): DamageRepair {
+  return new DamageRepair(options, {
+    actor: () => store.directory.actor,
+    clock,
+    commits: store.commits,
+    document,
+    quarantine: store.quarantine,
+    renewActor: () => store.renewActor(),
+    replicas,
+    telemetry,
+  });
+}
+
+function createTransfers(
+  { changes, clock, documents, holdings, telemetry }: MaintenanceModules,
+  stage: Stage,
+  isThere: (member: NodeId) => boolean,
+): Transfers {
+  return new Transfers({
+    changes,
+    clock,
+    documents,
+    isThere,
+    remembered: (member) => holdings.resync.remembered(member),
+    stage,
+    telemetry,
+    wakeOwnership: () => holdings.wake(),
+  });
 }

@@ -57,24 +57,44 @@ export class Ownership {
     this.copying = parts.copying;
   }
 
-  static async open(options: OwnershipOptions, given: OwnershipModules): Promise<Ownership> {
-    const { document, documents, membership, store } = given;
-    const { changeLog, commits, directory, floor, quarantine, storage } = store;
+  static async open(options: OwnershipOptions, modules: OwnershipModules): Promise<Ownership> {
+    const { clock, document, documents, membership, store, telemetry } = modules;
+    const { changeLog, commits, directory, floor, quarantine, storage, stored } = store;
     const put = store.put.bind(store);
     const isSpread = (): boolean => membership.propagation.checkInEffect();
-    const modules = { ...given, commits, directory, isSpread, put, storage };
     const resync = await Resync.open(options, {
-      ...modules,
+      clock,
+      directory,
+      document,
+      put,
+      storage,
+      telemetry,
       isBehind: () => documents.isBehind,
       onDamaged: (key, reason) => quarantine.add(key, reason),
     });
-    const arrivals = await InboundTransfers.open(options.id, modules);
+    const arrivals = await InboundTransfers.open(options.id, {
+      clock,
+      document,
+      isSpread,
+      put,
+      storage,
+      telemetry,
+    });
     const leftovers = await HandoffCleanup.open(options, {
-      ...modules,
+      clock,
+      commits,
+      document,
+      isSpread,
+      put,
+      storage,
+      telemetry,
       renewActor: () => store.renewActor(),
     });
     const tombstoneGc = new TombstoneGc(options, {
-      ...modules,
+      clock,
+      commits,
+      put,
+      telemetry,
       floor,
       peers: () => document().layout.others(options.id),
       isSteady: () => membership.propagation.isSteady,
@@ -83,9 +103,21 @@ export class Ownership {
       isFullyInSync: () => resync.isFullyInSync && !documents.isBehind,
     });
     changeLog.watchOthers(() => tombstoneGc.watermarkOfOthers);
-    const changes = new LogKeeper({ ...modules, ...store.records });
+    const changes = new LogKeeper({
+      changeLog,
+      clock,
+      commits,
+      document,
+      storage,
+      stored,
+      telemetry,
+    });
     const copying = new Copying(options, {
-      ...modules,
+      clock,
+      commits,
+      document,
+      storage,
+      telemetry,
       arrivals,
       beforeInSync: (partition) => changes.onCopied(partition),
       floorOf: (peer) => tombstoneGc.floorOf(peer),

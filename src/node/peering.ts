@@ -52,11 +52,54 @@ export class Peering {
   readonly #server: PeerServer;
 
   constructor(options: PeeringOptions, modules: PeeringModules) {
-    const { document, documents, holdings, reports, store, upkeep } = modules;
+    const { ballots, changes, clock, coordinators, document, documents, holdings } = modules;
+    const { membership, replica, reports, sequencer, store, telemetry, upkeep } = modules;
     const { tombstoneGc, resync } = holdings;
     this.#modules = modules;
-    this.#heartbeats = new Heartbeats(options, {
-      ...modules,
+    this.#heartbeats = this.#createHeartbeats(options);
+    const configServer = new ConfigServer({ ballots, changes, documents, store });
+    this.#server = new PeerServer({
+      clock,
+      document,
+      replica,
+      sequencer,
+      telemetry,
+      onHeartbeat: (heartbeat) => this.#heartbeats.answer(heartbeat),
+      onCoordinatorHeartbeat: (attendance) => {
+        const wantsReport = reports.wants(attendance.from);
+        const told = { ...this.#heartbeats.told(), wantsReport };
+        const isTold = told.documentVersion > 0 && coordinators.asked(attendance);
+        return isTold ? told : { ...told, documentVersion: 0 };
+      },
+      onMissed: (missed) => {
+        for (const key of missed.keys) upkeep.missed(missed.replica, key);
+      },
+      onReport: () => reports.own(),
+      onTold: (told) => reports.told(told),
+      isVouchedFor: () => resync.isVouchedFor,
+      highestWatermark: () => tombstoneGc.highestWatermark,
+      onConfig: (question, deadline) => configServer.answer(question, deadline),
+      onScan: (scan, deadline) => resync.scan(scan, deadline),
+      futureTimestamps: new FutureTimestamps(options, { clock, telemetry }),
+    });
+    documents.watch(() => {
+      for (const peer of membership.follow()) this.#heartbeats.beat(peer);
+      holdings.onConfig();
+      // The only member of a cluster receives no heartbeats that would trigger this.
+      upkeep.enrolment.wake();
+    });
+  }
+
+  #createHeartbeats(options: PeeringOptions): Heartbeats {
+    const { clock, coordinators, document, documents, holdings } = this.#modules;
+    const { membership, rng, store, telemetry, upkeep } = this.#modules;
+    const { tombstoneGc, resync } = holdings;
+    return new Heartbeats(options, {
+      clock,
+      document,
+      membership,
+      rng,
+      telemetry,
       report: () => ({
         directory: store.directory.state,
         documentVersion: this.#isHeeded ? documents.announced : 0,
@@ -64,8 +107,8 @@ export class Peering {
         readOnly: store.space.readOnly,
         transferring: holdings.isTransferring,
         listening: !this.#isHeeded && documents.announced > 0,
-        counts: document().voters !== undefined && modules.membership.propagation.checkInEffect(),
-        lagging: modules.coordinators.areLagging,
+        counts: document().voters !== undefined && membership.propagation.checkInEffect(),
+        lagging: coordinators.areLagging,
         claims: document().voters !== undefined && store.directory.claims,
         floor: tombstoneGc.state,
       }),
@@ -81,33 +124,6 @@ export class Peering {
         upkeep.completion.wake();
       },
       onAsked: (heartbeat) => resync.onAsked(heartbeat),
-    });
-    const configServer = new ConfigServer(modules);
-    this.#server = new PeerServer({
-      ...modules,
-      onHeartbeat: (heartbeat) => this.#heartbeats.answer(heartbeat),
-      onCoordinatorHeartbeat: (attendance) => {
-        const wantsReport = reports.wants(attendance.from);
-        const told = { ...this.#heartbeats.told(), wantsReport };
-        const isTold = told.documentVersion > 0 && modules.coordinators.asked(attendance);
-        return isTold ? told : { ...told, documentVersion: 0 };
-      },
-      onMissed: ({ keys, replica }) => {
-        for (const key of keys) upkeep.missed(replica, key);
-      },
-      onReport: () => reports.own(),
-      onTold: (told) => reports.told(told),
-      isVouchedFor: () => resync.isVouchedFor,
-      highestWatermark: () => tombstoneGc.highestWatermark,
-      onConfig: (question, deadline) => configServer.answer(question, deadline),
-      onScan: (scan, deadline) => resync.scan(scan, deadline),
-      futureTimestamps: new FutureTimestamps(options, modules),
-    });
-    documents.watch(() => {
-      for (const peer of modules.membership.follow()) this.#heartbeats.beat(peer);
-      holdings.onConfig();
-      // The only member of a cluster receives no heartbeats that would trigger this.
-      upkeep.enrolment.wake();
     });
   }
 

@@ -35,7 +35,7 @@ export interface CopierOptions extends PageCopierOptions {
 /** The partitions that a node's data directory is missing. */
 export interface Lacking {
   /** The partitions to copy now. Empty until it is known what is missing, and that the sources have all of it. */
-  readonly toCopy: readonly number[];
+  checkToCopy(): readonly number[];
   /** Changes when there is more to copy. Copies that started before the change are no longer valid. */
   readonly generation: number;
   readonly isFullyInSync: boolean;
@@ -108,7 +108,7 @@ export class Copier {
   /** Called when there may be something to copy. */
   wake(): void {
     if (this.#running !== undefined || this.#pauses.ended) return;
-    if (this.#modules.lacking.toCopy.length === 0) return;
+    if (this.#modules.lacking.checkToCopy().length === 0) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
     });
@@ -121,11 +121,11 @@ export class Copier {
 
   async #run(): Promise<void> {
     const { lacking, telemetry } = this.#modules;
-    telemetry.log.info({ partitions: lacking.toCopy.length }, "copying from other replicas");
+    telemetry.log.info({ partitions: lacking.checkToCopy().length }, "copying from other replicas");
     let pauseMs = PASS_PAUSE_MS;
     let waitedFor: number | undefined;
     let told = "";
-    while (!this.#pauses.ended && lacking.toCopy.length > 0) {
+    while (!this.#pauses.ended && lacking.checkToCopy().length > 0) {
       if (waitedFor !== lacking.generation) {
         waitedFor = lacking.generation;
         this.#incomplete.clear();
@@ -133,18 +133,18 @@ export class Copier {
         continue;
       }
       this.#obstacles.clear();
-      const before = lacking.toCopy.length;
-      const left = lacking.toCopy.values();
+      const before = lacking.checkToCopy().length;
+      const left = lacking.checkToCopy().values();
       await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, () => this.#copyEach(left)));
       if (this.#pauses.ended) return;
-      const brought = lacking.toCopy.length < before;
+      const brought = lacking.checkToCopy().length < before;
       const waitsFor = [...this.#obstacles].map((obstacle) => obstacle.join(" "));
       if (!brought && waitsFor.join() !== told) {
         told = waitsFor.join();
         telemetry.log.warn({ for: waitsFor }, "copying partitions is blocked");
       }
       pauseMs = brought ? PASS_PAUSE_MS : Math.min(2 * pauseMs, PASS_PAUSE_MS_MAX);
-      if (lacking.toCopy.length > 0) await this.#pauses.pause(pauseMs);
+      if (lacking.checkToCopy().length > 0) await this.#pauses.pause(pauseMs);
     }
     if (!lacking.isFullyInSync) return;
     await this.#modules.onCopied();

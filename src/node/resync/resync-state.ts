@@ -107,7 +107,7 @@ export class ResyncState {
   }
 
   /** The partitions to copy now. Empty until it is known that data was lost, and which buckets exist. */
-  get toCopy(): readonly number[] {
+  checkToCopy(): readonly number[] {
     return awaitsConfirmation(this.#state) || this.#modules.isBehind() ? [] : [...this.#missing];
   }
 

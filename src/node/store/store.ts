@@ -62,6 +62,7 @@ interface StoreParts {
   readonly hadConfig: boolean;
 }
 
+/** The parts that read and write records. */
 export type StoreRecords = Pick<
   StoreParts,
   "cache" | "changeLog" | "commits" | "quarantine" | "storage" | "stored"
@@ -94,19 +95,27 @@ export class Store implements StoreParts {
   }
 
   /** @throws KvError `directory-refused`, `directory-damaged` */
-  static async open(options: StoreOptions, given: StoreModules): Promise<Store> {
-    const { current, telemetry } = given;
-    const storage = new ValueSeparatingStorage(given.storage, {
-      ...given,
+  static async open(options: StoreOptions, modules: StoreModules): Promise<Store> {
+    const { apartBytesMin, clock, current, firstEntries, onStorageError, rng, telemetry } = modules;
+    const storage = new ValueSeparatingStorage(modules.storage, {
+      apartBytesMin,
       isFinal: () => isFinal(current.get(), FEATURES["values-apart"].since),
     });
-    const modules = { ...given, storage };
-    const { directory, hadConfig } = await openDirectory(options, modules);
-    const cache = new RecordCache(options, modules);
+    const { directory, hadConfig } = await openDirectory(options, {
+      clock,
+      current,
+      firstEntries,
+      rng,
+      storage,
+    });
+    const cache = new RecordCache(options, { telemetry });
     const quarantine = new Quarantine({ cache, telemetry });
-    const stored = new StoredRecords({ ...modules, quarantine });
+    const stored = new StoredRecords({ clock, quarantine, storage, telemetry });
     const space = await SpaceWatch.open(options, {
-      ...modules,
+      clock,
+      onStorageError,
+      storage,
+      telemetry,
       recover: async () => {
         await storage.reopen();
         // The failed batch may be in the storage now, while the cache holds what was there before it.
@@ -115,17 +124,32 @@ export class Store implements StoreParts {
       },
     });
     const floor = await GcWatermark.open(storage);
-    const changeLog = await ChangeLog.open(modules);
-    const known = { cache, changeLog, floor, quarantine, space, stored };
-    const commits = new CommitQueue(options, { ...modules, ...known, journal: directory });
-    const parts = { ...known, storage, directory, commits };
-    return new Store({ ...parts, hadConfig });
-  }
-
-  /** The parts that read and write records. */
-  get records(): StoreRecords {
-    const { cache, changeLog, commits, quarantine, storage, stored } = this;
-    return { cache, changeLog, commits, quarantine, storage, stored };
+    const changeLog = await ChangeLog.open({ clock, storage });
+    const commits = new CommitQueue(options, {
+      cache,
+      changeLog,
+      clock,
+      floor,
+      journal: directory,
+      onStorageError,
+      quarantine,
+      space,
+      storage,
+      stored,
+      telemetry,
+    });
+    return new Store({
+      cache,
+      changeLog,
+      commits,
+      directory,
+      floor,
+      hadConfig,
+      quarantine,
+      space,
+      storage,
+      stored,
+    });
   }
 
   /** Starts monitoring the free space. */
@@ -181,7 +205,7 @@ async function openDirectory(
     current,
     firstEntries,
     storage,
-  }: StoreModules & { readonly storage: ValueSeparatingStorage },
+  }: Pick<StoreModules, "clock" | "current" | "firstEntries" | "rng" | "storage">,
 ): Promise<Pick<StoreParts, "directory" | "hadConfig">> {
   const first = current.get();
   const known = await findClusterConfig(id, first, storage);

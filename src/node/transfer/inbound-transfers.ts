@@ -56,7 +56,8 @@ export class InboundTransfers implements Lacking {
     return new InboundTransfers(id, modules, isEntry(stored) ? stored : undefined);
   }
 
-  get toCopy(): readonly number[] {
+  /** The partitions to copy now; empty until the epoch is in effect on all nodes. Records when it is. */
+  checkToCopy(): readonly number[] {
     const { epoch, left } = this.#entry;
     if (left.length > 0 && this.#spread !== epoch && this.#modules.isSpread()) this.#spread = epoch;
     return this.#spread === epoch ? left : [];

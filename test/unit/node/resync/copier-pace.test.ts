@@ -38,6 +38,7 @@ async function copy(resyncBytesPerSecond: number) {
   };
   const lacking = {
     toCopy: PARTITIONS,
+    checkToCopy: (): readonly number[] => lacking.toCopy,
     generation: 1,
     isFullyInSync: false,
     areInbound: false,

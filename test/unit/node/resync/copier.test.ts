@@ -28,6 +28,7 @@ test("when there is more to copy, what began before it is waited for anew, also 
   const copied: { partition: number; generation: number; at: number }[] = [];
   const lacking = {
     toCopy: [1, 2, 3] as readonly number[],
+    checkToCopy: (): readonly number[] => lacking.toCopy,
     generation: 1,
     isFullyInSync: false,
     areInbound: false,
@@ -84,6 +85,7 @@ async function copying(
   const asked = new Set<string>();
   const lacking = {
     toCopy: [given.partition] as readonly number[],
+    checkToCopy: (): readonly number[] => lacking.toCopy,
     generation: 1,
     isFullyInSync: false,
     areInbound: given.areInbound,

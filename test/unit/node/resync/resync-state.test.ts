@@ -171,7 +171,7 @@ describe("a node that joins while a member is away", () => {
     await told("n1", { ...directory.state, directoryId: DIRECTORY });
     await told("n2");
     await told("n3");
-    expect([resyncState.cause, resyncState.toCopy.length]).toEqual(["lost", 256]);
+    expect([resyncState.cause, resyncState.checkToCopy().length]).toEqual(["lost", 256]);
   });
 
   test("had none that counts if it was a member before and has left", async () => {

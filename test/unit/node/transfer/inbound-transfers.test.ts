@@ -29,16 +29,17 @@ test("a copy that began before the node was taken back and added again counts fo
     storage,
     telemetry: new RecordingTelemetry(),
   });
-  const { generation, toCopy } = arrivals;
+  const { generation } = arrivals;
+  const toCopy = arrivals.checkToCopy();
   const [partition = -1] = toCopy;
 
   change({ kind: "remove-member", id });
   move();
   arrivals.onConfig();
   await arrivals.copied(partition, generation);
-  expect(arrivals.toCopy).toEqual(toCopy);
+  expect(arrivals.checkToCopy()).toEqual(toCopy);
   await arrivals.copied(partition, arrivals.generation);
-  expect(arrivals.toCopy).toEqual(toCopy.slice(1));
+  expect(arrivals.checkToCopy()).toEqual(toCopy.slice(1));
   const { left } = arrivals;
   expect(arrivals.leftMs).toBeUndefined();
   for (const next of toCopy.slice(1, 5)) {
