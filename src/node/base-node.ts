@@ -20,12 +20,12 @@ export interface BaseNodeParts {
 /** The part of `ServedNode` that is the same for members and coordinator-only nodes. It is documented there. */
 export abstract class BaseNode {
   readonly #parts: BaseNodeParts;
-  readonly #newcomers: JoinCheck;
+  readonly #joinCheck: JoinCheck;
 
   protected constructor(parts: BaseNodeParts) {
     const { changes, cluster, environment } = parts;
     this.#parts = parts;
-    this.#newcomers = new JoinCheck({
+    this.#joinCheck = new JoinCheck({
       changes,
       clock: environment.clock,
       membership: cluster.membership,
@@ -41,11 +41,11 @@ export abstract class BaseNode {
   }
 
   get document(): ClusterConfig {
-    return this.#parts.cluster.documents.current;
+    return this.#parts.cluster.configManager.current;
   }
 
   get isInformed(): boolean {
-    return this.#parts.cluster.documents.isInformed;
+    return this.#parts.cluster.configManager.isInformed;
   }
 
   get clockProblem(): string | undefined {
@@ -58,7 +58,7 @@ export abstract class BaseNode {
 
   async change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {
     const changed = await this.#parts.changes.change(change, timeoutMs);
-    await this.#newcomers.check(change, changed);
+    await this.#joinCheck.check(change, changed);
     return changed;
   }
 

@@ -67,7 +67,7 @@ export function createEnvironment(self: NodeId, modules: CommonModules): Environ
 export interface ClusterParts {
   readonly membership: Membership;
   readonly client: ConfigClient;
-  readonly documents: ConfigManager;
+  readonly configManager: ConfigManager;
   readonly reports: Reports;
   /** The checks that a request must pass before this node coordinates it. */
   readonly guards: Pick<CoordinatorModules, "caughtUp" | "checkClock" | "rightToAct">;
@@ -98,7 +98,7 @@ export function createClusterParts(
     voter,
   });
   const client = new ConfigClient({ clock, document, transport: membership.transport });
-  const documents = new ConfigManager({
+  const configManager = new ConfigManager({
     self,
     client,
     clock,
@@ -110,11 +110,11 @@ export function createClusterParts(
   });
   const reports = new Reports({ self, clock, coordinators, document, membership });
   const guards = {
-    caughtUp: documents.caughtUp.bind(documents),
+    caughtUp: configManager.caughtUp.bind(configManager),
     checkClock: (): void => membership.clockGuard.check(),
     rightToAct: membership.configLease.held.bind(membership.configLease),
   };
-  return { membership, client, documents, reports, guards };
+  return { membership, client, configManager, reports, guards };
 }
 
 /** How the two kinds of node differ in coordinating requests. */

@@ -68,7 +68,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       store: { hadConfig: false, putDocument: async () => {} },
       voter: () => NO_VOTE,
     });
-    const { client, documents, membership } = cluster;
+    const { client, configManager, membership } = cluster;
     const timestamps = await openEphemeralTimestamps(options, environment, cluster);
     const watermarks = new PeerWatermarks(() => document().layout.members.map(({ id }) => id));
     const replicas = new MemberReplicas(self, {
@@ -93,7 +93,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       timestamps,
     });
     const heartbeats = createHeartbeats(options, environment, cluster, watermarks);
-    documents.watch(() => {
+    configManager.watch(() => {
       membership.follow();
       heartbeats.onConfig();
     });
@@ -114,7 +114,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     membership.start();
     coordination.start();
     telemetry.log.info({ actor: timestamps.actor }, "coordinator-only node is open");
-    const changes = new ForwardedChanges({ client, clock, documents, membership });
+    const changes = new ForwardedChanges({ client, clock, configManager, membership });
     return new CoordinatorNode({
       environment,
       cluster,
@@ -142,10 +142,10 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
 
   /** Resolves when the node has the newest cluster configuration. It has no data directory to verify. */
   judged(): Promise<void> {
-    const { documents } = this.#parts.cluster;
-    if (documents.isInformed) return Promise.resolve();
+    const { configManager } = this.#parts.cluster;
+    if (configManager.isInformed) return Promise.resolve();
     return new Promise((resolve) => {
-      documents.watch(resolve);
+      configManager.watch(resolve);
     });
   }
 
@@ -167,7 +167,7 @@ export function passingId(id: NodeId, rng: Rng): NodeId {
 function createHeartbeats(
   options: CoordinatorNodeOptions,
   { clock, document, rng }: Environment,
-  { documents, membership, reports }: ClusterParts,
+  { configManager, membership, reports }: ClusterParts,
   watermarks: PeerWatermarks,
 ): CoordinatorHeartbeat {
   return new CoordinatorHeartbeat(options, {
@@ -179,7 +179,7 @@ function createHeartbeats(
       watermarks.onHeard(peer, response);
       const { documentVersion } = response;
       // Version 0 means that the member does not report its version yet. This node has no stored one, so it waits.
-      if (documentVersion > 0) documents.onHeard(peer, documentVersion);
+      if (documentVersion > 0) configManager.onHeard(peer, documentVersion);
     },
     onTold: () => {},
     rng,

@@ -37,7 +37,7 @@ import { Node } from "./node.ts";
 import type { ServedNode } from "./served-node.ts";
 import { Directory } from "./store/directory.ts";
 import { salvageDatabase } from "./resync/salvage.ts";
-import { FIRST_WORDS_MS } from "./resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "./resync/resync.ts";
 
 export interface RunningNode {
   readonly clientAddress: Address;
@@ -274,7 +274,7 @@ function isDamage(error: unknown): boolean {
  */
 async function judged(node: ServedNode): Promise<void> {
   await new Promise<void>((resolve) => {
-    const enough = systemClock.after(FIRST_WORDS_MS, resolve);
+    const enough = systemClock.after(PEER_REPORTS_MS_MAX, resolve);
     void node.judged().then(() => {
       enough.cancel();
       resolve();

@@ -38,8 +38,8 @@ interface MaintenanceModules {
   readonly clock: Clock;
   readonly coordinator: Coordinator;
   readonly document: () => ClusterConfig;
-  readonly documents: ConfigManager;
-  readonly holdings: Ownership;
+  readonly configManager: ConfigManager;
+  readonly ownership: Ownership;
   readonly membership: Membership;
   readonly programs: () => readonly MemberReleaseInfo[];
   readonly replicas: MemberReplicas;
@@ -51,7 +51,7 @@ interface MaintenanceModules {
 /** A member's background tasks: repair, tombstone GC, rebalancing and automatic configuration changes. */
 export class Maintenance {
   readonly antiEntropy: AntiEntropy;
-  readonly completion: ChangeRecovery;
+  readonly changeRecovery: ChangeRecovery;
   readonly enrolment: VoterEnrolment;
   readonly finaliser: Finaliser;
   readonly stage: Stage;
@@ -59,17 +59,17 @@ export class Maintenance {
   readonly #hints: Hints;
   readonly #sweeper: Sweeper;
   readonly #valueCheck: ValueCheck;
-  readonly #formerNames: RemovedBucketNames;
+  readonly #removedNames: RemovedBucketNames;
   readonly #damageRepair: DamageRepair;
 
   constructor(options: MaintenanceOptions, modules: MaintenanceModules) {
-    const { changes, clock, coordinator, document, documents, holdings } = modules;
+    const { changes, clock, coordinator, document, configManager, ownership } = modules;
     const { membership, programs, replicas, rng, store, telemetry } = modules;
     const { commits, storage, stored } = store;
-    const { tombstoneGc } = holdings;
+    const { tombstoneGc } = ownership;
     const self = options.id;
     const repair = (key: RecordKey, count: number) => coordinator.repair(key, count);
-    const isThere = (member: NodeId): boolean =>
+    const isUp = (member: NodeId): boolean =>
       member === self || membership.isAtLeast(member, "late");
 
     this.antiEntropy = new AntiEntropy(options, {
@@ -80,18 +80,18 @@ export class Maintenance {
       telemetry,
       tombstoneGc,
     });
-    this.completion = new ChangeRecovery({ changes, clock, documents, telemetry });
+    this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
     this.enrolment = new VoterEnrolment({
       self,
       changes,
       clock,
-      documents,
-      isThere,
+      configManager,
+      isUp,
       membership,
       store,
       telemetry,
     });
-    this.stage = new Stage({ self, documents, holdings, membership });
+    this.stage = new Stage({ self, configManager, ownership, membership });
     this.#hints = new Hints(options, {
       clock,
       document,
@@ -106,12 +106,12 @@ export class Maintenance {
       clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
       commits,
       document,
-      isBehind: () => documents.isBehind,
+      isBehind: () => configManager.isBehind,
       storage,
       telemetry,
     });
     this.#valueCheck = new ValueCheck({ clock, commits, storage, stored, telemetry });
-    this.#formerNames = new RemovedBucketNames(options, {
+    this.#removedNames = new RemovedBucketNames(options, {
       changes,
       clock,
       document,
@@ -122,14 +122,14 @@ export class Maintenance {
     this.finaliser = new Finaliser(options, {
       changes,
       clock,
-      documents,
+      configManager,
       isClockSafe: () => membership.clockGuard.isRight(),
       programs,
       rng,
       telemetry,
     });
     this.#damageRepair = createDamageRepair(options, modules);
-    this.transfers = createTransfers(modules, this.stage, isThere);
+    this.transfers = createTransfers(modules, this.stage, isUp);
   }
 
   /** Records a hint: the peer has missed a write of this key. */
@@ -141,7 +141,7 @@ export class Maintenance {
     this.antiEntropy.start();
     this.#sweeper.start();
     this.#valueCheck.start();
-    this.#formerNames.start();
+    this.#removedNames.start();
     this.finaliser.start();
     this.#damageRepair.start();
     this.transfers.start();
@@ -154,7 +154,7 @@ export class Maintenance {
     this.#hints.stop();
     this.enrolment.stop();
     this.finaliser.stop();
-    this.#formerNames.stop();
+    this.#removedNames.stop();
     this.transfers.stop();
     await this.#sweeper.close();
     await this.#valueCheck.close();
@@ -178,18 +178,18 @@ function createDamageRepair(
 }
 
 function createTransfers(
-  { changes, clock, documents, holdings, telemetry }: MaintenanceModules,
+  { changes, clock, configManager, ownership, telemetry }: MaintenanceModules,
   stage: Stage,
-  isThere: (member: NodeId) => boolean,
+  isUp: (member: NodeId) => boolean,
 ): Transfers {
   return new Transfers({
     changes,
     clock,
-    documents,
-    isThere,
-    remembered: (member) => holdings.resync.remembered(member),
+    configManager,
+    isUp,
+    remembered: (member) => ownership.resync.remembered(member),
     stage,
     telemetry,
-    wakeOwnership: () => holdings.wake(),
+    wakeOwnership: () => ownership.wake(),
   });
 }

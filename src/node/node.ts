@@ -58,7 +58,7 @@ interface PersistentParts {
   readonly store: Store;
   readonly coordinators: Coordinators;
   readonly timestamps: TimestampLease;
-  readonly holdings: Ownership;
+  readonly ownership: Ownership;
   readonly ballots: Ballots;
 }
 
@@ -73,7 +73,7 @@ interface RequestParts {
 /** The parts that change the cluster configuration, run background work and serve peers. */
 interface ControlParts {
   readonly changes: ConfigChanges;
-  readonly upkeep: Maintenance;
+  readonly maintenance: Maintenance;
   readonly peering: Peering;
   readonly gauges: StateGauges;
 }
@@ -127,7 +127,7 @@ export class Node extends BaseNode implements ServedNode {
       store,
       voter: () => store.directory.voter,
     });
-    const { documents, guards, membership } = cluster;
+    const { configManager, guards, membership } = cluster;
     const timestamps = await TimestampLease.open(store.directory, {
       checkClock: guards.checkClock,
       clock,
@@ -135,43 +135,44 @@ export class Node extends BaseNode implements ServedNode {
       persist: (lease) => store.put(Directory.leaseWrite(lease)),
       rng,
     });
-    const holdings = await Ownership.open(options, {
+    const ownership = await Ownership.open(options, {
       clock,
       document,
-      documents,
+      configManager,
       membership,
       store,
       telemetry,
     });
     const requests = createRequestParts(options, environment, cluster, {
-      holdings,
+      ownership,
       timestamps,
       store,
     });
     const ballots = await Ballots.open(storage, {
       coordinators,
-      documents,
+      configManager,
       membership,
-      resync: holdings.resync,
+      resync: ownership.resync,
       store,
     });
-    const persistent = { store, coordinators, timestamps, holdings, ballots };
+    const persistent = { store, coordinators, timestamps, ownership, ballots };
     const zone = modules.document.layout.members.find(({ id }) => id === self)?.zone;
     const control = createControlParts(
       options,
       { environment, cluster, persistent, requests },
       zone,
     );
-    const { peering, upkeep } = control;
+    const { peering, maintenance } = control;
     await peering.open();
-    for (const part of [peering, holdings, store, requests.coordination, upkeep]) part.start();
+    for (const part of [peering, ownership, store, requests.coordination, maintenance])
+      part.start();
     const { epoch } = document().layout;
     telemetry.log.info({ actor: store.directory.actor, epoch: epoch.number }, "node is open");
     return new Node({ environment, cluster, persistent, requests, control });
   }
 
   get upgrade(): UpgradeView {
-    return this.#parts.control.upkeep.finaliser.view;
+    return this.#parts.control.maintenance.finaliser.view;
   }
 
   showState(): void {
@@ -180,18 +181,18 @@ export class Node extends BaseNode implements ServedNode {
 
   /** Resolves when every peer has reported, and it is known whether the data directory is in sync. */
   judged(): Promise<void> {
-    return this.#parts.persistent.holdings.resync.judged();
+    return this.#parts.persistent.ownership.resync.judged();
   }
 
   /** Closes the parts that send requests before the parts that serve them. */
   async close(): Promise<void> {
-    const { holdings, timestamps, store } = this.#parts.persistent;
+    const { ownership, timestamps, store } = this.#parts.persistent;
     const { sequencer, replica } = this.#parts.requests;
-    const { peering, upkeep } = this.#parts.control;
+    const { peering, maintenance } = this.#parts.control;
     await peering.announceStop();
     await sequencer.close();
-    await upkeep.close();
-    await holdings.close();
+    await maintenance.close();
+    await ownership.close();
     await peering.close();
     await replica.close();
     await store.close(() => (sequencer.isTrusted ? timestamps.lastAssigned : undefined));
@@ -202,11 +203,11 @@ function createRequestParts(
   options: NodeOptions,
   environment: Environment,
   cluster: ClusterParts,
-  { holdings, timestamps, store }: Pick<PersistentParts, "holdings" | "timestamps" | "store">,
+  { ownership, timestamps, store }: Pick<PersistentParts, "ownership" | "timestamps" | "store">,
 ): RequestParts {
   const { self, buggify, clock, document, rng, telemetry } = environment;
   const { guards, membership } = cluster;
-  const { arrivals, tombstoneGc, resync } = holdings;
+  const { inboundTransfers, tombstoneGc, resync } = ownership;
   const replica = new Replica(options, {
     cache: store.cache,
     changeLog: store.changeLog,
@@ -222,7 +223,7 @@ function createRequestParts(
     stored: store.stored,
     telemetry,
   });
-  const isInbound = (): boolean => !arrivals.isFullyInSync;
+  const isInbound = (): boolean => !inboundTransfers.isFullyInSync;
   const replicas = new MemberReplicas(self, { clock, document, isInbound, membership, replica });
   // The sequencer and the coordinator share one budget of hedged requests.
   const hedging = new Hedging(options);
@@ -261,27 +262,27 @@ function createControlParts(
   zone: string | undefined,
 ): ControlParts {
   const { self, clock, document, rng, telemetry, transport } = parts.environment;
-  const { documents, membership, reports } = parts.cluster;
-  const { ballots, coordinators, holdings, store } = parts.persistent;
+  const { configManager, membership, reports } = parts.cluster;
+  const { ballots, coordinators, ownership, store } = parts.persistent;
   const { coordination, sequencer, replica, replicas } = parts.requests;
   const introductions = new Introductions({
     self,
     document,
-    documents,
+    configManager,
     membership,
-    resync: holdings.resync,
+    resync: ownership.resync,
     store,
     zone,
   });
   const programs = (): readonly MemberReleaseInfo[] => introductions.programs();
   const changes = createConfigurationChanges(parts, programs);
-  const upkeep = new Maintenance(options, {
+  const maintenance = new Maintenance(options, {
     changes,
     clock,
     coordinator: coordination.coordinator,
     document,
-    documents,
-    holdings,
+    configManager,
+    ownership,
     membership,
     programs,
     replicas,
@@ -295,8 +296,8 @@ function createControlParts(
     clock,
     coordinators,
     document,
-    documents,
-    holdings,
+    configManager,
+    ownership,
     introductions,
     membership,
     sequencer,
@@ -306,17 +307,17 @@ function createControlParts(
     store,
     telemetry,
     transport,
-    upkeep,
+    maintenance,
   });
   const gauges = new StateGauges(options, {
     document,
-    holdings,
+    ownership,
     membership,
     replica,
     store,
     telemetry,
   });
-  return { changes, upkeep, peering, gauges };
+  return { changes, maintenance, peering, gauges };
 }
 
 function createConfigurationChanges(
@@ -324,14 +325,14 @@ function createConfigurationChanges(
   programs: () => readonly MemberReleaseInfo[],
 ): ConfigChanges {
   const { self, clock, rng } = parts.environment;
-  const { client, documents, membership } = parts.cluster;
+  const { client, configManager, membership } = parts.cluster;
   const { ballots, store } = parts.persistent;
   const majority = new MajorityChanges({
     self,
     ballots,
     client,
     clock,
-    documents,
+    configManager,
     membership,
     rng,
     store,
@@ -341,7 +342,7 @@ function createConfigurationChanges(
     self,
     client,
     clock,
-    documents,
+    configManager,
     isResponding,
     majority,
     programs,
@@ -349,22 +350,22 @@ function createConfigurationChanges(
 }
 
 function memberStatusOf({ cluster, control, persistent }: NodeParts): MemberStatus {
-  const { coordinators, holdings, store } = persistent;
+  const { coordinators, ownership, store } = persistent;
   return {
     get isMember() {
-      return cluster.documents.isMember;
+      return cluster.configManager.isMember;
     },
     get isTransferring() {
-      return holdings.isTransferring;
+      return ownership.isTransferring;
     },
     get arriving() {
-      return holdings.arrivals.left;
+      return ownership.inboundTransfers.left;
     },
     get arrivingMs() {
-      return holdings.arrivals.leftMs;
+      return ownership.inboundTransfers.leftMs;
     },
     get awaited() {
-      return control.upkeep.stage.awaited;
+      return control.maintenance.stage.awaited;
     },
     get coordinators() {
       return coordinators.present;
@@ -376,7 +377,7 @@ function memberStatusOf({ cluster, control, persistent }: NodeParts): MemberStat
       return store.space.lacks;
     },
     get resync() {
-      return holdings.copying.view;
+      return ownership.copying.view;
     },
   };
 }

@@ -21,17 +21,17 @@ export type OwnershipOptions = CopierOptions & TombstoneGcOptions & ResyncStateO
 interface OwnershipModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
-  readonly documents: ConfigManager;
+  readonly configManager: ConfigManager;
   readonly membership: Membership;
   readonly store: Store;
   readonly telemetry: Telemetry;
 }
 
-interface HoldingsParts {
+interface OwnershipParts {
   readonly changes: LogKeeper;
   readonly resync: Resync;
-  readonly arrivals: InboundTransfers;
-  readonly leftovers: HandoffCleanup;
+  readonly inboundTransfers: InboundTransfers;
+  readonly handoffCleanup: HandoffCleanup;
   readonly tombstoneGc: TombstoneGc;
   readonly copying: Copying;
 }
@@ -43,25 +43,25 @@ interface HoldingsParts {
 export class Ownership {
   readonly changes: LogKeeper;
   readonly resync: Resync;
-  readonly arrivals: InboundTransfers;
-  readonly leftovers: HandoffCleanup;
+  readonly inboundTransfers: InboundTransfers;
+  readonly handoffCleanup: HandoffCleanup;
   readonly tombstoneGc: TombstoneGc;
   readonly copying: Copying;
 
-  private constructor(parts: HoldingsParts) {
+  private constructor(parts: OwnershipParts) {
     this.changes = parts.changes;
     this.resync = parts.resync;
-    this.arrivals = parts.arrivals;
-    this.leftovers = parts.leftovers;
+    this.inboundTransfers = parts.inboundTransfers;
+    this.handoffCleanup = parts.handoffCleanup;
     this.tombstoneGc = parts.tombstoneGc;
     this.copying = parts.copying;
   }
 
   static async open(options: OwnershipOptions, modules: OwnershipModules): Promise<Ownership> {
-    const { clock, document, documents, membership, store, telemetry } = modules;
+    const { clock, document, configManager, membership, store, telemetry } = modules;
     const { changeLog, commits, directory, floor, quarantine, storage, stored } = store;
     const put = store.put.bind(store);
-    const isSpread = (): boolean => membership.propagation.checkInEffect();
+    const checkInEffect = (): boolean => membership.propagation.checkInEffect();
     const resync = await Resync.open(options, {
       clock,
       directory,
@@ -69,22 +69,22 @@ export class Ownership {
       put,
       storage,
       telemetry,
-      isBehind: () => documents.isBehind,
+      isBehind: () => configManager.isBehind,
       onDamaged: (key, reason) => quarantine.add(key, reason),
     });
-    const arrivals = await InboundTransfers.open(options.id, {
+    const inboundTransfers = await InboundTransfers.open(options.id, {
       clock,
       document,
-      isSpread,
+      checkInEffect,
       put,
       storage,
       telemetry,
     });
-    const leftovers = await HandoffCleanup.open(options, {
+    const handoffCleanup = await HandoffCleanup.open(options, {
       clock,
       commits,
       document,
-      isSpread,
+      checkInEffect,
       put,
       storage,
       telemetry,
@@ -100,7 +100,7 @@ export class Ownership {
       isSteady: () => membership.propagation.isSteady,
       isInSync: (peer) => membership.isInSync(peer),
       generation: () => `${document().layout.epoch.number}.${resync.generation}`,
-      isFullyInSync: () => resync.isFullyInSync && !documents.isBehind,
+      isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
     });
     changeLog.watchOthers(() => tombstoneGc.watermarkOfOthers);
     const changes = new LogKeeper({
@@ -118,7 +118,7 @@ export class Ownership {
       document,
       storage,
       telemetry,
-      arrivals,
+      inboundTransfers,
       beforeInSync: (partition) => changes.onCopied(partition),
       floorOf: (peer) => tombstoneGc.floorOf(peer),
       highestFence: () => tombstoneGc.highestFence,
@@ -127,7 +127,14 @@ export class Ownership {
       resync,
       transport: membership.transport,
     });
-    return new Ownership({ changes, resync, arrivals, leftovers, tombstoneGc, copying });
+    return new Ownership({
+      changes,
+      resync,
+      inboundTransfers,
+      handoffCleanup,
+      tombstoneGc,
+      copying,
+    });
   }
 
   /** Starts the change log maintenance, and the copying of missing partitions once peers respond. */
@@ -138,33 +145,33 @@ export class Ownership {
 
   async close(): Promise<void> {
     await this.changes.close();
-    await this.leftovers.close();
+    await this.handoffCleanup.close();
     await this.copying.close();
   }
 
   /** A rebalance has left this node with partitions to copy or to delete. */
   get isTransferring(): boolean {
-    return !this.arrivals.isFullyInSync || !this.leftovers.areGone;
+    return !this.inboundTransfers.isFullyInSync || !this.handoffCleanup.isDone;
   }
 
   /** Called with a peer's heartbeat response, before `Membership` records it. */
-  onHeard(peer: NodeId, answer: HeartbeatResponse): void {
-    this.resync.onHeard(peer, answer);
-    this.tombstoneGc.onHeard(peer, answer);
+  onHeard(peer: NodeId, response: HeartbeatResponse): void {
+    this.resync.onHeard(peer, response);
+    this.tombstoneGc.onHeard(peer, response);
   }
 
   /** Called when the cluster configuration has changed. */
   onConfig(): void {
     this.changes.onConfig();
-    this.arrivals.onConfig();
+    this.inboundTransfers.onConfig();
     this.resync.onConfig();
     // Heartbeats normally trigger the cleanup, but a node that is now the only member receives none.
-    this.leftovers.wake();
+    this.handoffCleanup.wake();
   }
 
   /** Called after heartbeat responses, because there may be more to copy or to delete. */
   wake(): void {
     this.copying.wake();
-    this.leftovers.wake();
+    this.handoffCleanup.wake();
   }
 }

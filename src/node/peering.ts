@@ -31,8 +31,8 @@ interface PeeringModules {
   readonly clock: Clock;
   readonly coordinators: Coordinators;
   readonly document: () => ClusterConfig;
-  readonly documents: ConfigManager;
-  readonly holdings: Ownership;
+  readonly configManager: ConfigManager;
+  readonly ownership: Ownership;
   readonly introductions: Introductions;
   readonly membership: Membership;
   readonly sequencer: Sequencer;
@@ -42,7 +42,7 @@ interface PeeringModules {
   readonly store: Store;
   readonly telemetry: Telemetry;
   readonly transport: Transport;
-  readonly upkeep: Maintenance;
+  readonly maintenance: Maintenance;
 }
 
 /** Connects this member to its peers: serves their requests and exchanges heartbeats with them. */
@@ -52,12 +52,12 @@ export class Peering {
   readonly #server: PeerServer;
 
   constructor(options: PeeringOptions, modules: PeeringModules) {
-    const { ballots, changes, clock, coordinators, document, documents, holdings } = modules;
-    const { membership, replica, reports, sequencer, store, telemetry, upkeep } = modules;
-    const { tombstoneGc, resync } = holdings;
+    const { ballots, changes, clock, coordinators, document, configManager, ownership } = modules;
+    const { membership, replica, reports, sequencer, store, telemetry, maintenance } = modules;
+    const { tombstoneGc, resync } = ownership;
     this.#modules = modules;
     this.#heartbeats = this.#createHeartbeats(options);
-    const configServer = new ConfigServer({ ballots, changes, documents, store });
+    const configServer = new ConfigServer({ ballots, changes, configManager, store });
     this.#server = new PeerServer({
       clock,
       document,
@@ -67,33 +67,33 @@ export class Peering {
       onHeartbeat: (heartbeat) => this.#heartbeats.answer(heartbeat),
       onCoordinatorHeartbeat: (attendance) => {
         const wantsReport = reports.wants(attendance.from);
-        const told = { ...this.#heartbeats.told(), wantsReport };
-        const isTold = told.documentVersion > 0 && coordinators.asked(attendance);
-        return isTold ? told : { ...told, documentVersion: 0 };
+        const report = { ...this.#heartbeats.told(), wantsReport };
+        const mayReportVersion = report.documentVersion > 0 && coordinators.asked(attendance);
+        return mayReportVersion ? report : { ...report, documentVersion: 0 };
       },
       onMissed: (missed) => {
-        for (const key of missed.keys) upkeep.missed(missed.replica, key);
+        for (const key of missed.keys) maintenance.missed(missed.replica, key);
       },
       onReport: () => reports.own(),
-      onTold: (told) => reports.told(told),
+      onTold: (report) => reports.told(report),
       isVouchedFor: () => resync.isVouchedFor,
       highestWatermark: () => tombstoneGc.highestWatermark,
-      onConfig: (question, deadline) => configServer.answer(question, deadline),
+      onConfig: (query, deadline) => configServer.answer(query, deadline),
       onScan: (scan, deadline) => resync.scan(scan, deadline),
       futureTimestamps: new FutureTimestamps(options, { clock, telemetry }),
     });
-    documents.watch(() => {
+    configManager.watch(() => {
       for (const peer of membership.follow()) this.#heartbeats.beat(peer);
-      holdings.onConfig();
+      ownership.onConfig();
       // The only member of a cluster receives no heartbeats that would trigger this.
-      upkeep.enrolment.wake();
+      maintenance.enrolment.wake();
     });
   }
 
   #createHeartbeats(options: PeeringOptions): Heartbeats {
-    const { clock, coordinators, document, documents, holdings } = this.#modules;
-    const { membership, rng, store, telemetry, upkeep } = this.#modules;
-    const { tombstoneGc, resync } = holdings;
+    const { clock, coordinators, document, configManager, ownership } = this.#modules;
+    const { membership, rng, store, telemetry, maintenance } = this.#modules;
+    const { tombstoneGc, resync } = ownership;
     return new Heartbeats(options, {
       clock,
       document,
@@ -102,26 +102,26 @@ export class Peering {
       telemetry,
       report: () => ({
         directory: store.directory.state,
-        documentVersion: this.#isHeeded ? documents.announced : 0,
+        documentVersion: this.#mayReportVersion ? configManager.announced : 0,
         resynchronising: !resync.isFullyInSync,
         readOnly: store.space.readOnly,
-        transferring: holdings.isTransferring,
-        listening: !this.#isHeeded && documents.announced > 0,
+        transferring: ownership.isTransferring,
+        listening: !this.#mayReportVersion && configManager.announced > 0,
         counts: document().voters !== undefined && membership.propagation.checkInEffect(),
         lagging: coordinators.areLagging,
         claims: document().voters !== undefined && store.directory.claims,
         floor: tombstoneGc.state,
       }),
       remembered: (peer) => resync.remembered(peer),
-      onHeard: (peer, answer) => {
-        holdings.onHeard(peer, answer);
-        if (answer.listening !== true) documents.onHeard(peer, answer.documentVersion);
+      onHeard: (peer, response) => {
+        ownership.onHeard(peer, response);
+        if (response.listening !== true) configManager.onHeard(peer, response.documentVersion);
       },
       onTold: () => {
-        holdings.wake();
-        upkeep.transfers.wake();
-        upkeep.enrolment.wake();
-        upkeep.completion.wake();
+        ownership.wake();
+        maintenance.transfers.wake();
+        maintenance.enrolment.wake();
+        maintenance.changeRecovery.wake();
       },
       onAsked: (heartbeat) => resync.onAsked(heartbeat),
     });
@@ -131,25 +131,26 @@ export class Peering {
    * Whether this node may report its configuration version. With majority voting, peers' leases depend on that report,
    * so it is withheld until peers have had time to detect that this node has lost data.
    */
-  get #isHeeded(): boolean {
-    const { document, holdings, store } = this.#modules;
+  get #mayReportVersion(): boolean {
+    const { document, ownership, store } = this.#modules;
     if (document().voters === undefined) return true;
-    return holdings.resync.hasListened && !store.directory.isForsaken;
+    return ownership.resync.hasListened && !store.directory.isAwaitingNewId;
   }
 
   /** Starts accepting peer connections. Requests arrive from then on, so all other parts must already exist. */
   open(): Promise<void> {
-    const { document, documents, introductions, membership, transport, upkeep } = this.#modules;
+    const { document, configManager, introductions, membership, transport, maintenance } =
+      this.#modules;
     return transport.open({
-      handler: (payload, answer, asker) => this.#server.handle(payload, answer, asker),
+      handler: (payload, response, requester) => this.#server.handle(payload, response, requester),
       layout: () => document().layout,
       introduction: (peer) => introductions.to(peer),
-      refusalOfPeer: (peer, said) => introductions.refusalOf(peer, said),
-      onLaterEpoch: () => documents.onLaterEpoch(),
+      refusalOfPeer: (peer, reported) => introductions.refusalOf(peer, reported),
+      onLaterEpoch: () => configManager.onLaterEpoch(),
       onConnected: (peer) => {
         membership.connected(peer);
         this.#heartbeats.beat(peer);
-        upkeep.antiEntropy.returned();
+        maintenance.antiEntropy.returned();
       },
     });
   }

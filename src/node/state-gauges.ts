@@ -10,7 +10,7 @@ import type { Store } from "./store/store.ts";
 
 interface StateGaugesModules {
   readonly document: () => ClusterConfig;
-  readonly holdings: Ownership;
+  readonly ownership: Ownership;
   readonly membership: Membership;
   readonly replica: Replica;
   readonly store: Store;
@@ -34,7 +34,7 @@ export class StateGauges {
     metrics.layoutEpoch.with().set(document.layout.epoch.number);
     metrics.documentVersion.with().set(document.version);
     metrics.partitionsOwned.with().set(partitionsOf(document, this.#id).length);
-    const health = partitionHealth(document, (node, partition) => this.#isThere(node, partition));
+    const health = partitionHealth(document, (node, partition) => this.#isUp(node, partition));
     for (const [state, count] of health) metrics.partitions.with(state).set(count);
     metrics.commitQueue.with().set(store.commits.length);
     metrics.readQueue.with().set(replica.readsWaiting);
@@ -42,8 +42,8 @@ export class StateGauges {
   }
 
   /** A peer does not report which partitions it is missing, so while it is missing any, it counts for none. */
-  #isThere(node: NodeId, partition: number): boolean {
-    const { holdings, membership } = this.#modules;
-    return node === this.#id ? holdings.resync.isInSync(partition) : membership.isInSync(node);
+  #isUp(node: NodeId, partition: number): boolean {
+    const { ownership, membership } = this.#modules;
+    return node === this.#id ? ownership.resync.isInSync(partition) : membership.isInSync(node);
   }
 }

@@ -33,7 +33,7 @@ export interface ExpiriesModules {
 /** Adds a change log entry when a value expires in a bucket that has a change feed. */
 export class Expiries {
   readonly #modules: ExpiriesModules;
-  #toldMs: number | undefined;
+  #loggedUpToMs: number | undefined;
 
   constructor(modules: ExpiriesModules) {
     this.#modules = modules;
@@ -47,7 +47,7 @@ export class Expiries {
     const { changeLog, commits } = this.#modules;
     if (changeLog.buckets.size === 0) return;
     await this.#checkClock();
-    await this.#tell();
+    await this.#logExpired();
     const due = [...changeLog.buckets].find(([, { knowsExpiries }]) => !knowsExpiries);
     // The bucket had values before its change feed was enabled, so their expiry times must be indexed.
     if (due === undefined || !(await this.#index(due[0], 0))) return;
@@ -58,14 +58,14 @@ export class Expiries {
   /** If the clock was set back, expired values become visible again and will expire a second time, so reindex them. */
   async #checkClock(): Promise<void> {
     const { changeLog, clock, commits } = this.#modules;
-    this.#toldMs ??= await this.#storedMs();
+    this.#loggedUpToMs ??= await this.#storedMs();
     const nowMs = clock.wallMs();
-    if (nowMs >= this.#toldMs) return;
+    if (nowMs >= this.#loggedUpToMs) return;
     for (const bucket of changeLog.buckets.keys()) {
-      if (!(await this.#index(bucket, this.#toldMs))) return;
+      if (!(await this.#index(bucket, this.#loggedUpToMs))) return;
     }
-    await commits.put({ kind: "local", writes: [toldWrite(nowMs)] });
-    this.#toldMs = nowMs;
+    await commits.put({ kind: "local", writes: [loggedUpToWrite(nowMs)] });
+    this.#loggedUpToMs = nowMs;
   }
 
   async #storedMs(): Promise<number> {
@@ -74,7 +74,7 @@ export class Expiries {
     return typeof stored === "number" ? stored : 0;
   }
 
-  async #tell(): Promise<void> {
+  async #logExpired(): Promise<void> {
     const { clock, commits, isEnding, storage, stored } = this.#modules;
     for (;;) {
       const nowMs = clock.wallMs();
@@ -98,29 +98,29 @@ export class Expiries {
         );
       });
       const removals = entries.map(({ key }) => ({ key, value: undefined }));
-      await commits.put({ kind: "expiry", expired, writes: [...removals, toldWrite(nowMs)] });
-      this.#toldMs = nowMs;
+      await commits.put({ kind: "expiry", expired, writes: [...removals, loggedUpToWrite(nowMs)] });
+      this.#loggedUpToMs = nowMs;
       if (ended || isEnding()) return;
     }
   }
 
   /**
    * Indexes the expiry times of the bucket's values. Keys that may already have been reported as expired, up to
-   * `toldMs`, are logged again.
+   * `loggedUpToMs`, are logged again.
    *
    * @returns false if the node began to stop before the index was complete
    */
-  async #index(bucket: BucketName, toldMs: number): Promise<boolean> {
+  async #index(bucket: BucketName, loggedUpToMs: number): Promise<boolean> {
     const { commits, isEnding, storage } = this.#modules;
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       for await (const page of metadataPages(storage, recordKeysOf(partition, bucket), PAGE)) {
         const found = page.flatMap(({ key, value }) => expiriesOf(key, value));
-        const told = found.filter(({ expiresAt }) => expiresAt <= toldMs);
+        const reported = found.filter(({ expiresAt }) => expiresAt <= loggedUpToMs);
         const writes = found.map(({ key, expiresAt }) => ({
           key: expiryKey(expiresAt, key),
           value: NO_VALUE,
         }));
-        const again = told.map(({ key }) => key);
+        const again = reported.map(({ key }) => key);
         if (writes.length > 0) await commits.put({ kind: "expiry", expired: again, writes });
         if (isEnding()) return false;
       }
@@ -129,7 +129,7 @@ export class Expiries {
   }
 }
 
-function toldWrite(nowMs: number): StorageWrite {
+function loggedUpToWrite(nowMs: number): StorageWrite {
   return { key: EXPIRED_KEY, value: encodeMeta(EXPIRED_KEY, nowMs) };
 }
 
@@ -142,9 +142,9 @@ interface Expiry {
 
 function expiriesOf(key: Uint8Array, value: Uint8Array): readonly Expiry[] {
   const address = parseRecordKey(key);
-  const outlined = address && decodeMetadataRecord(address, value);
-  if (address === undefined || outlined?.kind !== "outlined") return [];
-  return outlined.record.versions.flatMap(({ content, expiresAt }) =>
+  const decoded = address && decodeMetadataRecord(address, value);
+  if (address === undefined || decoded?.kind !== "outlined") return [];
+  return decoded.record.versions.flatMap(({ content, expiresAt }) =>
     content === undefined || expiresAt === undefined ? [] : [{ key: address, expiresAt }],
   );
 }

@@ -18,7 +18,7 @@ import { holdsOnly } from "../store/change-log.ts";
 import type { Logged } from "../store/change-log.ts";
 
 /** The interval between checks for expired values. */
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 /** A subscriber that is further behind restarts from a snapshot, which costs no more than reading this many entries. */
@@ -39,7 +39,7 @@ export class LogKeeper {
   readonly #pauses: Pauses;
   readonly #expiries: Expiries;
   #running: Promise<void> | undefined;
-  #judging: Promise<void> = Promise.resolve();
+  #pendingStart: Promise<void> = Promise.resolve();
   /** The entry number at which the log is next trimmed. */
   #trimAt = 0;
 
@@ -62,10 +62,10 @@ export class LogKeeper {
     if (write === undefined) return;
     this.#trimAt = 0;
     const begun = [...changeLog.buckets].filter(([, logged]) => !before.has(logged));
-    this.#judging = this.#judging
+    this.#pendingStart = this.#pendingStart
       .then(() => commits.put({ kind: "local", writes: [write] }))
       .then(() => changeLog.onReady(begun.map(([name]) => name)))
-      .then(() => this.#judge(begun))
+      .then(() => this.#detectEmptyBuckets(begun))
       .catch((error: unknown) => this.#failed(error));
   }
 
@@ -82,12 +82,12 @@ export class LogKeeper {
   async close(): Promise<void> {
     this.#pauses.end();
     await this.#running;
-    await this.#judging;
+    await this.#pendingStart;
   }
 
   async #run(): Promise<void> {
     for (;;) {
-      await this.#pauses.pause(LOOK_MS);
+      await this.#pauses.pause(POLL_MS);
       if (this.#pauses.ended) return;
       try {
         await this.#makeReady();
@@ -117,7 +117,7 @@ export class LogKeeper {
   /**
    * Detects buckets that were empty when logging began. Their log covers everything this data directory ever stored.
    */
-  async #judge(begun: readonly (readonly [BucketName, Logged])[]): Promise<void> {
+  async #detectEmptyBuckets(begun: readonly (readonly [BucketName, Logged])[]): Promise<void> {
     const { changeLog, commits, storage } = this.#modules;
     for (const [bucket, { from }] of begun) {
       const range = {

@@ -30,7 +30,7 @@ interface Entry {
 
 interface BallotsModules {
   readonly coordinators: Pick<Coordinators, "quietMs">;
-  readonly documents: Pick<ConfigManager, "adopt" | "current" | "stored">;
+  readonly configManager: Pick<ConfigManager, "adopt" | "current" | "stored">;
   readonly membership: {
     readonly propagation: Pick<ConfigurationPropagation, "previousLeaseAgesMs">;
     readonly configLease: Pick<ConfigLease, "onAccepted">;
@@ -75,26 +75,27 @@ export class Ballots {
   }
 
   async #vote(request: VoteRequest): Promise<ConfigVote> {
-    const { coordinators, documents, membership, resync, store } = this.#modules;
+    const { coordinators, configManager, membership, resync, store } = this.#modules;
     if (request.ask === "take") {
-      const document = readClusterConfig(request.document, documents.current.layout);
-      await documents.adopt(document);
-      const granted = documents.current.version >= document.version;
+      const document = readClusterConfig(request.document, configManager.current.layout);
+      await configManager.adopt(document);
+      const granted = configManager.current.version >= document.version;
       const { quietMs } = coordinators;
-      return this.#told({
+      return this.#voteOf({
         granted,
         quietMs: membership.propagation.previousLeaseAgesMs(),
         ...(Number.isFinite(quietMs) && { coordinatorsQuietMs: quietMs }),
       });
     }
-    const { version } = await documents.stored();
+    const { version } = await configManager.stored();
     if (version >= request.version) {
-      return this.#told({ granted: false, decided: clusterConfigJson(documents.current) });
+      return this.#voteOf({ granted: false, decided: clusterConfigJson(configManager.current) });
     }
     // This member lacks the previous version, whose voters decide this one. The next heartbeat will announce it.
-    if (version < request.version - 1) return this.#told({ granted: false });
+    if (version < request.version - 1) return this.#voteOf({ granted: false });
     // Until peers have had time to report a rollback, the data directory may be missing earlier promises.
-    if (!resync.hasListened || store.directory.isForsaken) return this.#told({ granted: false });
+    if (!resync.hasListened || store.directory.isAwaitingNewId)
+      return this.#voteOf({ granted: false });
     const entry = this.#entry?.version === request.version ? this.#entry : undefined;
     const { ballot } = request;
     const isPassed =
@@ -102,7 +103,7 @@ export class Ballots {
       (request.ask === "promise"
         ? !isLater(ballot, entry.promised)
         : isLater(entry.promised, ballot));
-    if (isPassed) return this.#told({ granted: false, promised: entry.promised });
+    if (isPassed) return this.#voteOf({ granted: false, promised: entry.promised });
     if (!store.space.admits("upkeep")) {
       throw new KvError(
         "change-unknown",
@@ -115,13 +116,18 @@ export class Ballots {
     await store.pledge({ key: BALLOT_KEY, value: encodeMeta(BALLOT_KEY, next) });
     this.#entry = next;
     if (accepted !== undefined) reportAccepted(next, this.#modules);
-    return this.#told({ granted: true, promised: ballot, accepted: entry?.accepted });
+    return this.#voteOf({ granted: true, promised: ballot, accepted: entry?.accepted });
   }
 
-  #told(said: Omit<ConfigVote, "claims" | "directory" | "version">): ConfigVote {
-    const { documents, store } = this.#modules;
+  #voteOf(reported: Omit<ConfigVote, "claims" | "directory" | "version">): ConfigVote {
+    const { configManager, store } = this.#modules;
     const { claims, state } = store.directory;
-    return { directory: state.directoryId, claims, version: documents.current.version, ...said };
+    return {
+      directory: state.directoryId,
+      claims,
+      version: configManager.current.version,
+      ...reported,
+    };
   }
 }
 

@@ -6,15 +6,15 @@ import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 
 /** A newer configuration normally arrives with the next heartbeat, unless the member that has it is down. */
-const PATIENCE_MS = 1_000;
+const WAIT_MS_MAX = 1_000;
 const CHANGE_MS_MAX = 10_000;
 /** A no-op change. Proposing any change first completes the previous one. */
 const NO_CHANGE: NamesChange = { kind: "forget-names", names: [] };
 
-interface CompletionModules {
+interface ChangeRecoveryModules {
   readonly changes: Pick<ConfigChanges, "inOrder">;
   readonly clock: Clock;
-  readonly documents: Pick<ConfigManager, "current" | "isMissingNewest">;
+  readonly configManager: Pick<ConfigManager, "current" | "isMissingNewest">;
   readonly telemetry: Telemetry;
 }
 
@@ -24,21 +24,21 @@ interface CompletionModules {
  * a new Paxos round recovers it.
  */
 export class ChangeRecovery {
-  readonly #modules: CompletionModules;
+  readonly #modules: ChangeRecoveryModules;
   #missingSince: Instant | undefined;
   #isCompleting = false;
 
-  constructor(modules: CompletionModules) {
+  constructor(modules: ChangeRecoveryModules) {
     this.#modules = modules;
   }
 
   /** Called after every heartbeat response. */
   wake(): void {
-    const { clock, documents } = this.#modules;
+    const { clock, configManager } = this.#modules;
     if (this.#isCompleting) return;
-    const isMissing = documents.isMissingNewest && documents.current.voters !== undefined;
+    const isMissing = configManager.isMissingNewest && configManager.current.voters !== undefined;
     this.#missingSince = isMissing ? (this.#missingSince ?? clock.now()) : undefined;
-    if (this.#missingSince === undefined || clock.now() - this.#missingSince < PATIENCE_MS) return;
+    if (this.#missingSince === undefined || clock.now() - this.#missingSince < WAIT_MS_MAX) return;
     void this.#complete();
   }
 

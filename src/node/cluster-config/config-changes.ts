@@ -28,14 +28,14 @@ export const CHANGE_MS_MAX = 20_000;
 const JOINING_MS_MAX = 1_000;
 /** A new cluster is finalised within this time, unless one of its members has not started yet. */
 const NEW_MS_MAX = 5_000;
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
 type FailureCode = "members-missing" | "change-unknown" | "upgrade-incomplete";
 
-interface DocumentChangesModules {
+interface ConfigChangesModules {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly documents: Pick<ConfigManager, "adopt" | "checkMembers" | "current">;
+  readonly configManager: Pick<ConfigManager, "adopt" | "checkMembers" | "current">;
   readonly client: Pick<ConfigClient, "ask">;
   /** Used once changes are decided by majority vote. */
   readonly majority: Pick<MajorityChanges, "change">;
@@ -55,11 +55,11 @@ interface DocumentChangesModules {
  * but the change does not depend on its response.
  */
 export class ConfigChanges {
-  readonly #modules: DocumentChangesModules;
+  readonly #modules: ConfigChangesModules;
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
-  constructor(modules: DocumentChangesModules) {
+  constructor(modules: ConfigChangesModules) {
     this.#modules = modules;
   }
 
@@ -80,7 +80,7 @@ export class ConfigChanges {
         if (!isSoonPossible || !hasCode(error, "members-missing", "upgrade-incomplete"))
           throw error;
       }
-      await sleep(clock, LOOK_MS);
+      await sleep(clock, POLL_MS);
     }
   }
 
@@ -88,28 +88,28 @@ export class ConfigChanges {
    * No earlier release has used this cluster, so it is finalised automatically as soon as all members are connected.
    */
   get #isNew(): boolean {
-    const { documents, programs } = this.#modules;
+    const { configManager, programs } = this.#modules;
     const mayBeNew = ({ release, since }: MemberReleaseInfo): boolean =>
       release === undefined || since === 0;
-    return documents.current.finality === undefined && programs().every(mayBeNew);
+    return configManager.current.finality === undefined && programs().every(mayBeNew);
   }
 
   async #change(change: ConfigChange, timeoutMs: number): Promise<ClusterConfig> {
-    const { client, clock, documents, self } = this.#modules;
-    const first = documents.current.voters === undefined ? this.#sequencer : self;
+    const { client, clock, configManager, self } = this.#modules;
+    const first = configManager.current.voters === undefined ? this.#sequencer : self;
     // Also checked here, because a sequencer that runs an earlier release does not know this kind of change.
     this.#checkPrograms(change, "upgrade-incomplete");
     const grantedMs = Math.min(timeoutMs, CHANGE_MS_MAX);
     const deadline = clock.now() + grantedMs;
     if (first === self) return this.#inTime(this.inOrder(change, deadline), grantedMs);
-    const question = { ask: "change", change } as const;
-    const answer = await client.ask(first, question, deadline);
-    if (answer.kind === "ok") {
-      await this.#adopt(answer.value, "change-unknown");
-      return answer.value;
+    const query = { ask: "change", change } as const;
+    const response = await client.ask(first, query, deadline);
+    if (response.kind === "ok") {
+      await this.#adopt(response.value, "change-unknown");
+      return response.value;
     }
-    const why = `${first}, which orders configuration changes, ${reasonText(answer.reason)}`;
-    throw new KvError(answer.kind === "refused" ? "members-missing" : "change-unknown", why);
+    const why = `${first}, which orders configuration changes, ${reasonText(response.reason)}`;
+    throw new KvError(response.kind === "refused" ? "members-missing" : "change-unknown", why);
   }
 
   /** Applies the caller's timeout. A hanging disk blocks the change itself, but must not block the caller. */
@@ -132,8 +132,8 @@ export class ConfigChanges {
    * is down, and it is harmless if two drive at once.
    */
   get isSequencer(): boolean {
-    const { documents, isResponding, self } = this.#modules;
-    const { layout, voters } = documents.current;
+    const { configManager, isResponding, self } = this.#modules;
+    const { layout, voters } = configManager.current;
     if (voters === undefined) return this.#sequencer === self;
     const to = layout.transfer?.to ?? layout.fullMembers;
     const staying = layout.fullMembers.filter(({ id }) => to.some((member) => member.id === id));
@@ -156,29 +156,29 @@ export class ConfigChanges {
     return done;
   }
 
-  async #make(asked: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
-    const { documents, majority } = this.#modules;
-    documents.checkMembers();
-    if (documents.current.voters !== undefined) return majority.change(asked, deadline);
-    const change = this.#withVoters(asked);
+  async #make(requested: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
+    const { configManager, majority } = this.#modules;
+    configManager.checkMembers();
+    if (configManager.current.voters !== undefined) return majority.change(requested, deadline);
+    const change = this.#withVoters(requested);
     // The previous change may have made another member the sequencer.
     if (!this.isSequencer) {
       const detail = `${this.#sequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
     }
-    const told = await this.#readFromOthers({ ask: "tell", toTake: true }, deadline);
-    throwIfFailed(told, "members-missing");
-    const known = [...told.values()].flatMap((answer) =>
-      answer.kind === "ok" ? [answer.value] : [],
+    const responses = await this.#readFromOthers({ ask: "tell", toTake: true }, deadline);
+    throwIfFailed(responses, "members-missing");
+    const known = [...responses.values()].flatMap((response) =>
+      response.kind === "ok" ? [response.value] : [],
     );
-    const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a), documents.current);
+    const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a), configManager.current);
     // This node lost its disk or was down. The newer configuration may have other members and another sequencer.
-    const isLater = newest.layout.epoch.number > documents.current.layout.epoch.number;
+    const isLater = newest.layout.epoch.number > configManager.current.layout.epoch.number;
     if (isLater || newest.voters !== undefined) {
       await this.#adopt(newest, "members-missing");
       return this.#make(change, deadline);
     }
-    const rivals = [documents.current, ...known].filter((it) => it.version === newest.version);
+    const rivals = [configManager.current, ...known].filter((it) => it.version === newest.version);
     this.#checkPrograms(change, "upgrade-incomplete");
     const changed = changedConfig(newest, change);
     const isSplit = changed === newest && rivals.some((rival) => !isSame(rival, newest));
@@ -189,7 +189,7 @@ export class ConfigChanges {
     this.#checkPrograms(change, "change-unknown");
     const taken = await this.#readFromOthers(adoptRequest(next), deadline, newest);
     const text = clusterConfigText(next);
-    const confirmed = new Map([...taken].map(([member, answer]) => [member, of(text, answer)]));
+    const confirmed = new Map([...taken].map(([member, response]) => [member, of(text, response)]));
     throwIfFailed(confirmed, "change-unknown");
     return next;
   }
@@ -207,14 +207,14 @@ export class ConfigChanges {
 
   #checkPrograms(change: ConfigChange, code: FailureCode): void {
     if (change.kind !== "finalise") return;
-    const { documents, programs } = this.#modules;
-    const obstacle = finalisationBlocker(change.release, documents.current, programs());
-    if (obstacle !== undefined) throw new KvError(code, obstacle);
+    const { configManager, programs } = this.#modules;
+    const blocker = finalisationBlocker(change.release, configManager.current, programs());
+    if (blocker !== undefined) throw new KvError(code, blocker);
   }
 
   async #adopt(document: ClusterConfig, code: FailureCode): Promise<void> {
     try {
-      await this.#modules.documents.adopt(document);
+      await this.#modules.configManager.adopt(document);
     } catch (error) {
       throw new KvError(
         code,
@@ -227,23 +227,23 @@ export class ConfigChanges {
 
   /** @returns the responses of all full members, and the configurations that the other members returned in time. */
   async #readFromOthers(
-    question: ConfigQuery,
+    query: ConfigQuery,
     deadline: Instant,
-    { layout }: ClusterConfig = this.#modules.documents.current,
+    { layout }: ClusterConfig = this.#modules.configManager.current,
   ): Promise<ReadonlyMap<NodeId, ReplicaResponse<ClusterConfig>>> {
     const { client, clock, self } = this.#modules;
     const soon = Math.min(deadline, clock.now() + JOINING_MS_MAX);
     const answers = layout.others(self).map(async (member) => {
       const isNeeded = layout.isFullMember(member);
       const until = isNeeded ? deadline : soon;
-      const answer = await client.ask(member, question, until).catch(failedResponse);
-      return isNeeded || answer.kind === "ok" ? ([[member, answer]] as const) : [];
+      const response = await client.ask(member, query, until).catch(failedResponse);
+      return isNeeded || response.kind === "ok" ? ([[member, response]] as const) : [];
     });
     return new Map((await Promise.all(answers)).flat());
   }
 
   get #sequencer(): NodeId {
-    return this.#modules.documents.current.layout.sequencer;
+    return this.#modules.configManager.current.layout.sequencer;
   }
 }
 
@@ -254,9 +254,12 @@ function failedResponse(error: unknown): ReplicaResponse<ClusterConfig> {
 }
 
 /** A member that has a different configuration with this version has not stored this one. */
-function of(next: string, answer: ReplicaResponse<ClusterConfig>): ReplicaResponse<ClusterConfig> {
-  const isTaken = answer.kind !== "ok" || clusterConfigText(answer.value) === next;
-  return isTaken ? answer : { kind: "unknown", reason: "damaged-answer" };
+function of(
+  next: string,
+  response: ReplicaResponse<ClusterConfig>,
+): ReplicaResponse<ClusterConfig> {
+  const isTaken = response.kind !== "ok" || clusterConfigText(response.value) === next;
+  return isTaken ? response : { kind: "unknown", reason: "damaged-answer" };
 }
 
 /**
@@ -276,8 +279,8 @@ function throwIfFailed(
   answers: ReadonlyMap<NodeId, ReplicaResponse<ClusterConfig>>,
   code: FailureCode,
 ): void {
-  const failed = [...answers].flatMap(([member, answer]) =>
-    answer.kind === "ok" ? [] : [`${member} ${reasonText(answer.reason)}`],
+  const failed = [...answers].flatMap(([member, response]) =>
+    response.kind === "ok" ? [] : [`${member} ${reasonText(response.reason)}`],
   );
   if (failed.length > 0) throw new KvError(code, failed.join(", "));
 }

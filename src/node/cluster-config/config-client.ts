@@ -30,12 +30,12 @@ export class ConfigClient {
     deadline: Instant,
   ): Promise<ReplicaResponse<ClusterConfig>> {
     const before = this.#modules.document();
-    const answer = await this.#told(member, question, deadline);
-    if (answer.kind !== "ok") return answer;
+    const response = await this.#send(member, question, deadline);
+    if (response.kind !== "ok") return response;
     try {
-      if (answer.value.kind !== "document")
+      if (response.value.kind !== "document")
         throw new DecodeError("the response contains no cluster configuration");
-      const json = answer.value.document;
+      const json = response.value.document;
       // A configuration without a layout implies the initial one, which this node may have replaced while it waited.
       const { layout } = fieldsOf(json)?.has("layout") === true ? this.#modules.document() : before;
       return { kind: "ok", value: readClusterConfig(json, layout) };
@@ -51,22 +51,22 @@ export class ConfigClient {
     question: VoteRequest,
     deadline: Instant,
   ): Promise<ReplicaResponse<ConfigVote>> {
-    const answer = await this.#told(member, question, deadline);
-    if (answer.kind !== "ok") return answer;
-    if (answer.value.kind === "vote") return { kind: "ok", value: answer.value.vote };
+    const response = await this.#send(member, question, deadline);
+    if (response.kind !== "ok") return response;
+    if (response.value.kind === "vote") return { kind: "ok", value: response.value.vote };
     return { kind: "unknown", reason: "damaged-answer" };
   }
 
-  async #told(
+  async #send(
     member: NodeId,
     question: ConfigRequest,
     deadline: Instant,
   ): Promise<ReplicaResponse<Exclude<ConfigResponse, { readonly kind: "failed" }>>> {
     const request = { kind: "document", question } as const;
-    const asked = { peer: member, request, deadline };
-    const answer = await requestPeer(asked, decodeConfigReply, this.#modules);
-    if (answer.kind !== "ok") return answer;
-    if (answer.value.kind === "failed") throw answer.value.error;
-    return { kind: "ok", value: answer.value };
+    const requested = { peer: member, request, deadline };
+    const response = await requestPeer(requested, decodeConfigReply, this.#modules);
+    if (response.kind !== "ok") return response;
+    if (response.value.kind === "failed") throw response.value.error;
+    return { kind: "ok", value: response.value };
   }
 }

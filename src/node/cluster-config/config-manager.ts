@@ -45,14 +45,14 @@ export class ConfigManager {
   /** Another member has the same version. Any later acknowledged change would be on the disks of both. */
   #isShared = false;
   /** The version that each peer reported last. */
-  readonly #heard = new Map<NodeId, number>();
+  readonly #peerVersions = new Map<NodeId, number>();
   #newestHeard = 0;
   #isMember = true;
   #fetching = false;
   #storing: Promise<void> = Promise.resolve();
   readonly #waiting = new Set<() => void>();
   /** The directory ids of peers that returned the configuration of another cluster. */
-  readonly #strange = new Map<NodeId, string>();
+  readonly #foreignDirectories = new Map<NodeId, string>();
   readonly #onChange: (() => void)[] = [];
 
   constructor(modules: ConfigManagerModules) {
@@ -117,9 +117,9 @@ export class ConfigManager {
 
   /** Called when a peer has reported its configuration version. */
   onHeard(peer: NodeId, version: number): void {
-    this.#heard.set(peer, version);
+    this.#peerVersions.set(peer, version);
     // The maximum can decrease: a version whose only copy was lost with a disk was never acknowledged.
-    this.#newestHeard = Math.max(...this.#heard.values());
+    this.#newestHeard = Math.max(...this.#peerVersions.values());
     this.#notifyWaiters();
     if (version === this.current.version) this.#share();
     if (version > this.current.version) {
@@ -227,15 +227,18 @@ export class ConfigManager {
     this.#fetching = true;
     try {
       const { client, clock } = this.#modules;
-      const answer = await client.ask(peer, { ask: "tell" }, clock.now() + CATCH_UP_MS_MAX);
-      if (answer.kind !== "ok") return;
-      if (answer.value.version > this.current.version && !canSucceed(answer.value, this.current)) {
-        this.#disown(peer);
+      const response = await client.ask(peer, { ask: "tell" }, clock.now() + CATCH_UP_MS_MAX);
+      if (response.kind !== "ok") return;
+      if (
+        response.value.version > this.current.version &&
+        !canSucceed(response.value, this.current)
+      ) {
+        this.#ignoreForeignPeer(peer);
         return;
       }
       // A joining node may get a configuration from another joining node that does not list it yet. It has not left.
-      const isNew = this.#awaited.size > 0 && !this.#modules.hasPart(answer.value);
-      if (!isNew) await this.adopt(answer.value);
+      const isNew = this.#awaited.size > 0 && !this.#modules.hasPart(response.value);
+      if (!isNew) await this.adopt(response.value);
     } catch (error) {
       this.#notStored(error);
     } finally {
@@ -244,12 +247,12 @@ export class ConfigManager {
   }
 
   /** Ignores the peer's version. Otherwise this node would wait forever for a configuration that it rejects. */
-  #disown(peer: NodeId): void {
-    this.#heard.delete(peer);
-    this.#newestHeard = Math.max(0, ...this.#heard.values());
+  #ignoreForeignPeer(peer: NodeId): void {
+    this.#peerVersions.delete(peer);
+    this.#newestHeard = Math.max(0, ...this.#peerVersions.values());
     const { membership } = this.#modules;
     const directoryId = membership.introductionOf(peer)?.directoryId;
-    if (directoryId !== undefined) this.#strange.set(peer, directoryId);
+    if (directoryId !== undefined) this.#foreignDirectories.set(peer, directoryId);
     membership.follow();
     this.#notifyWaiters();
   }
@@ -257,8 +260,8 @@ export class ConfigManager {
   /**
    * The id of the peer's data directory if that belongs to another cluster. With a new directory, the peer may rejoin.
    */
-  strangeIdOf(peer: NodeId): string | undefined {
-    return this.#strange.get(peer);
+  foreignDirectoryOf(peer: NodeId): string | undefined {
+    return this.#foreignDirectories.get(peer);
   }
 
   #notStored(error: unknown): void {

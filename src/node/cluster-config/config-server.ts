@@ -14,18 +14,18 @@ import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 import type { Store } from "../store/store.ts";
 
-interface DocumentServerModules {
+interface ConfigServerModules {
   readonly ballots: Pick<Ballots, "answer">;
   readonly changes: Pick<ConfigChanges, "inOrder">;
-  readonly documents: Pick<ConfigManager, "adopt" | "current" | "stored">;
+  readonly configManager: Pick<ConfigManager, "adopt" | "current" | "stored">;
   readonly store: Pick<Store, "space">;
 }
 
 /** Handles peers' requests about the cluster configuration. `answer` rejects only because of a bug. */
 export class ConfigServer {
-  readonly #modules: DocumentServerModules;
+  readonly #modules: ConfigServerModules;
 
-  constructor(modules: DocumentServerModules) {
+  constructor(modules: ConfigServerModules) {
     this.#modules = modules;
   }
 
@@ -36,13 +36,13 @@ export class ConfigServer {
       }
       return { kind: "document", document: clusterConfigJson(await this.#done(request, deadline)) };
     } catch (error) {
-      return { kind: "failed", error: told(error) };
+      return { kind: "failed", error: asKvError(error) };
     }
   }
 
   async #done(request: ConfigQuery, deadline: Instant): Promise<ClusterConfig> {
-    const { changes, documents, store } = this.#modules;
-    const { layout } = documents.current;
+    const { changes, configManager, store } = this.#modules;
+    const { layout } = configManager.current;
     if (request.ask === "change") return changes.inOrder(request.change, deadline);
     if (request.ask === "tell" && request.toTake === true && !store.space.admits("upkeep")) {
       throw new KvError(
@@ -51,13 +51,13 @@ export class ConfigServer {
       );
     }
     if (request.ask === "adopt") {
-      await documents.adopt(readClusterConfig(request.document, layout));
+      await configManager.adopt(readClusterConfig(request.document, layout));
     }
-    return documents.stored();
+    return configManager.stored();
   }
 }
 
-function told(error: unknown): KvError {
+function asKvError(error: unknown): KvError {
   if (error instanceof KvError) return error;
   const why = error instanceof DecodeError ? "cannot read" : "could not store";
   return new KvError(

@@ -13,7 +13,7 @@ import type { ConfigManager } from "./config-manager.ts";
 import { Pauses } from "../pauses.ts";
 
 /** The interval between checks of the members. A new cluster gets its identity after one or two checks. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 export interface FinaliserOptions {
   /** 0: an upgrade is finalised only on an operator's command. */
@@ -23,7 +23,7 @@ export interface FinaliserOptions {
 interface FinaliserModules {
   readonly changes: Pick<ConfigChanges, "change" | "isSequencer">;
   readonly clock: Clock;
-  readonly documents: Pick<ConfigManager, "current" | "isBehind">;
+  readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   /** Whether this node's clock agrees with the other members' clocks. */
   readonly isClockSafe: () => boolean;
   readonly programs: () => readonly MemberReleaseInfo[];
@@ -63,17 +63,17 @@ export class Finaliser {
   }
 
   async #run(): Promise<void> {
-    while (!this.#pauses.ended && !isFinal(this.#modules.documents.current)) {
+    while (!this.#pauses.ended && !isFinal(this.#modules.configManager.current)) {
       const release = this.#due();
       if (release !== undefined) await this.#finalise(release);
-      await this.#pauses.pause(LOOK_MS);
+      await this.#pauses.pause(POLL_MS);
     }
   }
 
   /** The release at which to finalise the cluster now; undefined if finalisation is not due. */
   #due(): string | undefined {
-    const { changes, clock, documents, isClockSafe, programs } = this.#modules;
-    const { current, isBehind } = documents;
+    const { changes, clock, configManager, isClockSafe, programs } = this.#modules;
+    const { current, isBehind } = configManager;
     if (isBehind) return undefined;
     const members = programs();
     if (!changes.isSequencer) return undefined;

@@ -11,7 +11,7 @@ import type { ConfigManager } from "./config-manager.ts";
 interface ForwardedChangesModules {
   readonly client: Pick<ConfigClient, "ask">;
   readonly clock: Clock;
-  readonly documents: Pick<ConfigManager, "adopt" | "current">;
+  readonly configManager: Pick<ConfigManager, "adopt" | "current">;
   readonly membership: Pick<Membership, "isAtLeast">;
 }
 
@@ -25,8 +25,8 @@ export class ForwardedChanges {
 
   /** @throws KvError as `ConfigChanges.change` */
   async change(change: ConfigChange, timeoutMs: number = CHANGE_MS_MAX): Promise<ClusterConfig> {
-    const { client, clock, documents, membership } = this.#modules;
-    const { members } = documents.current.layout;
+    const { client, clock, configManager, membership } = this.#modules;
+    const { members } = configManager.current.layout;
     const member = members.find(({ id }) => membership.isAtLeast(id, "prompt"));
     if (member === undefined) {
       throw new KvError(
@@ -35,12 +35,12 @@ export class ForwardedChanges {
       );
     }
     const deadline = clock.now() + Math.min(timeoutMs, CHANGE_MS_MAX);
-    const answer = await client.ask(member.id, { ask: "change", change }, deadline);
-    if (answer.kind === "ok") {
-      await documents.adopt(answer.value);
-      return answer.value;
+    const response = await client.ask(member.id, { ask: "change", change }, deadline);
+    if (response.kind === "ok") {
+      await configManager.adopt(response.value);
+      return response.value;
     }
-    const why = `the change was forwarded to ${member.id}, which ${reasonText(answer.reason)}`;
-    throw new KvError(answer.kind === "refused" ? "members-missing" : "change-unknown", why);
+    const why = `the change was forwarded to ${member.id}, which ${reasonText(response.reason)}`;
+    throw new KvError(response.kind === "refused" ? "members-missing" : "change-unknown", why);
   }
 }

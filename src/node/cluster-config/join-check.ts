@@ -12,17 +12,17 @@ import type { Membership } from "../membership/membership.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 
 /** A joining node is normally running already and connects quickly. One that is not running delays only the plan. */
-const MEET_MS_MAX = 2_000;
-const LOOK_MS = 50;
+const CONNECT_MS_MAX = 2_000;
+const POLL_MS = 50;
 
-interface NewcomersModules {
+interface JoinCheckModules {
   readonly changes: Pick<ConfigChanges, "change">;
   readonly clock: Clock;
   readonly membership: Pick<Membership, "introductionOf" | "view">;
 }
 
 /** Why a node cannot join as the operator asked. */
-interface Objection {
+interface JoinRejection {
   readonly id: NodeId;
   readonly reason: string;
 }
@@ -32,9 +32,9 @@ interface Objection {
  * and a wrong address would block the rebalance forever.
  */
 export class JoinCheck {
-  readonly #modules: NewcomersModules;
+  readonly #modules: JoinCheckModules;
 
-  constructor(modules: NewcomersModules) {
+  constructor(modules: JoinCheckModules) {
     this.#modules = modules;
   }
 
@@ -50,17 +50,17 @@ export class JoinCheck {
     );
     if (voters === undefined || joining.length === 0) return;
     const { clock, membership } = this.#modules;
-    const until = clock.now() + MEET_MS_MAX;
+    const until = clock.now() + CONNECT_MS_MAX;
     // A refusal does not end the wait: it may be left from an earlier attempt with another address.
     const isSilent = ({ id }: Member): boolean => membership.introductionOf(id) === undefined;
-    while (joining.some(isSilent) && clock.now() < until) await sleep(clock, LOOK_MS);
-    const objections = joining.flatMap((member): Objection[] => {
+    while (joining.some(isSilent) && clock.now() < until) await sleep(clock, POLL_MS);
+    const rejections = joining.flatMap((member): JoinRejection[] => {
       const reason = this.#wrongZone(member) ?? this.#wrongAddress(member, layout);
       return reason === undefined ? [] : [{ id: member.id, reason }];
     });
-    if (objections.length === 0) return;
-    const pending = await this.#withdraw(objections.map(({ id }) => id));
-    const sentences = [...objections.map(({ reason }) => reason), ...pending];
+    if (rejections.length === 0) return;
+    const pending = await this.#withdraw(rejections.map(({ id }) => id));
+    const sentences = [...rejections.map(({ reason }) => reason), ...pending];
     throw new KvError("members-refused", sentences.join("; "));
   }
 

@@ -31,18 +31,18 @@ const PAUSE_MS = 100;
 /** How long to retry without a majority before rejecting a change that no voter was asked to accept yet. */
 const MISSING_MS_MAX = 3_000;
 /** A failure is reported this long before the caller's deadline, so that the response arrives in time. */
-const SPARE_MS = 200;
+const DEADLINE_MARGIN_MS = 200;
 /** The polling interval while waiting for votes, or for a configuration to take effect. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 /** Once a majority has stored a new configuration, the remaining members get this long to confirm it. */
-const REST_MS = 500;
+const STRAGGLER_MS_MAX = 500;
 
 interface MajorityChangesModules {
   readonly self: NodeId;
   readonly ballots: Pick<Ballots, "answer">;
   readonly client: Pick<ConfigClient, "vote">;
   readonly clock: Clock;
-  readonly documents: Pick<ConfigManager, "adopt" | "current">;
+  readonly configManager: Pick<ConfigManager, "adopt" | "current">;
   readonly membership: Pick<Membership, "responseOf" | "isAtLeast"> & {
     readonly propagation: Pick<ConfigurationPropagation, "checkInEffect" | "recordInEffect">;
   };
@@ -70,7 +70,7 @@ export class MajorityChanges {
   readonly #modules: MajorityChangesModules;
   #round = 0;
   /** The newest version that is known to be in effect. */
-  #counted = 0;
+  #versionInEffect = 0;
 
   constructor(modules: MajorityChangesModules) {
     this.#modules = modules;
@@ -83,29 +83,29 @@ export class MajorityChanges {
    * @throws KvError what `changedConfig` throws; `members-missing`: nothing was changed; `change-unknown`
    */
   async change(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
-    const { documents } = this.#modules;
+    const { configManager } = this.#modules;
     const attempt = {
       begun: this.#modules.clock.now(),
-      deadline: deadline - SPARE_MS,
-      isInDoubt: false,
+      deadline: deadline - DEADLINE_MARGIN_MS,
+      mayBeDecided: false,
       failures: "no voter was contacted",
     };
     for (;;) {
-      const base = documents.current;
-      await this.#untilCounted(base, attempt);
+      const base = configManager.current;
+      await this.#untilInEffect(base, attempt);
       const ground = await this.#prepare(base, attempt);
       if (ground === undefined) continue;
       const { ballot, accepted } = ground;
       const next =
         accepted === undefined
-          ? changedConfig(base, change, this.#away(base))
+          ? changedConfig(base, change, this.#unreachable(base))
           : readClusterConfig(accepted.document, base.layout);
       if (next === base) return base;
-      attempt.isInDoubt ||= accepted === undefined;
+      attempt.mayBeDecided ||= accepted === undefined;
       if (!(await this.#decide(base, next, { ballot, attempt }))) continue;
-      const told = await this.#tell(base, next, attempt.deadline);
+      const told = await this.#distribute(base, next, attempt.deadline);
       if (accepted !== undefined) continue;
-      await this.#untilCounted(next, attempt, told);
+      await this.#untilInEffect(next, attempt, told);
       return next;
     }
   }
@@ -120,7 +120,7 @@ export class MajorityChanges {
   ): Promise<{ ballot: ConfigBallot; accepted: AcceptedConfig | undefined } | undefined> {
     const ballot = this.#nextBallot();
     const request = { ask: "promise", version: base.version + 1, ballot } as const;
-    const votes = await this.#ask(base, request, attempt.deadline);
+    const votes = await this.#requestVotes(base, request, attempt.deadline);
     if (!(await this.#isMet(votes, base, attempt))) return undefined;
     const accepted = [...votes.told.values()]
       .flatMap((vote) => (vote.granted ? (vote.accepted ?? []) : []))
@@ -138,19 +138,19 @@ export class MajorityChanges {
   ): Promise<boolean> {
     const document = clusterConfigJson(next);
     const request = { ask: "accept", version: next.version, ballot, document } as const;
-    const votes = await this.#ask(base, request, attempt.deadline);
+    const votes = await this.#requestVotes(base, request, attempt.deadline);
     return this.#isMet(votes, base, attempt);
   }
 
   /** Whether enough voters granted the request. If not, adopts a newer configuration from them, or backs off. */
   async #isMet(votes: Votes, base: ClusterConfig, attempt: Attempt): Promise<boolean> {
-    const { clock, documents, rng } = this.#modules;
+    const { clock, configManager, rng } = this.#modules;
     const decided = [...votes.told.values()]
       .filter(({ version }) => version > base.version)
       .toSorted((a, b) => b.version - a.version)[0]?.decided;
     if (decided !== undefined) {
       try {
-        await documents.adopt(readClusterConfig(decided, base.layout));
+        await configManager.adopt(readClusterConfig(decided, base.layout));
       } catch (error) {
         attempt.failures = notStored(error);
         throw failureOf(attempt);
@@ -162,8 +162,8 @@ export class MajorityChanges {
     for (const { promised } of votes.told.values()) {
       if (promised !== undefined) this.#round = Math.max(this.#round, promised.round);
     }
-    const { begun, deadline, isInDoubt } = attempt;
-    const until = isInDoubt ? deadline : Math.min(deadline, begun + MISSING_MS_MAX);
+    const { begun, deadline, mayBeDecided } = attempt;
+    const until = mayBeDecided ? deadline : Math.min(deadline, begun + MISSING_MS_MAX);
     if (clock.now() >= until) throw failureOf(attempt);
     await sleep(clock, PAUSE_MS * (0.5 + rng.fraction()));
     return false;
@@ -173,14 +173,14 @@ export class MajorityChanges {
    * Sends the decided configuration to every member.
    * @returns the responses of those that have stored it
    */
-  async #tell(
+  async #distribute(
     base: ClusterConfig,
     next: ClusterConfig,
     deadline: Instant,
   ): Promise<ReadonlyMap<NodeId, ConfigVote>> {
     const request = { ask: "take", document: clusterConfigJson(next) } as const;
     // The configuration is decided, whether or not this node can store it.
-    await this.#modules.documents.adopt(next).catch(notStored);
+    await this.#modules.configManager.adopt(next).catch(notStored);
     const members = [...base.layout.members, ...next.layout.members].map(({ id }) => id);
     const { told } = await this.#queryMembers([...new Set(members)], next, { request, deadline });
     return new Map([...told].filter(([, { version }]) => version >= next.version));
@@ -191,37 +191,37 @@ export class MajorityChanges {
    *
    * @param told the responses of the members that stored it, which say how long ago each last renewed an earlier lease
    */
-  async #untilCounted(
+  async #untilInEffect(
     document: ClusterConfig,
     attempt: Attempt,
     told: ReadonlyMap<NodeId, ConfigVote> = new Map(),
   ): Promise<void> {
-    const { clock, documents, membership } = this.#modules;
-    const lapsesAt = clock.now() + this.#lapseMs(document, told);
-    while (this.#counted < document.version) {
+    const { clock, configManager, membership } = this.#modules;
+    const leasesExpireAt = clock.now() + this.#leaseExpiryMs(document, told);
+    while (this.#versionInEffect < document.version) {
       // A later version is decided only after this one is in effect. If its disk failed, this node has an earlier one.
-      const ahead = documents.current.version - document.version;
+      const ahead = configManager.current.version - document.version;
       if (
         ahead > 0 ||
         (ahead === 0 && membership.propagation.checkInEffect()) ||
-        clock.now() >= lapsesAt
+        clock.now() >= leasesExpireAt
       ) {
-        this.#counted = document.version;
+        this.#versionInEffect = document.version;
         membership.propagation.recordInEffect(document.version);
       } else if (clock.now() >= attempt.deadline) {
         attempt.failures = this.#leaseWait(document, attempt);
         throw failureOf(attempt);
-      } else await sleep(clock, LOOK_MS);
+      } else await sleep(clock, POLL_MS);
     }
   }
 
   /** Says whose configuration lease a stored change is waiting for. */
-  #leaseWait({ layout, version }: ClusterConfig, { isInDoubt }: Attempt): string {
+  #leaseWait({ layout, version }: ClusterConfig, { mayBeDecided }: Attempt): string {
     const { membership, self } = this.#modules;
     const behind = layout
       .others(self)
       .filter((id) => (membership.responseOf(id)?.documentVersion ?? 0) < version);
-    const which = isInDoubt
+    const which = mayBeDecided
       ? "the change"
       : "the previous change (or an earlier attempt of this one)";
     const within = `within ${LEASE_EXPIRY_MS / 1_000} s`;
@@ -233,7 +233,7 @@ export class MajorityChanges {
   }
 
   /** The time until the leases of all nodes that have not stored this configuration have expired. */
-  #lapseMs(document: ClusterConfig, told: ReadonlyMap<NodeId, ConfigVote>): number {
+  #leaseExpiryMs(document: ClusterConfig, told: ReadonlyMap<NodeId, ConfigVote>): number {
     const { voters = new Map<NodeId, string>(), layout } = document;
     const absent = layout.members.filter(({ id }) => !told.has(id));
     const votes = [...told].filter(([id, vote]) => isVoter(document, id, vote));
@@ -257,7 +257,7 @@ export class MajorityChanges {
     );
   }
 
-  #away({ layout }: ClusterConfig): readonly NodeId[] {
+  #unreachable({ layout }: ClusterConfig): readonly NodeId[] {
     const { membership, self } = this.#modules;
     return layout.others(self).filter((id) => !membership.isAtLeast(id, "late"));
   }
@@ -269,11 +269,15 @@ export class MajorityChanges {
   }
 
   /** Sends the request to the voters of the configuration. */
-  async #ask(document: ClusterConfig, request: VoteRequest, deadline: Instant): Promise<Votes> {
+  async #requestVotes(
+    document: ClusterConfig,
+    request: VoteRequest,
+    deadline: Instant,
+  ): Promise<Votes> {
     const { layout, voters = new Map<NodeId, string>() } = document;
-    const asked =
+    const requested =
       layout.members.length === 1 ? layout.members.map(({ id }) => id) : [...voters.keys()];
-    return this.#queryMembers(asked, document, { request, deadline });
+    return this.#queryMembers(requested, document, { request, deadline });
   }
 
   async #queryMembers(
@@ -296,7 +300,7 @@ export class MajorityChanges {
         failures: each.length === 0 ? "" : ` (${each.join(", ")})`,
       };
     };
-    const restMs = request.ask === "take" ? REST_MS : 0;
+    const pauseMs = request.ask === "take" ? STRAGGLER_MS_MAX : 0;
     let restUntil = deadline;
     const asks = members.map(async (member) => {
       const vote = await this.#voteOf(member, request, deadline);
@@ -305,10 +309,10 @@ export class MajorityChanges {
     });
     const all = Promise.all(asks).then(() => "all" as const);
     for (;;) {
-      const end = await Promise.race([all, sleep(clock, LOOK_MS)]);
+      const end = await Promise.race([all, sleep(clock, POLL_MS)]);
       const votes = tally();
       const isEnough = votes.granted >= votes.needed;
-      if (isEnough && restUntil === deadline) restUntil = Math.min(deadline, clock.now() + restMs);
+      if (isEnough && restUntil === deadline) restUntil = Math.min(deadline, clock.now() + pauseMs);
       if (end === "all" || clock.now() >= restUntil) return votes;
     }
   }
@@ -322,8 +326,8 @@ export class MajorityChanges {
     const { ballots, client, self } = this.#modules;
     try {
       if (member === self) return await ballots.answer(request);
-      const answer = await client.vote(member, request, deadline);
-      return answer.kind === "ok" ? answer.value : reasonText(answer.reason);
+      const response = await client.vote(member, request, deadline);
+      return response.kind === "ok" ? response.value : reasonText(response.reason);
     } catch (error) {
       return notStored(error);
     }
@@ -335,7 +339,7 @@ interface Attempt {
   readonly begun: Instant;
   readonly deadline: Instant;
   /** Voters were asked to accept the change, so it may already be decided. */
-  isInDoubt: boolean;
+  mayBeDecided: boolean;
   /** Why the change has not succeeded yet. */
   failures: string;
 }
@@ -349,8 +353,8 @@ function notStored(error: unknown): string {
   throw error;
 }
 
-function failureOf({ isInDoubt, failures }: Attempt): KvError {
-  return new KvError(isInDoubt ? "change-unknown" : "members-missing", failures);
+function failureOf({ mayBeDecided, failures }: Attempt): KvError {
+  return new KvError(mayBeDecided ? "change-unknown" : "members-missing", failures);
 }
 
 /** The number of voters that responded with a different data directory than the one registered for their vote. */
@@ -359,7 +363,7 @@ function lostOf(
   told: ReadonlyMap<NodeId, ConfigVote>,
 ): number {
   return [...voters].filter(([id, directory]) => {
-    const said = told.get(id);
-    return said !== undefined && said.directory !== directory && !said.claims;
+    const reported = told.get(id);
+    return reported !== undefined && reported.directory !== directory && !reported.claims;
   }).length;
 }

@@ -15,11 +15,11 @@ import type { ConfigChanges } from "./config-changes.ts";
 /** The names checked in one round, oldest first. Each check reads every partition of every member. */
 const NAMES_MAX = 1_000;
 /** The timeout for all members' responses about one name, and for the configuration change. */
-const ANSWER_MS_MAX = 10_000;
+const RESPONSE_MS_MAX = 10_000;
 /** The pause after each check, as a multiple of its duration, so that clients are not slowed down. */
-const REST_PER_LOOK = 4;
+const PAUSE_FACTOR = 4;
 
-interface FormerNamesModules {
+interface RemovedBucketNamesModules {
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
@@ -40,11 +40,11 @@ interface FormerNamesModules {
  */
 export class RemovedBucketNames {
   readonly #options: TombstoneGcOptions;
-  readonly #modules: FormerNamesModules;
+  readonly #modules: RemovedBucketNamesModules;
   readonly #pauses: Pauses;
   #gone: ReadonlySet<BucketName> = new Set();
 
-  constructor(options: TombstoneGcOptions, modules: FormerNamesModules) {
+  constructor(options: TombstoneGcOptions, modules: RemovedBucketNamesModules) {
     this.#options = options;
     this.#modules = modules;
     this.#pauses = new Pauses(modules.clock);
@@ -85,30 +85,30 @@ export class RemovedBucketNames {
       if (this.#pauses.ended || !this.#modules.isSteady()) return;
       const begun = clock.now();
       if (await this.#isGone(name)) gone.add(name);
-      await this.#pauses.pause(REST_PER_LOOK * (clock.now() - begun));
+      await this.#pauses.pause(PAUSE_FACTOR * (clock.now() - begun));
     }
     const names = [...gone].filter((name) => before.has(name));
     if (names.length === 0 || this.#pauses.ended) return;
-    await changes.inOrder({ kind: "forget-names", names }, clock.now() + ANSWER_MS_MAX);
+    await changes.inOrder({ kind: "forget-names", names }, clock.now() + RESPONSE_MS_MAX);
   }
 
   /** Whether every member reports that it stores no record of the bucket. */
   async #isGone(bucket: BucketName): Promise<boolean> {
     const { document, replicas } = this.#modules;
     const members = document().layout.members.map(({ id }) => id);
-    const answers = await Promise.all(members.map((member) => this.#ask(member, bucket)));
+    const responses = await Promise.all(members.map((member) => this.#request(member, bucket)));
     return (
       members.every((member) => replicas.isPrompt(member)) &&
-      answers.every((it) => it.kind === "ok" && it.value.ended && it.value.entries.length === 0)
+      responses.every((it) => it.kind === "ok" && it.value.ended && it.value.entries.length === 0)
     );
   }
 
-  #ask(member: NodeId, bucket: BucketName): Promise<ReplicaResponse<ListResponse>> {
+  #request(member: NodeId, bucket: BucketName): Promise<ReplicaResponse<ListResponse>> {
     const { clock, replicas } = this.#modules;
     const range = { bucket, prefix: EMPTY_BYTES, after: undefined };
     const request = { range, partitions: ALL, entriesMax: 1, withRecent: false };
     return new Promise((resolve) => {
-      replicas.of(member).list(request, clock.now() + ANSWER_MS_MAX, resolve);
+      replicas.of(member).list(request, clock.now() + RESPONSE_MS_MAX, resolve);
     });
   }
 }

@@ -15,14 +15,14 @@ import type { ConfigManager } from "./config-manager.ts";
 const CHANGE_MS_MAX = 20_000;
 const RETRY_MS = 1_000;
 
-interface EnrolmentModules {
+interface VoterEnrolmentModules {
   readonly self: NodeId;
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
   readonly clock: Clock;
-  readonly documents: Pick<ConfigManager, "current" | "isBehind">;
+  readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   readonly membership: Pick<Membership, "addressOf" | "introductionOf">;
   /** Whether the member is responding, or is this node. */
-  readonly isThere: (member: NodeId) => boolean;
+  readonly isUp: (member: NodeId) => boolean;
   readonly store: Pick<Store, "directory" | "put">;
   readonly telemetry: Telemetry;
 }
@@ -33,11 +33,11 @@ interface EnrolmentModules {
  * members' new addresses.
  */
 export class VoterEnrolment {
-  readonly #modules: EnrolmentModules;
+  readonly #modules: VoterEnrolmentModules;
   readonly #pauses: Pauses;
   #isChanging = false;
 
-  constructor(modules: EnrolmentModules) {
+  constructor(modules: VoterEnrolmentModules) {
     this.#modules = modules;
     this.#pauses = new Pauses(modules.clock);
   }
@@ -54,10 +54,11 @@ export class VoterEnrolment {
   }
 
   #due(): VoterChange | undefined {
-    const { changes, documents, isThere, self, store } = this.#modules;
-    const { layout, votedSince, voters } = documents.current;
+    const { changes, configManager, isUp, self, store } = this.#modules;
+    const { layout, votedSince, voters } = configManager.current;
     const { directory } = store;
-    if (voters === undefined || documents.isBehind || directory.isForsaken) return undefined;
+    if (voters === undefined || configManager.isBehind || directory.isAwaitingNewId)
+      return undefined;
     const { claims, state } = directory;
     const { directoryId } = state;
     const isOwed = layout.isFullMember(self) && stays(layout, self);
@@ -66,9 +67,9 @@ export class VoterEnrolment {
     }
     if (!changes.isSequencer) return undefined;
     if (votedSince !== undefined) return { kind: "settle" };
-    const id = nextToRetire(documents.current, isThere);
+    const id = nextToRetire(configManager.current, isUp);
     // A leaving voter that is up keeps its vote until the last stage of the rebalance begins; see `Transfers`.
-    const isDue = id !== undefined && (layout.transfer === undefined || !isThere(id));
+    const isDue = id !== undefined && (layout.transfer === undefined || !isUp(id));
     return isDue ? { kind: "retire", id } : this.#moved();
   }
 
@@ -76,8 +77,8 @@ export class VoterEnrolment {
    * Finds a member whose address has changed. The cluster secret and its directory id prove that it is the same node.
    */
   #moved(): VoterChange | undefined {
-    const { documents, membership } = this.#modules;
-    const { layout, voters } = documents.current;
+    const { configManager, membership } = this.#modules;
+    const { layout, voters } = configManager.current;
     for (const { id, address: before } of layout.members) {
       const address = membership.addressOf(id);
       const directory = membership.introductionOf(id)?.directoryId;

@@ -35,7 +35,7 @@ export class ClockGuard {
   readonly #modules: ClockGuardModules;
   #problem: string | undefined;
   /** This node's wall clock minus its monotonic clock, at the last check. */
-  #judgedAtMs = Number.NaN;
+  #checkedOffsetMs = Number.NaN;
 
   constructor(options: ClockGuardOptions, modules: ClockGuardModules) {
     this.#options = options;
@@ -63,7 +63,7 @@ export class ClockGuard {
   judge(): void {
     const { isResponding, members, telemetry } = this.#modules;
     const hasMoved = this.#hasMoved();
-    this.#judgedAtMs = this.#aheadMs();
+    this.#checkedOffsetMs = this.#aheadMs();
     const offsets = this.#offsets();
     const { clockOffsetMaxMs, role } = this.#options;
     const against = clocksAgainst(offsets, {
@@ -74,7 +74,8 @@ export class ClockGuard {
     const before = this.#problem;
     // Without responding peers it is unknown whose clock is right, so the last result stands until this clock is set.
     const isKnown = against.some(isResponding) || (before !== undefined && !hasMoved);
-    this.#problem = isKnown && against.length > 0 ? this.#sentence(against, offsets) : undefined;
+    this.#problem =
+      isKnown && against.length > 0 ? this.#describeSkew(against, offsets) : undefined;
     const isWrong = this.#problem !== undefined;
     if (isWrong === (before !== undefined)) return;
     telemetry.metrics.clockUnsafe.with().set(isWrong ? 1 : 0);
@@ -88,7 +89,7 @@ export class ClockGuard {
 
   /** Whether this node's wall clock has jumped since the last check. */
   #hasMoved(): boolean {
-    return !(Math.abs(this.#aheadMs() - this.#judgedAtMs) < MOVED_MS);
+    return !(Math.abs(this.#aheadMs() - this.#checkedOffsetMs) < MOVED_MS);
   }
 
   #aheadMs(): number {
@@ -110,7 +111,7 @@ export class ClockGuard {
     return offsets;
   }
 
-  #sentence(against: readonly NodeId[], offsets: ReadonlyMap<NodeId, ClockOffset>): string {
+  #describeSkew(against: readonly NodeId[], offsets: ReadonlyMap<NodeId, ClockOffset>): string {
     const each = against.map((peer) => {
       const ms = Math.round(offsets.get(peer)?.offsetMs ?? 0);
       return `${peer} is ${Math.abs(ms)} ms ${ms < 0 ? "behind" : "ahead"}`;

@@ -11,7 +11,7 @@ import type { KnownMember, Moment } from "./known-member.ts";
  * How long a majority's confirmation that there is no newer cluster configuration remains valid. This spans dozens of
  * heartbeats, so that a busy machine does not lose its lease.
  */
-const RIGHT_MS = 8_000;
+const LEASE_MS = 8_000;
 /**
  * After this time, no node still uses a configuration that a majority has replaced. The last lease on it has expired,
  * even on a clock that runs 20% slower than this node's.
@@ -50,7 +50,7 @@ export class ConfigLease {
   /** When this node started using its current configuration. */
   #since: Instant;
   /** The version of a proposal that this node has accepted, and whose voters can make changes without this node. */
-  #dispensedBy = 0;
+  #acceptedVersion = 0;
   readonly #waiting = new Set<() => void>();
 
   constructor(modules: ConfigLeaseModules) {
@@ -100,14 +100,14 @@ export class ConfigLease {
     const { clock, members } = this.#modules;
     this.#since = clock.now();
     for (const member of members.values())
-      member.toldFormerAt = member.toldAt ?? member.toldFormerAt;
+      member.previousLeaseGrantedAt = member.leaseGrantedAt ?? member.previousLeaseGrantedAt;
     this.renew();
   }
 
   /** Called before this node reports that it has accepted a proposal, and at startup if it had accepted one. */
   onAccepted(version: number, voters: ReadonlySet<string>): void {
     const isNeeded = voters.size <= ALL_VOTERS_MAX && voters.has(this.#modules.self);
-    this.#dispensedBy = isNeeded ? 0 : version;
+    this.#acceptedVersion = isNeeded ? 0 : version;
     this.renew();
   }
 
@@ -122,9 +122,10 @@ export class ConfigLease {
   #granted(): Moment {
     const { clock, document, self, voter } = this.#modules;
     const { version, voters } = document();
-    if (voters === undefined) return FOR_EVER;
+    if (voters === undefined) return FOREVER;
     const isVoting = isVoter(document(), self, voter());
-    if (isVoting && voters.size <= ALL_VOTERS_MAX && this.#dispensedBy <= version) return FOR_EVER;
+    if (isVoting && voters.size <= ALL_VOTERS_MAX && this.#acceptedVersion <= version)
+      return FOREVER;
     const needed = votesNeeded(voters, this.#lost(voters)) - (isVoting ? 1 : 0);
     const confirmed = this.#others(voters)
       .flatMap((member) => member.confirmed ?? [])
@@ -133,21 +134,22 @@ export class ConfigLease {
     const oldest = confirmed.at(-1) ?? { at: clock.now(), wallMs: clock.wallMs() };
     if (confirmed.length < needed) return { at: 0, wallMs: 0 };
     const wallMs = Math.min(oldest.wallMs, ...confirmed.map((moment) => moment.wallMs));
-    return { at: oldest.at + RIGHT_MS, wallMs: wallMs + RIGHT_MS };
+    return { at: oldest.at + LEASE_MS, wallMs: wallMs + LEASE_MS };
   }
 
   /**
    * Whether all leases on earlier configurations have expired, even on nodes that never saw the current one. This is
    * true once a majority of the voters has had the current one for `LEASE_EXPIRY_MS`.
    */
-  get hasLapsedElsewhere(): boolean {
+  get haveOlderLeasesExpired(): boolean {
     const { clock, document, self, voter } = this.#modules;
     const { version, votedSince, voters } = document();
     if (voters === undefined || version === votedSince) return false;
     const before = clock.now() - LEASE_EXPIRY_MS;
     const isOwn = isVoter(document(), self, voter()) && this.#since <= before;
     const others = this.#others(voters).filter(
-      ({ answer, hasSince }) => (answer?.documentVersion ?? 0) >= version && hasSince <= before,
+      ({ answer, versionSeenAt }) =>
+        (answer?.documentVersion ?? 0) >= version && versionSeenAt <= before,
     );
     return others.length + (isOwn ? 1 : 0) >= votesNeeded(voters, this.#lost(voters));
   }
@@ -157,8 +159,8 @@ export class ConfigLease {
     const { document, members } = this.#modules;
     return [...voters.keys()].flatMap((id) => {
       const member = members.get(id);
-      const said = member && voterOf(member);
-      return member !== undefined && said && isVoter(document(), id, said) ? [member] : [];
+      const reported = member && voterOf(member);
+      return member !== undefined && reported && isVoter(document(), id, reported) ? [member] : [];
     });
   }
 
@@ -167,14 +169,16 @@ export class ConfigLease {
     const { members, self, voter } = this.#modules;
     return [...voters].filter(([id, directory]) => {
       const member = members.get(id);
-      const said = id === self ? voter() : member && voterOf(member);
-      return said?.directory !== undefined && said.directory !== directory && !said.claims;
+      const reported = id === self ? voter() : member && voterOf(member);
+      return (
+        reported?.directory !== undefined && reported.directory !== directory && !reported.claims
+      );
     }).length;
   }
 }
 
 function refusal(outcome: Outcome): KvError {
-  const detail = `no contact with a majority of members in the last ${RIGHT_MS / 1_000} s; try another node`;
+  const detail = `no contact with a majority of members in the last ${LEASE_MS / 1_000} s; try another node`;
   return new KvError("starting-or-draining", detail, {
     reason: "no-majority",
     outcome,
@@ -187,4 +191,4 @@ function voterOf({ answer }: KnownMember): Voter | undefined {
   return answer && { directory: answer.directory.directoryId, claims: answer.claims === true };
 }
 
-const FOR_EVER: Moment = { at: Infinity, wallMs: Infinity };
+const FOREVER: Moment = { at: Infinity, wallMs: Infinity };

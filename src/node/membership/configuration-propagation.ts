@@ -13,7 +13,7 @@ interface ConfigurationPropagationModules {
   readonly coordinators: Pick<Coordinators, "areLagging"> | undefined;
   readonly monitor: Pick<LivenessMonitor, "lastResponse">;
   readonly document: () => ClusterConfig;
-  readonly lease: Pick<ConfigLease, "hasLapsedElsewhere">;
+  readonly lease: Pick<ConfigLease, "haveOlderLeasesExpired">;
   readonly members: ReadonlyMap<NodeId, KnownMember>;
 }
 
@@ -44,7 +44,7 @@ export class ConfigurationPropagation {
     if (voters === undefined) return this.#areAllMembersUpToDate();
     if (
       version > this.#versionInEffect &&
-      (this.#hasReachedAllNodes() || lease.hasLapsedElsewhere)
+      (this.#hasReachedAllNodes() || lease.haveOlderLeasesExpired)
     ) {
       this.recordInEffect(version);
     }
@@ -64,16 +64,15 @@ export class ConfigurationPropagation {
   /** Records that this node has reported its version to the peer, which extends the peer's configuration lease. */
   recordLeaseGrant(peer: NodeId): void {
     const member = this.#modules.members.get(peer);
-    if (member !== undefined) member.toldAt = this.#modules.clock.now();
+    if (member !== undefined) member.leaseGrantedAt = this.#modules.clock.now();
   }
 
   /** For each peer: how long ago this node last extended its lease on the previous configuration. */
   previousLeaseAgesMs(): Readonly<Record<string, number>> {
     const now = this.#modules.clock.now();
-    const ages = [...this.#modules.members].map(([peer, { toldFormerAt = this.#openedAt }]) => [
-      peer,
-      now - toldFormerAt,
-    ]);
+    const ages = [...this.#modules.members].map(
+      ([peer, { previousLeaseGrantedAt = this.#openedAt }]) => [peer, now - previousLeaseGrantedAt],
+    );
     return Object.fromEntries(ages);
   }
 

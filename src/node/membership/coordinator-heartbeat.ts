@@ -12,7 +12,7 @@ const LEAVE_MS_MAX = 500;
 export class CoordinatorHeartbeat {
   readonly #self: NodeId;
   readonly #modules: HeartbeatSenderModules;
-  readonly #beats: HeartbeatSender;
+  readonly #sender: HeartbeatSender;
 
   constructor(
     options: { readonly id: NodeId; readonly heartbeatEveryMs: number },
@@ -20,34 +20,34 @@ export class CoordinatorHeartbeat {
   ) {
     this.#self = options.id;
     this.#modules = modules;
-    this.#beats = new HeartbeatSender(options, {
+    this.#sender = new HeartbeatSender(options, {
       ...modules,
-      question: () => this.#question(false),
+      question: () => this.#buildRequest(false),
     });
   }
 
   start(): void {
-    this.#beats.start();
+    this.#sender.start();
   }
 
   /** As {@link HeartbeatSender.beat} */
   beat(peer: NodeId): void {
-    this.#beats.beat(peer);
+    this.#sender.beat(peer);
   }
 
   /**
    * Reports the new configuration version immediately, so that members need not wait for this node's lease to expire.
    */
   onConfig(): void {
-    for (const peer of this.#modules.membership.peers) this.#beats.beat(peer);
+    for (const peer of this.#modules.membership.peers) this.#sender.beat(peer);
   }
 
   /** Announces that this node has stopped coordinating. Resolves when all connected members respond, or on timeout. */
   async close(): Promise<void> {
     const { clock, document, membership } = this.#modules;
-    this.#beats.close();
+    this.#sender.close();
     const { transport } = membership;
-    const request = this.#question(true);
+    const request = this.#buildRequest(true);
     const deadline = clock.now() + LEAVE_MS_MAX;
     const told = membership.peers
       .filter((peer) => membership.isAtLeast(peer, "met"))
@@ -57,7 +57,7 @@ export class CoordinatorHeartbeat {
     await Promise.all(told);
   }
 
-  #question(isLeaving: boolean): PeerRequest {
+  #buildRequest(isLeaving: boolean): PeerRequest {
     const documentVersion = this.#modules.document().version;
     const attendance: CoordinatorHeartbeatMessage = {
       from: this.#self,

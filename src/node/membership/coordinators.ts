@@ -8,17 +8,17 @@ import { encodeMeta, metaKey } from "../store/meta.ts";
 import { LEASE_EXPIRY_MS } from "./config-lease.ts";
 
 /** Present if this node has ever reported its configuration version to a coordinator-only node. */
-const ATTENDED_KEY = metaKey("attended");
+const HAD_COORDINATORS_KEY = metaKey("attended");
 /** A coordinator-only node that has sent no heartbeat for this long has stopped or is partitioned. */
 const GONE_MS = 2_000;
 
-interface Attendant {
+interface KnownCoordinator {
   /** The version of the cluster configuration that it uses. */
   version: number;
   /** When it last sent a heartbeat and received this node's configuration version. */
   askedAt: Instant;
   /** When this node last confirmed the previous configuration to it. */
-  toldFormerAt: Instant | undefined;
+  previousLeaseGrantedAt: Instant | undefined;
 }
 
 interface CoordinatorsModules {
@@ -36,7 +36,7 @@ interface CoordinatorsModules {
  */
 export class Coordinators {
   readonly #modules: CoordinatorsModules;
-  readonly #coordinatorHeartbeat = new Map<NodeId, Attendant>();
+  readonly #known = new Map<NodeId, KnownCoordinator>();
   /** Until this time, leases that this node confirmed before its restart may still be valid. */
   readonly #unknownUntil: Instant;
   #isNoted: boolean;
@@ -50,26 +50,24 @@ export class Coordinators {
   }
 
   static async open(storage: Storage, modules: CoordinatorsModules): Promise<Coordinators> {
-    const [noted] = await storage.getMany([ATTENDED_KEY]);
+    const [noted] = await storage.getMany([HAD_COORDINATORS_KEY]);
     return new Coordinators(modules, noted !== undefined);
   }
 
   /** The coordinator-only nodes that have sent a heartbeat recently. */
   get present(): readonly NodeId[] {
     const since = this.#modules.clock.now() - GONE_MS;
-    return [...this.#coordinatorHeartbeat]
-      .filter(([, { askedAt }]) => askedAt >= since)
-      .map(([id]) => id);
+    return [...this.#known].filter(([, { askedAt }]) => askedAt >= since).map(([id]) => id);
   }
 
   /**
    * Records a heartbeat.
    * @returns whether the response may include the configuration version. That extends a lease, so it is allowed only
-   * once `ATTENDED_KEY` is on disk.
+   * once `HAD_COORDINATORS_KEY` is on disk.
    */
   asked({ documentVersion, from, isLeaving }: CoordinatorHeartbeatMessage): boolean {
     if (isLeaving) {
-      this.#coordinatorHeartbeat.delete(from);
+      this.#known.delete(from);
       return false;
     }
     if (!this.#isNoted) {
@@ -77,12 +75,12 @@ export class Coordinators {
       return false;
     }
     const now = this.#modules.clock.now();
-    const known = this.#coordinatorHeartbeat.get(from);
+    const known = this.#known.get(from);
     const version = Math.max(documentVersion, known?.version ?? 0);
     // From now on, responses report the current configuration and extend no lease on an earlier one.
-    const toldFormerAt =
-      version >= this.#modules.document().version ? undefined : known?.toldFormerAt;
-    this.#coordinatorHeartbeat.set(from, { version, askedAt: now, toldFormerAt });
+    const previousLeaseGrantedAt =
+      version >= this.#modules.document().version ? undefined : known?.previousLeaseGrantedAt;
+    this.#known.set(from, { version, askedAt: now, previousLeaseGrantedAt });
     this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
     return true;
   }
@@ -90,8 +88,8 @@ export class Coordinators {
   /** Called when this node has switched to a new cluster configuration. */
   onConfig(): void {
     const { version } = this.#modules.document();
-    for (const one of this.#coordinatorHeartbeat.values()) {
-      if (one.version < version) one.toldFormerAt = one.askedAt;
+    for (const one of this.#known.values()) {
+      if (one.version < version) one.previousLeaseGrantedAt = one.askedAt;
     }
   }
 
@@ -100,8 +98,8 @@ export class Coordinators {
     const now = this.#modules.clock.now();
     const unknownMs =
       now < this.#unknownUntil ? now - (this.#unknownUntil - LEASE_EXPIRY_MS) : Infinity;
-    const quiet = [...this.#coordinatorHeartbeat.values()].map(
-      ({ toldFormerAt }) => now - (toldFormerAt ?? -Infinity),
+    const quiet = [...this.#known.values()].map(
+      ({ previousLeaseGrantedAt }) => now - (previousLeaseGrantedAt ?? -Infinity),
     );
     return Math.min(unknownMs, ...quiet);
   }
@@ -119,20 +117,21 @@ export class Coordinators {
   #sweep(): void {
     const { clock } = this.#modules;
     const before = clock.now() - LEASE_EXPIRY_MS;
-    for (const [id, { askedAt }] of this.#coordinatorHeartbeat) {
-      if (askedAt < before) this.#coordinatorHeartbeat.delete(id);
+    for (const [id, { askedAt }] of this.#known) {
+      if (askedAt < before) this.#known.delete(id);
     }
     this.#sweepTimer =
-      this.#coordinatorHeartbeat.size === 0
-        ? undefined
-        : clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
+      this.#known.size === 0 ? undefined : clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
   }
 
   async #note(): Promise<void> {
     if (this.#isNoting) return;
     this.#isNoting = true;
     try {
-      await this.#modules.put({ key: ATTENDED_KEY, value: encodeMeta(ATTENDED_KEY, true) });
+      await this.#modules.put({
+        key: HAD_COORDINATORS_KEY,
+        value: encodeMeta(HAD_COORDINATORS_KEY, true),
+      });
       this.#isNoted = true;
     } catch (error) {
       this.#modules.telemetry.log.warn(

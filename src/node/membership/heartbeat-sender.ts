@@ -8,11 +8,11 @@ import type { PeerRequest } from "../../core/messages/request.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Reply } from "../../ports/transport.ts";
-import type { Heard } from "./known-member.ts";
+import type { ReceivedHeartbeat } from "./known-member.ts";
 import type { Membership } from "./membership.ts";
 
 /** The heartbeat timeout. It is long because even a slow response shows that the peer is alive. */
-const ANSWER_MS_MAX = 2_000;
+const RESPONSE_MS_MAX = 2_000;
 /** Spreads the heartbeats of nodes that were started together. */
 const JITTER = 0.25;
 
@@ -27,31 +27,31 @@ export interface HeartbeatSenderModules {
   readonly onTold: () => void;
 }
 
-interface Asking {
+interface HeartbeatSource {
   /** Builds the heartbeat request at the time of sending. */
   readonly question: (peer: NodeId) => PeerRequest;
   /** The interval that replaces `heartbeatEveryMs` in idle mode. */
-  readonly restPauseMs?: () => number | undefined;
+  readonly idleIntervalMs?: () => number | undefined;
 }
 
 /** The latest heartbeat to a peer. */
-interface Beat {
+interface SentHeartbeat {
   readonly at: Instant;
   readonly next: Timer;
   /** The next heartbeat was scheduled with the longer interval of idle mode. */
-  readonly isRare: boolean;
+  readonly isPostponed: boolean;
 }
 
 /** Sends heartbeats to every peer: immediately on a new connection, then every `heartbeatEveryMs`. */
 export class HeartbeatSender {
   readonly #everyMs: number;
-  readonly #modules: HeartbeatSenderModules & Asking;
-  readonly #beats = new Map<NodeId, Beat>();
+  readonly #modules: HeartbeatSenderModules & HeartbeatSource;
+  readonly #heartbeats = new Map<NodeId, SentHeartbeat>();
   #closed = false;
 
   constructor(
     { heartbeatEveryMs }: { readonly heartbeatEveryMs: number },
-    modules: HeartbeatSenderModules & Asking,
+    modules: HeartbeatSenderModules & HeartbeatSource,
   ) {
     this.#everyMs = heartbeatEveryMs;
     this.#modules = modules;
@@ -60,30 +60,30 @@ export class HeartbeatSender {
   /** Skips peers that have already been sent a heartbeat because they connected earlier. */
   start(): void {
     const { peers } = this.#modules.membership;
-    for (const peer of peers) if (!this.#beats.has(peer)) this.beat(peer);
+    for (const peer of peers) if (!this.#heartbeats.has(peer)) this.beat(peer);
   }
 
   /** Sends a heartbeat now, then periodically while the peer is a member. Nothing is sent without a connection. */
   beat(peer: NodeId): void {
-    const { clock, membership, restPauseMs, rng } = this.#modules;
+    const { clock, membership, idleIntervalMs, rng } = this.#modules;
     if (this.#closed) return;
-    if (!membership.has(peer)) return void this.#beats.delete(peer);
-    this.#ask(peer);
-    const rareMs = restPauseMs?.();
-    const everyMs = rareMs ?? this.#everyMs;
+    if (!membership.has(peer)) return void this.#heartbeats.delete(peer);
+    this.#send(peer);
+    const idleMs = idleIntervalMs?.();
+    const everyMs = idleMs ?? this.#everyMs;
     const delayMs = Math.round(everyMs * (1 - JITTER + 2 * JITTER * rng.fraction()));
-    this.#beats.get(peer)?.next.cancel();
+    this.#heartbeats.get(peer)?.next.cancel();
     const next = clock.after(delayMs, () => this.beat(peer));
-    this.#beats.set(peer, { at: clock.now(), next, isRare: rareMs !== undefined });
+    this.#heartbeats.set(peer, { at: clock.now(), next, isPostponed: idleMs !== undefined });
   }
 
   /**
    * In idle mode, replies to a peer's heartbeat with one of its own, unless the peer's was itself such a reply. So an
    * active peer gets heartbeats at the normal rate, and two idle nodes exchange theirs at the same time.
    */
-  askBack(peer: NodeId): void {
-    const beat = this.#beats.get(peer);
-    if (beat?.isRare !== true) return;
+  echo(peer: NodeId): void {
+    const beat = this.#heartbeats.get(peer);
+    if (beat?.isPostponed !== true) return;
     const { clock, membership } = this.#modules;
     const echoMs = (membership.roundTripMs(peer) ?? 0) + this.#everyMs / 2;
     if (clock.now() - beat.at >= echoMs) this.beat(peer);
@@ -91,34 +91,34 @@ export class HeartbeatSender {
 
   /** Immediately sends all heartbeats that idle mode has postponed. */
   wake(): void {
-    for (const [peer, { isRare }] of this.#beats) if (isRare) this.beat(peer);
+    for (const [peer, { isPostponed }] of this.#heartbeats) if (isPostponed) this.beat(peer);
   }
 
   close(): void {
     this.#closed = true;
-    for (const { next } of this.#beats.values()) next.cancel();
+    for (const { next } of this.#heartbeats.values()) next.cancel();
   }
 
-  #ask(peer: NodeId): void {
+  #send(peer: NodeId): void {
     const { clock, document, membership, question } = this.#modules;
     const sentAt = clock.now();
     const sentWallMs = clock.wallMs();
     membership.transport.probe(peer, {
-      deadline: sentAt + ANSWER_MS_MAX,
+      deadline: sentAt + RESPONSE_MS_MAX,
       encode: (writer) =>
-        encodeRequest(writer, envelopeOf(document(), ANSWER_MS_MAX), question(peer)),
+        encodeRequest(writer, envelopeOf(document(), RESPONSE_MS_MAX), question(peer)),
       onReply: (reply) => {
         const answer = responseOf(reply);
-        if (answer !== undefined) this.#heard(peer, { answer, sentAt, sentWallMs });
+        if (answer !== undefined) this.#onResponse(peer, { answer, sentAt, sentWallMs });
       },
     });
   }
 
-  #heard(peer: NodeId, said: Omit<Heard, "respondedAt">): void {
+  #onResponse(peer: NodeId, reported: Omit<ReceivedHeartbeat, "respondedAt">): void {
     const { clock, membership, onHeard, onTold } = this.#modules;
     const respondedAt = clock.now();
-    onHeard(peer, said.answer);
-    membership.heard(peer, { ...said, respondedAt });
+    onHeard(peer, reported.answer);
+    membership.heard(peer, { ...reported, respondedAt });
     onTold();
   }
 }

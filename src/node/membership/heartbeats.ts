@@ -52,8 +52,8 @@ interface Stopping {
 export class Heartbeats {
   readonly #self: NodeId;
   readonly #modules: HeartbeatsModules;
-  readonly #beats: HeartbeatSender;
-  readonly #rest: IdleMode;
+  readonly #sender: HeartbeatSender;
+  readonly #idleMode: IdleMode;
   /** Undefined unless this node is about to stop. */
   #stopping: Stopping | undefined;
 
@@ -61,18 +61,18 @@ export class Heartbeats {
     const { onHeard, remembered, report } = modules;
     this.#self = options.id;
     this.#modules = modules;
-    this.#rest = new IdleMode(options, {
+    this.#idleMode = new IdleMode(options, {
       ...modules,
       told: () => this.told(),
-      onEnd: () => this.#beats.wake(),
+      onEnd: () => this.#sender.wake(),
     });
-    this.#beats = new HeartbeatSender(options, {
+    this.#sender = new HeartbeatSender(options, {
       ...modules,
-      onHeard: (peer, answer) => {
-        onHeard(peer, answer);
-        this.#rest.said(peer, answer);
+      onHeard: (peer, response) => {
+        onHeard(peer, response);
+        this.#idleMode.said(peer, response);
       },
-      restPauseMs: () => this.#rest.pauseMs,
+      idleIntervalMs: () => this.#idleMode.pauseMs,
       question: (peer) => {
         const { directory } = report();
         const heartbeat = { from: options.id, directory, remembered: remembered(peer) };
@@ -82,12 +82,12 @@ export class Heartbeats {
   }
 
   start(): void {
-    this.#beats.start();
+    this.#sender.start();
   }
 
   /** As {@link HeartbeatSender.beat} */
   beat(peer: NodeId): void {
-    this.#beats.beat(peer);
+    this.#sender.beat(peer);
   }
 
   /**
@@ -105,13 +105,13 @@ export class Heartbeats {
         resolve,
       };
     });
-    this.#rest.close();
+    this.#idleMode.close();
     await Promise.race([known, sleep(clock, STOP_MS_MAX)]);
   }
 
   close(): void {
-    this.#beats.close();
-    this.#rest.close();
+    this.#sender.close();
+    this.#idleMode.close();
   }
 
   answer(heartbeat: Heartbeat): HeartbeatResponse {
@@ -119,19 +119,19 @@ export class Heartbeats {
     onAsked(heartbeat);
     membership.asked(heartbeat.from);
     if (this.#stopping !== undefined) awaitLess(heartbeat.from, this.#stopping);
-    const told = this.told();
-    if (told.documentVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
-    this.#rest.said(this.#self, told);
-    this.#beats.askBack(heartbeat.from);
-    return told;
+    const ownState = this.told();
+    if (ownState.documentVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
+    this.#idleMode.said(this.#self, ownState);
+    this.#sender.echo(heartbeat.from);
+    return ownState;
   }
 
   /** This node's current heartbeat response. */
   told(): HeartbeatResponse {
     const { clock, report } = this.#modules;
-    const said = report();
-    const readOnly = said.readOnly || this.#stopping !== undefined;
-    return { ...said, wallMs: clock.wallMs(), readOnly };
+    const reported = report();
+    const readOnly = reported.readOnly || this.#stopping !== undefined;
+    return { ...reported, wallMs: clock.wallMs(), readOnly };
   }
 }
 

@@ -28,37 +28,37 @@ interface IdleModeModules {
 export class IdleMode {
   readonly #options: IdleModeOptions;
   readonly #modules: IdleModeModules;
-  readonly #calm: IdleTracker;
+  readonly #tracker: IdleTracker;
   /** The timer for the next check of this node's own state; undefined outside idle mode. */
-  #look: Timer | undefined;
+  #checkTimer: Timer | undefined;
   #isClosed = false;
 
   constructor(options: IdleModeOptions, modules: IdleModeModules) {
     this.#options = options;
     this.#modules = modules;
-    this.#calm = new IdleTracker(options, modules.clock.now());
+    this.#tracker = new IdleTracker(options, modules.clock.now());
   }
 
   /** The interval between heartbeats to one peer; undefined outside idle mode. */
   get pauseMs(): number | undefined {
-    return this.#look && this.#calm.pauseMs(this.#modules.membership.peers.length);
+    return this.#checkTimer && this.#tracker.pauseMs(this.#modules.membership.peers.length);
   }
 
   /** Called with each heartbeat response, from a peer or from this node. */
-  said(node: NodeId, answer: HeartbeatResponse): void {
+  said(node: NodeId, response: HeartbeatResponse): void {
     const { clock, membership } = this.#modules;
     const now = clock.now();
-    this.#calm.said(node, answer, now);
-    this.#calm.sent(membership.transport.requests, now);
-    const rests = !this.#isClosed && this.#calm.isLong(now) && this.#couldServe();
-    if (rests && this.#look === undefined) this.#begin();
-    if (!rests && this.#look !== undefined) this.#end();
+    this.#tracker.said(node, response, now);
+    this.#tracker.sent(membership.transport.requests, now);
+    const shouldIdle = !this.#isClosed && this.#tracker.isLong(now) && this.#couldServe();
+    if (shouldIdle && this.#checkTimer === undefined) this.#begin();
+    if (!shouldIdle && this.#checkTimer !== undefined) this.#end();
   }
 
   /** Ends idle mode permanently. */
   close(): void {
     this.#isClosed = true;
-    if (this.#look !== undefined) this.#end();
+    if (this.#checkTimer !== undefined) this.#end();
   }
 
   /** After a clock jump or a suspend, the node needs heartbeats before it can serve again, so it must not idle. */
@@ -68,23 +68,23 @@ export class IdleMode {
   }
 
   #begin(): void {
-    this.#modules.membership.isResting = true;
+    this.#modules.membership.isIdle = true;
     this.#modules.telemetry.log.debug({}, "entering idle mode: heartbeats are sent less often");
-    this.#lookLater();
+    this.#scheduleCheck();
   }
 
-  #lookLater(): void {
+  #scheduleCheck(): void {
     const { clock, told } = this.#modules;
-    this.#look = clock.after(this.#options.heartbeatEveryMs, () => {
-      this.#lookLater();
+    this.#checkTimer = clock.after(this.#options.heartbeatEveryMs, () => {
+      this.#scheduleCheck();
       this.said(this.#options.id, told());
     });
   }
 
   #end(): void {
-    this.#look?.cancel();
-    this.#look = undefined;
-    this.#modules.membership.isResting = false;
+    this.#checkTimer?.cancel();
+    this.#checkTimer = undefined;
+    this.#modules.membership.isIdle = false;
     this.#modules.onEnd();
   }
 }

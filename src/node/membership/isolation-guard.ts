@@ -8,9 +8,9 @@ import type { MemberState } from "../../ports/node-view.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
 /** How long the node must be in a minority before it reports that. Longer than a reconnect or a brief stall. */
-const OUTNUMBERED_MS = 2_000;
+const MINORITY_MS_MIN = 2_000;
 
-interface ReachGuardModules {
+interface IsolationGuardModules {
   readonly self: NodeId;
   /** False on a coordinator-only node. */
   readonly isMember: boolean;
@@ -25,12 +25,12 @@ interface ReachGuardModules {
  * reports not ready, so that clients are routed elsewhere. It does not reject requests for this reason.
  */
 export class IsolationGuard {
-  readonly #modules: ReachGuardModules;
+  readonly #modules: IsolationGuardModules;
   #since: Instant | undefined;
   #problem: string | undefined;
   #isRemoved = false;
 
-  constructor(modules: ReachGuardModules) {
+  constructor(modules: IsolationGuardModules) {
     this.#modules = modules;
   }
 
@@ -44,8 +44,8 @@ export class IsolationGuard {
     return this.#isRemoved;
   }
 
-  /** @param heldUp this process was stalled, so responses may still be unread */
-  judge({ heldUp }: { readonly heldUp: boolean }): void {
+  /** @param wasPaused this process was stalled, so responses may still be unread */
+  judge({ wasPaused }: { readonly wasPaused: boolean }): void {
     const { clock, document, isMember, self, stateOf, telemetry } = this.#modules;
     const { buckets, layout } = document();
     const states = layout.others(self).map((peer) => [peer, stateOf(peer)] as const);
@@ -53,13 +53,13 @@ export class IsolationGuard {
       ([, state]) => state.kind === "unreachable" && isRemovalOf(self, state.reason),
     );
     this.#isRemoved = removing.length > 0 && 2 * removing.length >= states.length;
-    const sights = states.map(([, state]) => sightOf(state));
+    const reachabilities = states.map(([, state]) => reachabilityOf(state));
     const now = clock.now();
-    if (!isInMinority(sights, buckets.values(), { isMember })) this.#since = undefined;
-    else if (this.#since === undefined || heldUp) this.#since = now;
+    if (!isInMinority(reachabilities, buckets.values(), { isMember })) this.#since = undefined;
+    else if (this.#since === undefined || wasPaused) this.#since = now;
     const before = this.#problem;
-    const isIsolated = this.#since !== undefined && now - this.#since >= OUTNUMBERED_MS;
-    this.#problem = isIsolated ? sentence(states, isMember) : undefined;
+    const isIsolated = this.#since !== undefined && now - this.#since >= MINORITY_MS_MIN;
+    this.#problem = isIsolated ? describe(states, isMember) : undefined;
     if (isIsolated === (before !== undefined)) return;
     const log = telemetry.log;
     if (isIsolated)
@@ -71,12 +71,12 @@ export class IsolationGuard {
   }
 }
 
-function sightOf(state: MemberState): Reachability {
+function reachabilityOf(state: MemberState): Reachability {
   if (state.kind !== "unreachable") return "reached";
   return state.hasEnded === true ? "ended" : "lost";
 }
 
-function sentence(states: readonly (readonly [NodeId, MemberState])[], isMember: boolean): string {
+function describe(states: readonly (readonly [NodeId, MemberState])[], isMember: boolean): string {
   const byReason = new Map<string, readonly NodeId[]>();
   for (const [peer, state] of states) {
     if (state.kind !== "unreachable") continue;

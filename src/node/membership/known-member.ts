@@ -11,7 +11,7 @@ const ROUND_TRIP_WEIGHT = 0.25;
 const QUICK_BATCH_MS = 50;
 
 /** A heartbeat response, with times on this node's monotonic clock. */
-export interface Heard {
+export interface ReceivedHeartbeat {
   readonly answer: HeartbeatResponse;
   readonly sentAt: number;
   readonly respondedAt: number;
@@ -41,11 +41,11 @@ export class KnownMember {
   /** When this node sent the latest heartbeat whose response confirmed that the peer has no newer configuration. */
   confirmed: Moment | undefined;
   /** When this node first saw the peer report its current configuration version. */
-  hasSince: Instant = 0;
+  versionSeenAt: Instant = 0;
   /** When this node last reported its configuration version to the peer. */
-  toldAt: Instant | undefined;
+  leaseGrantedAt: Instant | undefined;
   /** When this node last reported the previous configuration version to the peer. */
-  toldFormerAt: Instant | undefined;
+  previousLeaseGrantedAt: Instant | undefined;
   /** The smoothed round-trip time of heartbeats on the current connection. */
   roundTripMs: number | undefined;
   readonly #options: FailureDetectorOptions;
@@ -89,12 +89,12 @@ export class KnownMember {
   }
 
   /** @param version the version of this node's cluster configuration */
-  heard({ answer, sentAt, respondedAt, sentWallMs }: Heard, version: number): void {
+  heard({ answer, sentAt, respondedAt, sentWallMs }: ReceivedHeartbeat, version: number): void {
     const { documentVersion } = answer;
     if (documentVersion > 0 && documentVersion <= version) {
       this.confirmed = { at: sentAt, wallMs: sentWallMs };
     }
-    if (documentVersion !== this.answer?.documentVersion) this.hasSince = respondedAt;
+    if (documentVersion !== this.answer?.documentVersion) this.versionSeenAt = respondedAt;
     const before = this.answer?.directory;
     const { directory } = answer;
     if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();

@@ -19,7 +19,7 @@ import type { Coordinators } from "./coordinators.ts";
 import { LivenessMonitor } from "./liveness-monitor.ts";
 import type { LivenessMonitorOptions } from "./liveness-monitor.ts";
 import { KnownMember } from "./known-member.ts";
-import type { Heard } from "./known-member.ts";
+import type { ReceivedHeartbeat } from "./known-member.ts";
 import { PeerConnections } from "./peer-connections.ts";
 import type { PeerConnectionsOptions } from "./peer-connections.ts";
 import { PeerRanking } from "./peer-ranking.ts";
@@ -60,7 +60,7 @@ export class Membership {
   /** All requests to peers must use this transport, because the failure detector depends on seeing them. */
   readonly transport: WatchedTransport;
   /** Whether the cluster is idle: this node has sent nothing but heartbeats for a long time. */
-  isResting = false;
+  isIdle = false;
   readonly #self: NodeId;
   readonly #modules: MembershipModules;
   readonly #members: Map<NodeId, KnownMember>;
@@ -82,7 +82,7 @@ export class Membership {
     const monitor = new LivenessMonitor(options, {
       clock,
       document,
-      isIdle: () => this.isResting,
+      isIdle: () => this.isIdle,
       members,
       onChecked: (check) => this.#checkSelf(check),
       telemetry,
@@ -154,7 +154,7 @@ export class Membership {
   }
 
   /** Called when the peer has responded to a heartbeat. */
-  heard(peer: NodeId, heard: Heard): void {
+  heard(peer: NodeId, heard: ReceivedHeartbeat): void {
     this.#members.get(peer)?.heard(heard, this.#modules.document().version);
     if (heard.answer.counts === true) this.propagation.recordInEffect(heard.answer.documentVersion);
     this.configLease.renew();
@@ -247,6 +247,6 @@ export class Membership {
       if (offsetMs !== undefined) clockOffset.with(peer).set(offsetMs / 1_000);
     }
     this.clockGuard.judge();
-    this.isolationGuard.judge({ heldUp: wasPaused });
+    this.isolationGuard.judge({ wasPaused: wasPaused });
   }
 }

@@ -16,7 +16,7 @@ import type { Membership } from "../membership/membership.ts";
 interface IntroductionsModules {
   readonly self: NodeId;
   readonly document: () => ClusterConfig;
-  readonly documents: Pick<ConfigManager, "current" | "isInformed" | "strangeIdOf">;
+  readonly configManager: Pick<ConfigManager, "current" | "isInformed" | "foreignDirectoryOf">;
   readonly membership: Pick<Membership, "has" | "introductionOf" | "isAtLeast">;
   readonly resync: Pick<Resync, "remembered">;
   readonly store: Pick<Store, "directory">;
@@ -33,42 +33,42 @@ export class Introductions {
   }
 
   to(peer: NodeId): Introduction {
-    const { documents, store } = this.#modules;
+    const { configManager, store } = this.#modules;
     const { directory } = store;
     return {
       release: VERSION,
       features: Object.keys(FEATURES),
       since: directory.since,
-      identity: documents.current.finality?.identity,
+      identity: configManager.current.finality?.identity,
       directoryId: directory.state.directoryId,
       remembered: this.#remembered(peer),
-      established: documents.current.layout.isEstablished(peer),
+      established: configManager.current.layout.isEstablished(peer),
       zone: this.#modules.zone,
     };
   }
 
   refusalOf(peer: NodeId, said: Introduction | undefined): string | undefined {
-    const { documents, self, store } = this.#modules;
+    const { configManager, self, store } = this.#modules;
     const { since } = FEATURES.coordinators;
-    if (said?.role === "coordinator" && !isFinal(documents.current, since)) {
+    if (said?.role === "coordinator" && !isFinal(configManager.current, since)) {
       return `'${peer}' is a coordinator-only node, which requires the cluster's upgrade to ${since} to be finalised`;
     }
     const host = {
       id: self,
-      finality: documents.current.finality,
+      finality: configManager.current.finality,
       directoryId: store.directory.state.directoryId,
       remembered: this.#remembered(peer),
-      strangeId: documents.strangeIdOf(peer),
+      strangeId: configManager.foreignDirectoryOf(peer),
     };
     return this.#removalOf(peer, said) ?? refusalOfPeer(host, { peer, said });
   }
 
   /** A member that has just left stays connected for a while, so that it learns that it has left. */
   #removalOf(peer: NodeId, said: Introduction | undefined): string | undefined {
-    const { documents, membership } = this.#modules;
-    const { layout } = documents.current;
+    const { configManager, membership } = this.#modules;
+    const { layout } = configManager.current;
     const isLeaving = membership.has(peer) && !layout.members.some(({ id }) => id === peer);
-    return isLeaving ? undefined : removalOf(documents.current, { peer, said });
+    return isLeaving ? undefined : removalOf(configManager.current, { peer, said });
   }
 
   /** The release that each member runs, as far as this node is connected to it. */
@@ -86,9 +86,9 @@ export class Introductions {
   }
 
   #remembered(peer: NodeId): readonly string[] | undefined {
-    const { documents, resync } = this.#modules;
+    const { configManager, resync } = this.#modules;
     // A node that has lost its configuration adopts that of any member, and must not be rejected for it.
-    const known = documents.isInformed ? resync.remembered(peer) : undefined;
+    const known = configManager.isInformed ? resync.remembered(peer) : undefined;
     return known && idsOf(known);
   }
 }

@@ -56,14 +56,14 @@ interface PeerServerModules {
   /** Never rejects. */
   readonly onScan: (scan: ScanRequest, deadline: Instant) => Promise<ReplicaResponse<ScanPage>>;
   /** Never rejects. */
-  readonly onConfig: (question: ConfigRequest, deadline: Instant) => Promise<ConfigResponse>;
+  readonly onConfig: (query: ConfigRequest, deadline: Instant) => Promise<ConfigResponse>;
   readonly futureTimestamps: FutureTimestamps;
   readonly telemetry: Telemetry;
 }
 
 type SendResponse = (encode: (writer: ByteWriter) => void) => void;
 
-interface Asker {
+interface Requester {
   readonly send: SendResponse;
   /** The peer understands all failure reasons of this release. */
   readonly knowsNewer: boolean;
@@ -75,14 +75,14 @@ const NEWER_FORMATS: Feature = "newer-formats";
 /**
  * Requests served even to a peer whose epoch is far off: it needs them to catch up, and operators to see its status.
  */
-const NEWS: ReadonlySet<PeerRequest["kind"]> = new Set([
+const ANY_EPOCH: ReadonlySet<PeerRequest["kind"]> = new Set([
   "attend",
   "document",
   "heartbeat",
   "report",
 ]);
 /** Requests whose response is evidence of what this replica stores, or does not store. */
-const QUESTIONS: ReadonlySet<PeerRequest["kind"]> = new Set([
+const QUERIES: ReadonlySet<PeerRequest["kind"]> = new Set([
   "digest",
   "learn",
   "list",
@@ -99,11 +99,11 @@ export class PeerServer {
     this.#modules = modules;
   }
 
-  handle(payload: Uint8Array, send: SendResponse, asker?: Introduction): void {
+  handle(payload: Uint8Array, send: SendResponse, requester?: Introduction): void {
     const to = {
       send,
-      knowsNewer: asker?.features.includes(NEWER_FORMATS) === true,
-      isCoordinator: asker?.role === "coordinator",
+      knowsNewer: requester?.features.includes(NEWER_FORMATS) === true,
+      isCoordinator: requester?.role === "coordinator",
     };
     let message: { envelope: Envelope; request: PeerRequest };
     try {
@@ -111,34 +111,34 @@ export class PeerServer {
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       if (!(error instanceof NewerFormatError)) return refuse(to, "damaged-message");
-      this.#reportNewer(asker);
+      this.#reportNewer(requester);
       return refuse(to, "newer-message");
     }
     // Nodes that were started with different peer lists must not count each other's responses.
     const { layout, voters } = this.#modules.document();
     const { epoch } = message.envelope;
     const isLate = voters !== undefined && isFarFrom(epoch, layout.epoch);
-    if (!areCompatible(epoch, layout.epoch) || (isLate && !NEWS.has(message.request.kind))) {
+    if (!areCompatible(epoch, layout.epoch) || (isLate && !ANY_EPOCH.has(message.request.kind))) {
       return refuse(to, "epoch-mismatch");
     }
     this.#dispatch(message.request, message.envelope.remainingMs, to);
   }
 
-  #reportNewer(asker: Introduction | undefined): void {
+  #reportNewer(requester: Introduction | undefined): void {
     const { clock, telemetry } = this.#modules;
     const suppressed = this.#newerLines.take(clock.now());
     if (suppressed === undefined) return;
-    const release = asker?.release ?? SILENT_RELEASE;
+    const release = requester?.release ?? SILENT_RELEASE;
     telemetry.log.warn(
       { release, suppressed },
       "a peer sent a request in the format of a newer release",
     );
   }
 
-  #dispatch(request: PeerRequest, remainingMs: number, to: Asker): void {
+  #dispatch(request: PeerRequest, remainingMs: number, to: Requester): void {
     const { clock, highestWatermark, isVouchedFor, sequencer, replica } = this.#modules;
     const deadline = clock.now() + remainingMs;
-    if (to.isCoordinator && QUESTIONS.has(request.kind) && !isVouchedFor()) {
+    if (to.isCoordinator && QUERIES.has(request.kind) && !isVouchedFor()) {
       return refuse(to, "resynchronising");
     }
     switch (request.kind) {
@@ -173,12 +173,12 @@ export class PeerServer {
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to));
       }
       case "heartbeat": {
-        const said = this.#modules.onHeartbeat(request.heartbeat);
-        return to.send((writer) => encodeHeartbeatResponse(writer, said));
+        const reported = this.#modules.onHeartbeat(request.heartbeat);
+        return to.send((writer) => encodeHeartbeatResponse(writer, reported));
       }
       case "attend": {
-        const said = this.#modules.onCoordinatorHeartbeat(request.attendance);
-        return to.send((writer) => encodeHeartbeatResponse(writer, said));
+        const reported = this.#modules.onCoordinatorHeartbeat(request.attendance);
+        return to.send((writer) => encodeHeartbeatResponse(writer, reported));
       }
       case "missed":
         this.#modules.onMissed(request.missed);
@@ -194,7 +194,7 @@ export class PeerServer {
       case "document":
         void this.#modules
           .onConfig(request.question, deadline)
-          .then((said) => to.send((writer) => encodeConfigResponse(writer, said)));
+          .then((reported) => to.send((writer) => encodeConfigResponse(writer, reported)));
         return;
     }
   }
@@ -203,11 +203,11 @@ export class PeerServer {
 /** Makes the callback that encodes and sends the result of a request. */
 function encodedBy<T>(
   encode: (writer: ByteWriter, result: ReplicaResponse<T>) => void,
-  { send, knowsNewer }: Asker,
+  { send, knowsNewer }: Requester,
 ): (result: ReplicaResponse<T>) => void {
   return (result) => send((writer) => encode(writer, knowsNewer ? result : inLegacyFormat(result)));
 }
 
-function refuse(to: Asker, reason: Refusal): void {
+function refuse(to: Requester, reason: Refusal): void {
   encodedBy(encodeWriteResponse, to)({ kind: "refused", reason });
 }

@@ -57,11 +57,11 @@ export class RemoteReplica implements PeerHandler, Sequencer {
 
   read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>): void {
     const decode = (payload: Uint8Array) => decodeReadResponse(payload, key);
-    this.#ask({ kind: "read", key }, deadline, decode, onResponse);
+    this.#query({ kind: "read", key }, deadline, decode, onResponse);
   }
 
   digest(key: RecordKey, deadline: Instant, onResponse: OnResponse<DigestResponse>): void {
-    this.#ask({ kind: "digest", key }, deadline, decodeDigestResponse, onResponse);
+    this.#query({ kind: "digest", key }, deadline, decodeDigestResponse, onResponse);
   }
 
   learn(
@@ -69,7 +69,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
   ): void {
-    this.#ask({ kind: "learn", key, idHash }, deadline, decodeTimestampQueryResponse, onResponse);
+    this.#query({ kind: "learn", key, idHash }, deadline, decodeTimestampQueryResponse, onResponse);
   }
 
   /** Repairs always use fsync, because they carry data that was already acknowledged or read. */
@@ -82,49 +82,52 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       return this.#send({ kind: "repair", key, record }, deadline, decodeWriteResponse, onResponse);
     }
     const request = { kind: "write", key, record, durability } as const;
-    this.#send(request, deadline, decodeWriteResponse, this.#noting(key, onResponse));
+    this.#send(request, deadline, decodeWriteResponse, this.#reportingMisses(key, onResponse));
   }
 
   mint(mint: SequencerRequest, deadline: Instant, onResponse: OnResponse<SequencerResponse>): void {
     const decode = (payload: Uint8Array) => decodeSequencerResponse(payload, mint.key);
-    this.#ask({ kind: "mint", mint }, deadline, decode, (answer) => {
-      if (answer.kind === "refused" && answer.reason === "stopping") {
+    this.#query({ kind: "mint", mint }, deadline, decode, (response) => {
+      if (response.kind === "refused" && response.reason === "stopping") {
         this.#modules.membership.stopping(this.#node);
       }
-      onResponse(answer);
+      onResponse(response);
     });
   }
 
   promise(request: PromiseRequest, deadline: Instant, onResponse: OnResponse<Vote>): void {
     const decode = (payload: Uint8Array) => decodeVoteResponse(payload, request.key);
-    this.#ask({ kind: "promise", ...request }, deadline, decode, onResponse);
+    this.#query({ kind: "promise", ...request }, deadline, decode, onResponse);
   }
 
   accept(request: AcceptRequest, deadline: Instant, onResponse: OnResponse<Vote>): void {
     const decode = (payload: Uint8Array) => decodeVoteResponse(payload, request.key);
-    const noting = this.#noting(request.key, onResponse);
-    this.#ask({ kind: "accept", ...request }, deadline, decode, noting);
+    const noting = this.#reportingMisses(request.key, onResponse);
+    this.#query({ kind: "accept", ...request }, deadline, decode, noting);
   }
 
   list(list: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
     const decode = (payload: Uint8Array) => decodeListResponse(payload, list);
-    this.#ask({ kind: "list", list }, deadline, decode, onResponse);
+    this.#query({ kind: "list", list }, deadline, decode, onResponse);
   }
 
   log(log: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void {
     const decode = (payload: Uint8Array) => decodeLogResponse(payload, log);
-    this.#ask({ kind: "log", log }, deadline, decode, onResponse);
+    this.#query({ kind: "log", log }, deadline, decode, onResponse);
   }
 
   /**
    * Reports missed writes for hints. A write rejected for lack of disk space gets none: a repair would need that space.
    */
-  #noting<T>(key: RecordKey, onResponse: OnResponse<T>): OnResponse<T> {
-    return (answer) => {
-      if (answer.kind === "unknown" || (answer.kind === "refused" && MISSED.has(answer.reason))) {
+  #reportingMisses<T>(key: RecordKey, onResponse: OnResponse<T>): OnResponse<T> {
+    return (response) => {
+      if (
+        response.kind === "unknown" ||
+        (response.kind === "refused" && MISSED.has(response.reason))
+      ) {
         this.#modules.onMissed(key);
       }
-      onResponse(answer);
+      onResponse(response);
     };
   }
 
@@ -133,7 +136,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
    * process whose data directory is missing acknowledged writes, so its response cannot be trusted. Writes to such a
    * peer are harmless, and use `#send`.
    */
-  #ask<T>(
+  #query<T>(
     request: ReplicaRequest,
     deadline: Instant,
     decode: (payload: Uint8Array) => ReplicaResponse<T>,
@@ -156,14 +159,14 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     const envelope = envelopeOf(document(), remainingMs);
     membership.transport.send(this.#node, {
       deadline,
-      waitsFor: patienceFor(request),
+      waitsFor: thresholdsFor(request),
       encode: (writer) => encodeRequest(writer, envelope, request),
       onReply: (reply) => onResponse(responseOf(reply, decode)),
     });
   }
 }
 
-function patienceFor(request: ReplicaRequest): DetectorThresholds | undefined {
+function thresholdsFor(request: ReplicaRequest): DetectorThresholds | undefined {
   if (request.kind === "mint") return "key";
   if (!("record" in request) || request.record.bytes.length <= SMALL_RECORD_BYTES_MAX) {
     return undefined;

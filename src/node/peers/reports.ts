@@ -13,7 +13,7 @@ import type { Coordinators } from "../membership/coordinators.ts";
 import type { Membership } from "../membership/membership.ts";
 
 /** Short, because the user waits for the slowest node. A node that misses it is shown as unreachable. */
-const ANSWER_MS_MAX = 1_000;
+const RESPONSE_MS_MAX = 1_000;
 
 interface ReportsModules {
   readonly self: NodeId;
@@ -28,7 +28,7 @@ interface ReportsModules {
 export class Reports {
   readonly #modules: ReportsModules;
   #own: (() => Report) | undefined;
-  #underWay: Promise<readonly PeerReport[]> | undefined;
+  #inFlight: Promise<readonly PeerReport[]> | undefined;
   /** The coordinator-only nodes whose reports are awaited. They accept no requests, so they push their reports. */
   readonly #awaited = new Map<NodeId, (report: Report) => void>();
 
@@ -48,20 +48,20 @@ export class Reports {
   }
 
   /**
-   * Queries all other nodes concurrently, and resolves within {@link ANSWER_MS_MAX}. Concurrent callers share one
+   * Queries all other nodes concurrently, and resolves within {@link RESPONSE_MS_MAX}. Concurrent callers share one
    * result, because many consoles may be open.
    */
   others(): Promise<readonly PeerReport[]> {
     const { coordinators, document, self } = this.#modules;
-    this.#underWay ??= Promise.all([
+    this.#inFlight ??= Promise.all([
       ...document()
         .layout.others(self)
-        .map((peer) => this.#ask(peer)),
+        .map((peer) => this.#requestReport(peer)),
       ...(coordinators?.present ?? []).map((peer) => this.#await(peer)),
     ]).finally(() => {
-      this.#underWay = undefined;
+      this.#inFlight = undefined;
     });
-    return this.#underWay;
+    return this.#inFlight;
   }
 
   /** Whether this member is waiting for a report from the coordinator-only node. */
@@ -79,7 +79,7 @@ export class Reports {
     const own = this.own();
     if (own.kind !== "ok") return;
     const request = { kind: "tell", told: { from: self, report: own.value } } as const;
-    const deadline = clock.now() + ANSWER_MS_MAX;
+    const deadline = clock.now() + RESPONSE_MS_MAX;
     const { transport } = membership;
     // If the report is lost, the member will request it again.
     await requestPeer({ peer: member, request, deadline }, decodeWriteResponse, {
@@ -89,29 +89,32 @@ export class Reports {
     });
   }
 
-  async #ask(node: NodeId): Promise<PeerReport> {
+  async #requestReport(node: NodeId): Promise<PeerReport> {
     const { clock, document, membership } = this.#modules;
     const { transport } = membership;
-    const said = membership.introductionOf(node);
-    if (membership.view(node).release !== undefined && !isKnownTo(said, "reports")) {
-      const release = said?.release ?? SILENT_RELEASE;
+    const reported = membership.introductionOf(node);
+    if (membership.view(node).release !== undefined && !isKnownTo(reported, "reports")) {
+      const release = reported?.release ?? SILENT_RELEASE;
       return {
         node,
         state: "ready",
         reason: `it runs release ${release}, which does not send status reports`,
       };
     }
-    const deadline = clock.now() + ANSWER_MS_MAX;
-    const answer = await requestPeer(
+    const deadline = clock.now() + RESPONSE_MS_MAX;
+    const response = await requestPeer(
       { peer: node, request: { kind: "report" }, deadline },
       decodeReportResponse,
       { clock, document, transport },
     );
-    if (answer.kind === "ok") return { node, report: answer.value };
-    return { node, ...this.#trouble(node, answer) };
+    if (response.kind === "ok") return { node, report: response.value };
+    return { node, ...this.#describeFailure(node, response) };
   }
 
-  #trouble(node: NodeId, failure: Failure): { state: "not-ready" | "unreachable"; reason: string } {
+  #describeFailure(
+    node: NodeId,
+    failure: Failure,
+  ): { state: "not-ready" | "unreachable"; reason: string } {
     const { state } = this.#modules.membership.view(node);
     const isReached = failure.kind === "refused" && failure.reason !== "not-sent";
     // Without a connection, the transport has the most precise reason.
@@ -125,15 +128,15 @@ export class Reports {
   /** Waits for a coordinator-only node's report. The response to its next heartbeat requests it. */
   #await(node: NodeId): Promise<PeerReport> {
     return new Promise((resolve) => {
-      const answer = (report: PeerReport): void => {
+      const response = (report: PeerReport): void => {
         timer.cancel();
         this.#awaited.delete(node);
         resolve(report);
       };
-      const timer = this.#modules.clock.after(ANSWER_MS_MAX, () =>
-        answer({ node, state: "unreachable", reason: `it ${reasonText("deadline")}` }),
+      const timer = this.#modules.clock.after(RESPONSE_MS_MAX, () =>
+        response({ node, state: "unreachable", reason: `it ${reasonText("deadline")}` }),
       );
-      this.#awaited.set(node, (report) => answer({ node, report }));
+      this.#awaited.set(node, (report) => response({ node, report }));
     });
   }
 }

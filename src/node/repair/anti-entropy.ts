@@ -22,8 +22,8 @@ const PAGE_KEYS = 250;
 /** The timeout for the replicas' responses for one page. */
 const PAGE_MS_MAX = 10_000;
 /** The pause after a page, as a multiple of its duration. Pages with large values or many partitions cost more. */
-const REST_PER_PAGE = 9;
-const REST_MS_MAX = 5_000;
+const PAUSE_FACTOR = 9;
+const PAUSE_MS_MAX = 5_000;
 /** The polling interval and the time limit while waiting for reconnected peers to respond to heartbeats. */
 const RETURN_MS = 1_000;
 const RETURN_MS_MAX = 30_000;
@@ -49,13 +49,13 @@ interface AntiEntropyModules {
 }
 
 /** How many replicas returned a page, and how many rejected the request because the page contains corrupt data. */
-interface Told {
+interface PageCounts {
   readonly whole: number;
   readonly damaged: number;
 }
 
 /** The part of a bucket that lies in partitions with the same replicas. */
-interface Stretch {
+interface PartitionGroup {
   readonly bucket: BucketName;
   /** With fewer responses there is nothing to compare. */
   readonly responsesMin: number;
@@ -77,7 +77,7 @@ export class AntiEntropy {
   readonly #pauses: Pauses;
   readonly #repairs: Repairs;
   /** The pause between two passes. It ends early when a peer reconnects. */
-  #rest: Pauses;
+  #betweenPasses: Pauses;
   /** A peer reconnected after the current pass had begun. */
   #isDue = false;
   /** So far in this pass, all replicas of every key were compared, and all differences were repaired. */
@@ -88,7 +88,7 @@ export class AntiEntropy {
     this.#modules = modules;
     this.#pauses = new Pauses(modules.clock);
     this.#repairs = new Repairs(modules);
-    this.#rest = new Pauses(modules.clock);
+    this.#betweenPasses = new Pauses(modules.clock);
   }
 
   start(): void {
@@ -98,19 +98,19 @@ export class AntiEntropy {
   /** Called when a peer has reconnected. Either node may have missed writes. */
   returned(): void {
     this.#isDue = true;
-    this.#rest.end();
+    this.#betweenPasses.end();
   }
 
   /** Requests in flight are not cancelled. */
   stop(): void {
     this.#pauses.end();
-    this.#rest.end();
+    this.#betweenPasses.end();
   }
 
   async #run(): Promise<void> {
     const { clock, tombstoneGc, telemetry } = this.#modules;
     while (!this.#pauses.ended) {
-      await this.#untilBack();
+      await this.#waitForReconnected();
       this.#isDue = false;
       this.#isComplete = true;
       const fence = await tombstoneGc.begin();
@@ -118,8 +118,8 @@ export class AntiEntropy {
       if (this.#isComplete && !this.#pauses.ended) tombstoneGc.compared(fence);
       telemetry.metrics.antiEntropyWalks.with().add();
       if (this.#isDue || this.#pauses.ended) continue;
-      this.#rest = new Pauses(clock);
-      await this.#rest.pause(this.#options.antiEntropyEveryMs);
+      this.#betweenPasses = new Pauses(clock);
+      await this.#betweenPasses.pause(this.#options.antiEntropyEveryMs);
     }
   }
 
@@ -127,7 +127,7 @@ export class AntiEntropy {
    * Waits for peers that are connected but not yet responding promptly. A busy node is slow just after its start, and
    * if this pass skipped it, it would have to wait for the next one.
    */
-  async #untilBack(): Promise<void> {
+  async #waitForReconnected(): Promise<void> {
     const { clock, document, replicas } = this.#modules;
     const until = clock.now() + RETURN_MS_MAX;
     const isComing = (peer: NodeId): boolean =>
@@ -143,11 +143,11 @@ export class AntiEntropy {
   async #compareAll(): Promise<void> {
     const { buckets } = this.#modules.document();
     for (const [bucket, properties] of buckets) {
-      for (const stretch of this.#stretches(bucket, properties)) {
+      for (const group of this.#groupsToCompare(bucket, properties)) {
         if (this.#pauses.ended) return;
         // Most buckets are small, so one page covers all their keys in these partitions.
-        if ((await this.#compare(stretch, undefined)) !== undefined)
-          await this.#compareApart(stretch);
+        if ((await this.#compare(group, undefined)) !== undefined)
+          await this.#compareEachPartition(group);
       }
     }
   }
@@ -156,7 +156,7 @@ export class AntiEntropy {
    * The partitions that this node compares: those for which it is the first replica that is up. A node that is only
    * gaining a partition is excluded, because it has yet to copy it.
    */
-  #stretches(bucket: BucketName, { mode, n }: BucketProperties): readonly Stretch[] {
+  #groupsToCompare(bucket: BucketName, { mode, n }: BucketProperties): readonly PartitionGroup[] {
     const { document, replicas } = this.#modules;
     const { layout } = document();
     const replicasOf = (partition: number): readonly NodeId[] => layout.sources(partition, { n });
@@ -174,18 +174,18 @@ export class AntiEntropy {
   }
 
   /** Compares the partitions one by one. */
-  async #compareApart(stretch: Stretch): Promise<void> {
-    for (const partition of stretch.partitions) {
-      await this.#compareThrough({ ...stretch, partitions: [partition] });
+  async #compareEachPartition(group: PartitionGroup): Promise<void> {
+    for (const partition of group.partitions) {
+      await this.#compareThrough({ ...group, partitions: [partition] });
     }
   }
 
-  async #compareThrough(stretch: Stretch): Promise<void> {
+  async #compareThrough(group: PartitionGroup): Promise<void> {
     let after: Key | undefined;
     // The loop ends, because each page reaches further than the one before.
     do {
       if (this.#pauses.ended) return;
-      after = await this.#compare(stretch, after);
+      after = await this.#compare(group, after);
     } while (after !== undefined);
   }
 
@@ -193,53 +193,53 @@ export class AntiEntropy {
    * Runs {@link #compareOnce}, and retries once if that made the pass incomplete. A replica that was briefly busy must
    * not invalidate the whole pass.
    */
-  async #compare(stretch: Stretch, after: Key | undefined): Promise<Key | undefined> {
+  async #compare(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
     const wasComplete = this.#isComplete;
-    const through = await this.#compareOnce(stretch, after);
+    const through = await this.#compareOnce(group, after);
     if (this.#isComplete === wasComplete || this.#pauses.ended) return through;
-    await this.#untilBack();
+    await this.#waitForReconnected();
     this.#isComplete = true;
-    return this.#compareOnce(stretch, after);
+    return this.#compareOnce(group, after);
   }
 
   /**
    * Compares the next page of keys, repairs those that differ, then pauses.
    * @returns the last key compared; undefined when there are no more, or too few replicas respond.
    */
-  async #compareOnce(stretch: Stretch, after: Key | undefined): Promise<Key | undefined> {
+  async #compareOnce(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
     const { clock } = this.#modules;
     const begun = clock.now();
-    const answers = await this.#ask(stretch, after);
-    const restMs = Math.min(REST_PER_PAGE * (clock.now() - begun), REST_MS_MAX);
-    const { keys, through } = await this.#compareResponses(stretch, answers);
+    const responses = await this.#request(group, after);
+    const pauseMs = Math.min(PAUSE_FACTOR * (clock.now() - begun), PAUSE_MS_MAX);
+    const { keys, through } = await this.#compareResponses(group, responses);
     await this.#pauses.pause(
-      Math.max(restMs, (1_000 * keys) / this.#options.antiEntropyKeysPerSecond),
+      Math.max(pauseMs, (1_000 * keys) / this.#options.antiEntropyKeysPerSecond),
     );
     return through;
   }
 
   async #compareResponses(
-    stretch: Stretch,
-    answers: readonly ReplicaResponse<ListResponse>[],
+    group: PartitionGroup,
+    responses: readonly ReplicaResponse<ListResponse>[],
   ): Promise<{ readonly keys: number; readonly through: Key | undefined }> {
     const { metrics } = this.#modules.telemetry;
-    const pages = answers.flatMap((it) => (it.kind === "ok" ? [it.value] : []));
+    const pages = responses.flatMap((it) => (it.kind === "ok" ? [it.value] : []));
     // A rejection does not say which keys are corrupt. The replica finds them when each key is read individually.
-    const damaged = answers.filter(
+    const damaged = responses.filter(
       (it) => it.kind !== "ok" && it.reason === "damaged-record",
     ).length;
-    if (pages.length < stretch.replicas.length) this.#missed(stretch.bucket);
-    if (pages.length + damaged < stretch.responsesMin) return { keys: 0, through: undefined };
+    if (pages.length < group.replicas.length) this.#missed(group.bucket);
+    if (pages.length + damaged < group.responsesMin) return { keys: 0, through: undefined };
     // Every responding replica has corruption somewhere, but probably not all in the same partition.
-    if (pages.length === 0 && stretch.partitions.length > 1) await this.#compareApart(stretch);
+    if (pages.length === 0 && group.partitions.length > 1) await this.#compareEachPartition(group);
     const { entries, through } = mergePages(pages);
     const due = entries.filter(({ values }) => {
-      const state = damaged > 0 ? "different" : this.#judge(values, pages.length);
+      const state = damaged > 0 ? "different" : this.#classify(values, pages.length);
       metrics.antiEntropyKeys.with(state).add();
       return state !== "alike";
     });
     await this.#repair(
-      due.map(({ key }) => recordKey(stretch.bucket, key)),
+      due.map(({ key }) => recordKey(group.bucket, key)),
       { whole: pages.length, damaged },
     );
     return { keys: entries.length, through };
@@ -250,7 +250,7 @@ export class AntiEntropy {
    * key does not count as different. If all store a value that expired long ago, they cannot remove it independently: a
    * repair removes it from all records together.
    */
-  #judge(
+  #classify(
     [first, ...others]: readonly KvRecord[],
     replicas: number,
   ): "alike" | "different" | "expired" {
@@ -261,8 +261,8 @@ export class AntiEntropy {
     return hasExpired(first, clusterWatermark) ? "expired" : "alike";
   }
 
-  #ask(
-    { bucket, partitions, replicas: nodes }: Stretch,
+  #request(
+    { bucket, partitions, replicas: nodes }: PartitionGroup,
     after: Key | undefined,
   ): Promise<readonly ReplicaResponse<ListResponse>[]> {
     const { clock, replicas } = this.#modules;
@@ -288,16 +288,16 @@ export class AntiEntropy {
     if (properties.mode === "lww" || properties.changes === "on") this.#isComplete = false;
   }
 
-  async #repair(keys: readonly RecordKey[], told: Told): Promise<void> {
+  async #repair(keys: readonly RecordKey[], counts: PageCounts): Promise<void> {
     await this.#repairs.run(keys, {
-      repair: (key) => this.#bringTogether(key, told),
+      repair: (key) => this.#repairKey(key, counts),
       onFailure: (key) => this.#missed(bucketOfRecordKey(key)),
       isEnded: () => this.#pauses.ended,
     });
   }
 
   /** A replica whose record is corrupt, perhaps permanently (W = 1), must not block the repair of the others. */
-  async #bringTogether(key: RecordKey, { whole, damaged }: Told): Promise<number> {
+  async #repairKey(key: RecordKey, { whole, damaged }: PageCounts): Promise<number> {
     const { repair } = this.#modules;
     try {
       return await repair(key, whole + damaged);

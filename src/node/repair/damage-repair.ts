@@ -101,11 +101,16 @@ export class DamageRepair {
     const { key } = task;
     const { clock, commits, document, replicas } = this.#modules;
     const deadline = clock.now() + REPAIR_TIMEOUT_MS;
-    const proof = await readFromOthers({ key, document: document(), replicas, deadline });
-    if (proof === undefined) return "unproven";
-    if (!(await this.#becomeAnother(task))) return "refused";
-    const answer = await commits.maintain({ kind: "restore", key, record: proof.record, deadline });
-    return answer.kind === "ok" ? "repaired" : "refused";
+    const repairRead = await readFromOthers({ key, document: document(), replicas, deadline });
+    if (repairRead === undefined) return "unproven";
+    if (!(await this.#renewActor(task))) return "refused";
+    const response = await commits.maintain({
+      kind: "restore",
+      key,
+      record: repairRead.record,
+      deadline,
+    });
+    return response.kind === "ok" ? "repaired" : "refused";
   }
 
   /**
@@ -116,7 +121,7 @@ export class DamageRepair {
    *
    * @returns false if it is too soon for a new actor, or it could not be stored.
    */
-  async #becomeAnother({ key, actor }: Task): Promise<boolean> {
+  async #renewActor({ key, actor }: Task): Promise<boolean> {
     const { clock, document, renewActor } = this.#modules;
     if (document().buckets.get(bucketOfRecordKey(key))?.mode !== "siblings") return true;
     if (this.#modules.actor() !== actor) return true;

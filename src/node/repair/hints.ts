@@ -12,7 +12,7 @@ import { Repairs } from "./repairs.ts";
 /** The hints kept for one peer, about 10 MB. Anti-entropy finds any further missed writes. */
 const HINTS_MAX = 100_000;
 /** Long enough for a reconnected peer to respond to a heartbeat, and for a delayed write to arrive. */
-const LOOK_EVERY_MS = 1_000;
+const RETRY_EVERY_MS = 1_000;
 /** Keys per batch. Small enough that new client requests are noticed soon. */
 const REPAIRED_AT_A_TIME = 64;
 /** Keys per batch while no client request is in flight. */
@@ -25,13 +25,13 @@ const PACE = 10;
  * The hints are dropped after this many failed attempts. A node that has just started rejects queries only briefly, but
  * one with a full disk rejects repairs for a long time.
  */
-const LOOKS_IN_VAIN_MAX = 30;
+const FAILED_ATTEMPTS_MAX = 30;
 
 /** The keys that one peer has missed. */
 interface Missed {
   readonly keys: Set<string>;
   /** Consecutive attempts in which no key could be repaired although the peer was up. */
-  looksInVain: number;
+  failedAttempts: number;
 }
 
 interface HintsModules {
@@ -73,11 +73,11 @@ export class Hints {
   /** The peer did not acknowledge a write of this key. */
   add(peer: NodeId, key: RecordKey): void {
     if (this.#keysPerSecond === 0 || this.#pauses.ended) return;
-    const missed = this.#missed.get(peer) ?? { keys: new Set(), looksInVain: 0 };
+    const missed = this.#missed.get(peer) ?? { keys: new Set(), failedAttempts: 0 };
     if (missed.keys.size >= HINTS_MAX) return;
     missed.keys.add(latin1Text(key));
     this.#missed.set(peer, missed);
-    this.#show(peer, missed);
+    this.#updateGauge(peer, missed);
     if (!this.#isRunning) void this.#run();
   }
 
@@ -89,12 +89,12 @@ export class Hints {
   async #run(): Promise<void> {
     this.#isRunning = true;
     while (this.#missed.size > 0 && !this.#pauses.ended) {
-      await this.#pauses.pause(LOOK_EVERY_MS);
+      await this.#pauses.pause(RETRY_EVERY_MS);
       for (const [peer, missed] of this.#missed) {
         await this.#handOff(peer, missed);
         const isGone = !this.#isMember(peer);
-        if (missed.looksInVain >= LOOKS_IN_VAIN_MAX || isGone) missed.keys.clear();
-        if (!isGone) this.#show(peer, missed);
+        if (missed.failedAttempts >= FAILED_ATTEMPTS_MAX || isGone) missed.keys.clear();
+        if (!isGone) this.#updateGauge(peer, missed);
         if (missed.keys.size === 0) this.#missed.delete(peer);
       }
     }
@@ -131,8 +131,8 @@ export class Hints {
       });
       // The peer went down meanwhile, so the reads may have reached only the other replicas.
       if (!replicas.isPrompt(peer)) for (const key of some) keys.add(latin1Text(key));
-      missed.looksInVain = failed < some.length ? 0 : missed.looksInVain + 1;
-      this.#show(peer, missed);
+      missed.failedAttempts = failed < some.length ? 0 : missed.failedAttempts + 1;
+      this.#updateGauge(peer, missed);
       const tookMs = clock.now() - begun;
       const paceMs = (1_000 * some.length) / (PACE * this.#keysPerSecond);
       // Leave at least half of the time to clients, regardless of load and value sizes.
@@ -157,7 +157,7 @@ export class Hints {
     return repair(key, list.filter((node) => replicas.isPrompt(node)).length);
   }
 
-  #show(peer: NodeId, { keys }: Missed): void {
+  #updateGauge(peer: NodeId, { keys }: Missed): void {
     this.#modules.telemetry.metrics.hints.with(peer).set(keys.size);
   }
 }

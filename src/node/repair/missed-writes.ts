@@ -11,8 +11,8 @@ import type { Membership } from "../membership/membership.ts";
 
 /** The keys buffered until a member accepts them. Anti-entropy finds any further missed writes. */
 const KEYS_MAX = 10_000;
-const TELL_EVERY_MS = 200;
-const ANSWER_MS_MAX = 1_000;
+const REPORT_EVERY_MS = 200;
+const RESPONSE_MS_MAX = 1_000;
 
 interface MissedWritesModules extends PeerRequestModules {
   readonly clock: Clock;
@@ -29,7 +29,7 @@ export class MissedWritesReporter {
   readonly #missed = new Map<NodeId, Set<string>>();
   #count = 0;
   #timer: Timer | undefined;
-  #telling: Promise<void> | undefined;
+  #reporting: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(modules: MissedWritesModules) {
@@ -48,25 +48,25 @@ export class MissedWritesReporter {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
-    await this.#telling;
-    await this.#tell();
+    await this.#reporting;
+    await this.#report();
   }
 
   #reportLater(): void {
     if (this.#isClosed) return;
-    this.#timer ??= this.#modules.clock.after(TELL_EVERY_MS, () => {
-      this.#telling = this.#tell().then(() => {
+    this.#timer ??= this.#modules.clock.after(REPORT_EVERY_MS, () => {
+      this.#reporting = this.#report().then(() => {
         this.#timer = undefined;
         if (this.#count > 0) this.#reportLater();
       });
     });
   }
 
-  async #tell(): Promise<void> {
+  async #report(): Promise<void> {
     for (const [replica, keys] of this.#missed) {
-      const told = [...keys];
-      for (let from = 0; from < told.length; from += MISSED_KEYS_MAX) {
-        const page = told.slice(from, from + MISSED_KEYS_MAX);
+      const pending = [...keys];
+      for (let from = 0; from < pending.length; from += MISSED_KEYS_MAX) {
+        const page = pending.slice(from, from + MISSED_KEYS_MAX);
         if (!(await this.#isTaken(replica, page))) return;
         for (const key of page) keys.delete(key);
         this.#count -= page.length;
@@ -82,11 +82,11 @@ export class MissedWritesReporter {
       .find((id) => membership.isAtLeast(id, "prompt"));
     if (member === undefined) return false;
     const missed = { replica, keys: keys.map((key) => latin1(key) as RecordKey) };
-    const asked = {
+    const requested = {
       peer: member,
       request: { kind: "missed", missed },
-      deadline: clock.now() + ANSWER_MS_MAX,
+      deadline: clock.now() + RESPONSE_MS_MAX,
     } as const;
-    return (await requestPeer(asked, decodeWriteResponse, this.#modules)).kind === "ok";
+    return (await requestPeer(requested, decodeWriteResponse, this.#modules)).kind === "ok";
   }
 }

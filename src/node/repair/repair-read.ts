@@ -14,7 +14,7 @@ export interface RepairRead {
   readonly record: KvRecord | undefined;
 }
 
-interface Question {
+interface RepairReadRequest {
   readonly key: RecordKey;
   readonly document: ClusterConfig;
   readonly replicas: Replicas;
@@ -28,8 +28,8 @@ interface Question {
  *
  * @returns undefined if too few other replicas responded.
  */
-export function readFromOthers(question: Question): Promise<RepairRead | undefined> {
-  const { key, document, replicas, deadline } = question;
+export function readFromOthers(query: RepairReadRequest): Promise<RepairRead | undefined> {
+  const { key, document, replicas, deadline } = query;
   const bucket = bucketOfRecordKey(key);
   if (document.removed.has(bucket)) return Promise.resolve({ record: undefined });
   const properties = document.buckets.get(bucket);
@@ -44,10 +44,10 @@ export function readFromOthers(question: Question): Promise<RepairRead | undefin
   let merged: KvRecord | undefined;
   return new Promise((resolve) => {
     for (const node of others) {
-      replicas.of(node).read(key, deadline, (answer) => {
+      replicas.of(node).read(key, deadline, (response) => {
         if (tally.verdict() !== "pending") return;
-        tally.add(node, answer.kind);
-        const record = answer.kind === "ok" ? answer.value.record : undefined;
+        tally.add(node, response.kind);
+        const record = response.kind === "ok" ? response.value.record : undefined;
         if (record !== undefined) merged = merge(key, merged, record);
         const verdict = tally.verdict();
         if (verdict === "met") resolve({ record: merged });

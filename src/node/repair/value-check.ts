@@ -95,8 +95,8 @@ export class ValueCheck {
       before: recordKeyPrefix(PARTITION_COUNT),
     };
     for await (const entries of metadataPages(this.#modules.storage, range, PAGE)) {
-      const outlined = entries.filter(({ value }) => isMetadataEntry(value));
-      await this.#checkAll(outlined.flatMap(({ key }) => parseRecordKey(key) ?? []));
+      const decoded = entries.filter(({ value }) => isMetadataEntry(value));
+      await this.#checkAll(decoded.flatMap(({ key }) => parseRecordKey(key) ?? []));
       const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
       await this.#pauses.pause((1_000 * bytes) / BYTES_PER_SECOND);
       if (this.#pauses.ended) return;
@@ -105,10 +105,10 @@ export class ValueCheck {
 
   async #checkAll(keys: readonly RecordKey[]): Promise<void> {
     const { commits, stored } = this.#modules;
-    const outlines = await stored.getMetadata(keys);
+    const metadata = await stored.getMetadata(keys);
     for (const [i, key] of keys.entries()) {
       if (this.#pauses.ended) return;
-      const found = outlines[i];
+      const found = metadata[i];
       if (found?.kind === "whole") await commits.maintain({ kind: "rewrite", key });
       if (found?.kind !== "outlined") continue;
       await stored.getMany([key]);

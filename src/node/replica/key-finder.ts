@@ -50,8 +50,8 @@ export class KeyFinder {
   }
 
   /** @throws StorageError */
-  async find(asked: KeyQuery): Promise<FoundKeys | Failure> {
-    const { partitions, keysMax } = asked;
+  async find(requested: KeyQuery): Promise<FoundKeys | Failure> {
+    const { partitions, keysMax } = requested;
     const share = keysMax / partitions.length;
     // Keys are spread over the partitions by hash, so few partitions have many more than their share.
     const runKeys = Math.ceil(share + 3 * Math.sqrt(share)) + 2;
@@ -60,7 +60,7 @@ export class KeyFinder {
     );
     let open = [...runs.values()];
     for (let extensions = 0; ; extensions++) {
-      const failure = await this.#extend(runs, open, { ...asked, runKeys });
+      const failure = await this.#extend(runs, open, { ...requested, runKeys });
       if (failure !== undefined) return failure;
       const all = [...runs.values()];
       const { entries, through } = mergePages(all);

@@ -71,7 +71,7 @@ export class Lister {
   readonly #modules: ListerModules;
   readonly #finder: KeyFinder;
   readonly #liveFinder: LiveFinder;
-  readonly #outlines: MetadataReader;
+  readonly #metadata: MetadataReader;
   /**
    * Buckets with large records, whose keys are found before their records are read. Reset by a page of small records.
    */
@@ -85,7 +85,7 @@ export class Lister {
     this.#modules = modules;
     this.#finder = new KeyFinder(modules);
     this.#liveFinder = new LiveFinder(modules);
-    this.#outlines = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
+    this.#metadata = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
   }
 
   page(request: ListRequest, deadline: Instant, onResponse: OnResponse<Page>): void {
@@ -109,14 +109,14 @@ export class Lister {
 
   async #run(request: ListRequest, deadline: Instant, onResponse: OnResponse<Page>): Promise<void> {
     this.#running += 1;
-    const answer = await this.#answer(request, deadline);
+    const response = await this.#respond(request, deadline);
     this.#running -= 1;
     this.#waiting.shift()?.();
     if (this.#running === 0) this.#onIdle();
-    onResponse(answer);
+    onResponse(response);
   }
 
-  async #answer(request: ListRequest, deadline: Instant): Promise<ReplicaResponse<Page>> {
+  async #respond(request: ListRequest, deadline: Instant): Promise<ReplicaResponse<Page>> {
     try {
       const before = this.#quarantined(request);
       const page = await this.#pageFor(request, deadline);
@@ -172,8 +172,8 @@ export class Lister {
     let { after } = range;
     // Terminates because each iteration starts after the keys of the previous one.
     for (;;) {
-      const asked = { range: { ...range, after }, partitions, keysMax, refusal };
-      const found = await this.#finder.find(asked);
+      const requested = { range: { ...range, after }, partitions, keysMax, refusal };
+      const found = await this.#finder.find(requested);
       if ("kind" in found) return found;
       const until = this.#until(deadline, clock.now() - begun);
       const page = await this.#pageOf(found, { withRecent, until, refusal });
@@ -199,8 +199,8 @@ export class Lister {
     let recordBytes = 0;
     let bytes = 0;
     let read = 0;
-    for await (const outlines of this.#outlines.read(keys, withRecent)) {
-      for (const outline of outlines) {
+    for await (const metadata of this.#metadata.read(keys, withRecent)) {
+      for (const outline of metadata) {
         read += 1;
         if (outline === "nothing") continue;
         if ("kind" in outline) return FAILURES[outline.kind];
@@ -223,11 +223,12 @@ export class Lister {
   #quarantined({ range, partitions, keys }: ListRequest): readonly Key[] {
     // Keys that are requested individually are checked individually.
     if (keys !== undefined) return [];
-    const asked = new Set(partitions);
+    const requested = new Set(partitions);
     return this.#modules.quarantine
       .filter(
         (address) =>
-          asked.has(partitionOfRecordKey(address)) && bucketOfRecordKey(address) === range.bucket,
+          requested.has(partitionOfRecordKey(address)) &&
+          bucketOfRecordKey(address) === range.bucket,
       )
       .map(keyOfRecordKey)
       .filter((key) => isWithin(range, key));

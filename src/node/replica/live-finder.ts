@@ -74,10 +74,10 @@ export class LiveFinder {
    * @returns `heavy` if the records are so large that only those of the page should be read
    * @throws StorageError
    */
-  async find(asked: LiveKeyQuery): Promise<OrderedPage<KvRecord> | Failure | "heavy"> {
-    const { partitions, answerBytesMax, refusal } = asked;
-    const keys = new LiveKeys<KvRecord>(asked);
-    const cost = new PageCost(this.#modules.clock, asked.deadline);
+  async find(requested: LiveKeyQuery): Promise<OrderedPage<KvRecord> | Failure | "heavy"> {
+    const { partitions, answerBytesMax, refusal } = requested;
+    const keys = new LiveKeys<KvRecord>(requested);
+    const cost = new PageCost(this.#modules.clock, requested.deadline);
     let done = 0;
     for (let count = 1; done < partitions.length; count = Math.min(2 * count, SCANS_MAX)) {
       const failure = refusal();
@@ -85,7 +85,7 @@ export class LiveFinder {
       const some = partitions.slice(done, done + count);
       const { through } = keys;
       const runs = await Promise.all(
-        some.map((partition) => this.#read(partition, through, asked)),
+        some.map((partition) => this.#read(partition, through, requested)),
       );
       for (const run of runs) {
         if ("kind" in run) return run;
@@ -105,9 +105,9 @@ export class LiveFinder {
   async #read(
     partition: number,
     through: Key | undefined,
-    asked: LiveKeyQuery,
+    requested: LiveKeyQuery,
   ): Promise<ReadRun | Failure> {
-    const { range, partitions, aliveAt } = asked;
+    const { range, partitions, aliveAt } = requested;
     const { after, before } = boundsIn(range, partition, through);
     const begun = this.#dead.begin(partition, after, aliveAt);
     if (compareBytes(begun.after, before) >= 0) return { live: [], reach: undefined, entries: [] };
@@ -121,7 +121,7 @@ export class LiveFinder {
       },
     );
     const { entries, ended, damaged } = page;
-    const live = damaged ? DAMAGED : await this.#sift(entries, asked);
+    const live = damaged ? DAMAGED : await this.#liveEntries(entries, requested);
     if ("kind" in live) return live;
     const last = entries.at(-1);
     if (live.length === 0) {
@@ -133,7 +133,7 @@ export class LiveFinder {
   }
 
   /** The metadata of the live records, or a failure if one of the records cannot be decoded. */
-  async #sift(
+  async #liveEntries(
     entries: StoragePage["entries"],
     { aliveAt }: LiveKeyQuery,
   ): Promise<readonly PageEntry<KvRecord>[] | Failure> {
@@ -170,7 +170,7 @@ class PageCost {
   #records = 0;
   #ahead = AHEAD;
   /** The entries last read from one partition. They serve as a sample of the key distribution in the others. */
-  #ruler: StoragePage["entries"] = [];
+  #sample: StoragePage["entries"] = [];
 
   constructor(clock: Clock, deadline: Instant) {
     this.#clock = clock;
@@ -181,7 +181,7 @@ class PageCost {
   add(entries: StoragePage["entries"]): void {
     for (const { value } of entries) this.#bytes += value.length;
     this.#records += entries.length;
-    if (entries.length > 1) this.#ruler = entries;
+    if (entries.length > 1) this.#sample = entries;
   }
 
   get isHeavy(): boolean {
@@ -200,7 +200,7 @@ class PageCost {
   /** The key up to which the remaining partitions cost half as much. */
   halfway(): Key | undefined {
     this.#ahead += AHEAD;
-    return keyOf(this.#ruler[(this.#ruler.length - 1) >> 1]);
+    return keyOf(this.#sample[(this.#sample.length - 1) >> 1]);
   }
 }
 

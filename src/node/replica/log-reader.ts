@@ -45,14 +45,14 @@ type Names = Pick<LogResponse, "ended"> & {
 /** Serves this replica's change log to the coordinators of change feeds. */
 export class LogReader {
   readonly #modules: LogReaderModules;
-  readonly #outlines: MetadataReader;
+  readonly #metadata: MetadataReader;
   /** Requests in progress. */
   readonly #running = new Set<Promise<unknown>>();
   #isClosed = false;
 
   constructor(modules: LogReaderModules) {
     this.#modules = modules;
-    this.#outlines = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
+    this.#metadata = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
   }
 
   /** Resolves when no read is in progress, so that the storage can be closed. */
@@ -63,12 +63,12 @@ export class LogReader {
 
   /** Never rejects. */
   answer(request: LogRequest, deadline: Instant): Promise<ReplicaResponse<LogResponse>> {
-    const answer = this.#answer(request, deadline);
-    this.#running.add(answer);
-    return answer.finally(() => this.#running.delete(answer));
+    const response = this.#respond(request, deadline);
+    this.#running.add(response);
+    return response.finally(() => this.#running.delete(response));
   }
 
-  async #answer(request: LogRequest, deadline: Instant): Promise<ReplicaResponse<LogResponse>> {
+  async #respond(request: LogRequest, deadline: Instant): Promise<ReplicaResponse<LogResponse>> {
     if (this.#isClosed) return { kind: "refused", reason: "stopping" };
     const { changeLog, clock, telemetry } = this.#modules;
     const logged = changeLog.buckets.get(request.bucket);
@@ -99,7 +99,9 @@ export class LogReader {
       return { ...facts, clock: clockReading(), through: undefined, ended: false, entries: [] };
     }
     const names = await this.#names(request, begin);
-    const told = request.withMetadata ? await this.#outlined(request, names) : untold(names);
+    const told = request.withMetadata
+      ? await this.#withMetadata(request, names)
+      : withoutMetadata(names);
     return { ...facts, ...told, clock: clockReading() };
   }
 
@@ -150,18 +152,18 @@ export class LogReader {
     return { through, ended: through >= end, entries: [...entries.values()] };
   }
 
-  async #outlined(
+  async #withMetadata(
     { bucket }: LogRequest,
     names: Names,
   ): Promise<Pick<LogResponse, "through" | "ended" | "entries">> {
     const entries: LogEntry[] = [];
     const keys = names.entries.map(({ key }) => recordKey(bucket, key));
     let bytes = 0;
-    for await (const outlines of this.#outlines.read(keys, false)) {
-      for (const outlined of outlines) {
+    for await (const metadata of this.#metadata.read(keys, false)) {
+      for (const decoded of metadata) {
         const name = names.entries[entries.length];
         if (name === undefined) break;
-        const outline = metadataIn(outlined);
+        const outline = metadataIn(decoded);
         bytes += name.key.length + (typeof outline === "object" ? outline.bytes.length : 0);
         if (bytes > RESPONSE_BYTES_MAX && entries.length > 0) {
           return { through: name.number - 1, ended: false, entries };
@@ -173,12 +175,12 @@ export class LogReader {
   }
 }
 
-function metadataIn(outlined: MetadataResult): LogEntry["outline"] {
-  if (outlined === "nothing") return undefined;
-  return "recordBytes" in outlined ? outlined.record : "unknown";
+function metadataIn(decoded: MetadataResult): LogEntry["outline"] {
+  if (decoded === "nothing") return undefined;
+  return "recordBytes" in decoded ? decoded.record : "unknown";
 }
 
-function untold({
+function withoutMetadata({
   through,
   ended,
   entries,

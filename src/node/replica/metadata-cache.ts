@@ -5,9 +5,9 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
 
 /** The size limit of the cache. */
-const OUTLINES_BYTES_MAX = 8 * 1024 * 1024;
+const CACHE_BYTES_MAX = 8 * 1024 * 1024;
 /** Entries expire after this time, because disk corruption is detected only when records are read again. */
-const OUTLINE_MS_MAX = 60_000;
+const ENTRY_MS_MAX = 60_000;
 /** Rereading a smaller record costs no more than caching it. */
 const RECORD_BYTES_MIN = 4 * 1024;
 /** The memory that an entry uses in addition to its key and metadata, mostly for the Map. */
@@ -29,7 +29,7 @@ interface Kept {
   readonly readAt: Instant;
 }
 
-interface OutlineMemoryModules {
+interface MetadataCacheModules {
   /** Its tickets show whether a record may have been written since it was read. */
   readonly cache: Pick<RecordCache, "ticket">;
   readonly clock: Clock;
@@ -40,12 +40,12 @@ interface OutlineMemoryModules {
  * listings of the same keys, then need not read those records again.
  */
 export class MetadataCache {
-  readonly #modules: OutlineMemoryModules;
+  readonly #modules: MetadataCacheModules;
   /** The oldest first. */
   readonly #entries = new Map<string, Kept>();
   #bytes = 0;
 
-  constructor(modules: OutlineMemoryModules) {
+  constructor(modules: MetadataCacheModules) {
     this.#modules = modules;
   }
 
@@ -54,7 +54,7 @@ export class MetadataCache {
     if (this.#entries.size === 0) return undefined;
     const entry = this.#entries.get(idOf({ key, withRecent }));
     if (entry === undefined || entry.ticket !== cache.ticket(key)) return undefined;
-    return clock.now() - entry.readAt <= OUTLINE_MS_MAX ? entry.outline : undefined;
+    return clock.now() - entry.readAt <= ENTRY_MS_MAX ? entry.outline : undefined;
   }
 
   /** @param ticket taken before the record was read */
@@ -65,7 +65,7 @@ export class MetadataCache {
     this.#entries.set(id, { outline, ticket, readAt: this.#modules.clock.now() });
     this.#bytes += sizeOf(id, outline);
     for (const oldest of this.#entries.keys()) {
-      if (this.#bytes <= OUTLINES_BYTES_MAX) return;
+      if (this.#bytes <= CACHE_BYTES_MAX) return;
       this.#drop(oldest);
     }
   }

@@ -17,7 +17,7 @@ export type MetadataResult =
   | "nothing"
   | Exclude<Stored, { readonly kind: "whole" }>;
 
-interface OutlineReaderModules {
+interface MetadataReaderModules {
   readonly cache: Pick<RecordCache, "ticket">;
   readonly memory: MetadataCache;
   readonly stored: Pick<StoredRecords, "getMetadata">;
@@ -25,9 +25,9 @@ interface OutlineReaderModules {
 
 /** Reads record metadata for listings. Values are discarded immediately, so few are in memory at a time. */
 export class MetadataReader {
-  readonly #modules: OutlineReaderModules;
+  readonly #modules: MetadataReaderModules;
 
-  constructor(modules: OutlineReaderModules) {
+  constructor(modules: MetadataReaderModules) {
     this.#modules = modules;
   }
 
@@ -39,11 +39,11 @@ export class MetadataReader {
     let count = READ_RECORDS_FIRST;
     // Terminates because each iteration consumes at least one key.
     for (let at = 0; at < keys.length;) {
-      const outlined = await this.#readTogether(keys.slice(at, at + count), withRecent);
-      at += outlined.length;
-      const heaviest = Math.max(1, ...outlined.map(weightOf));
+      const decoded = await this.#readTogether(keys.slice(at, at + count), withRecent);
+      at += decoded.length;
+      const heaviest = Math.max(1, ...decoded.map(weightOf));
       count = Math.max(1, Math.min(READ_RECORDS_MAX, Math.floor(READ_BYTES / heaviest)));
-      yield outlined;
+      yield decoded;
     }
   }
 
@@ -74,6 +74,6 @@ export class MetadataReader {
   }
 }
 
-function weightOf(outlined: MetadataResult): number {
-  return typeof outlined === "object" && "recordBytes" in outlined ? outlined.recordBytes : 0;
+function weightOf(decoded: MetadataResult): number {
+  return typeof decoded === "object" && "recordBytes" in decoded ? decoded.recordBytes : 0;
 }

@@ -71,18 +71,18 @@ export class Replica implements PeerHandler {
 
   read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>): void {
     const { clockReading } = this.#modules;
-    this.#read({ key, withValues: true }, deadline, (answer) => {
-      if (answer.kind !== "ok") return onResponse(answer);
-      assert(answer.value.kind === "whole", "the record was read with its values");
-      onResponse({ kind: "ok", value: { record: answer.value.record, clock: clockReading() } });
+    this.#read({ key, withValues: true }, deadline, (response) => {
+      if (response.kind !== "ok") return onResponse(response);
+      assert(response.value.kind === "whole", "the record was read with its values");
+      onResponse({ kind: "ok", value: { record: response.value.record, clock: clockReading() } });
     });
   }
 
   digest(key: RecordKey, deadline: Instant, onResponse: OnResponse<DigestResponse>): void {
     const { clockReading } = this.#modules;
-    this.#read({ key, withValues: false }, deadline, (answer) => {
-      if (answer.kind !== "ok") return onResponse(answer);
-      const known = answer.value;
+    this.#read({ key, withValues: false }, deadline, (response) => {
+      if (response.kind !== "ok") return onResponse(response);
+      const known = response.value;
       const digest = known.kind === "whole" ? digestOf(known.record) : known.outline.digest;
       onResponse({ kind: "ok", value: { digest, clock: clockReading() } });
     });
@@ -94,11 +94,11 @@ export class Replica implements PeerHandler {
     onResponse: OnResponse<TimestampQueryResponse>,
   ): void {
     const { fence } = this.#modules;
-    this.#read({ key, withValues: false }, deadline, (answer) => {
-      if (answer.kind !== "ok") return onResponse(answer);
-      const known = answer.value;
+    this.#read({ key, withValues: false }, deadline, (response) => {
+      if (response.kind !== "ok") return onResponse(response);
+      const known = response.value;
       const record = known.kind === "whole" ? known.record : known.outline.record;
-      onResponse({ kind: "ok", value: learnt(record, { idHash, fence: fence() }) });
+      onResponse({ kind: "ok", value: timestampQueryResponse(record, { idHash, fence: fence() }) });
     });
   }
 
@@ -130,10 +130,10 @@ export class Replica implements PeerHandler {
     const { clockReading, isInSync } = this.#modules;
     const areInSync = (): boolean => request.partitions.every(isInSync);
     if (!areInSync()) return onResponse(RESYNCHRONISING);
-    this.#lister.page(request, deadline, (answer) => {
+    this.#lister.page(request, deadline, (response) => {
       if (!areInSync()) return onResponse(RESYNCHRONISING);
-      if (answer.kind !== "ok") return onResponse(answer);
-      onResponse({ kind: "ok", value: { ...answer.value, clock: clockReading() } });
+      if (response.kind !== "ok") return onResponse(response);
+      onResponse({ kind: "ok", value: { ...response.value, clock: clockReading() } });
     });
   }
 
@@ -143,7 +143,7 @@ export class Replica implements PeerHandler {
 
   /** A replica does not vote while its data directory may be missing earlier promises. */
   #vote(
-    { key, record, purpose, judge }: Ballotage,
+    { key, record, purpose, judge }: VoteStep,
     deadline: Instant,
     onResponse: OnResponse<Vote>,
   ): void {
@@ -160,10 +160,10 @@ export class Replica implements PeerHandler {
           : { kind: "granted", record: record === undefined ? granted : undefined };
       return granted ?? stored;
     };
-    commits.write({ key, record, next, purpose }, deadline, (answer) => {
-      if (answer.kind !== "ok") return onResponse(answer);
+    commits.write({ key, record, next, purpose }, deadline, (response) => {
+      if (response.kind !== "ok") return onResponse(response);
       // The partition may have been found out of sync during the write, which cannot be undone.
-      if (vote === undefined || !isInSync(partition)) return onResponse(DOUBT);
+      if (vote === undefined || !isInSync(partition)) return onResponse(OUTCOME_UNKNOWN);
       onResponse({ kind: "ok", value: vote });
     });
   }
@@ -172,14 +172,14 @@ export class Replica implements PeerHandler {
     const { isInSync } = this.#modules;
     const partition = partitionOfRecordKey(reading.key);
     if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
-    this.#reads.read(reading, deadline, (answer) =>
+    this.#reads.read(reading, deadline, (response) =>
       // The partition may have been found out of sync during the read.
-      onResponse(isInSync(partition) ? answer : RESYNCHRONISING),
+      onResponse(isInSync(partition) ? response : RESYNCHRONISING),
     );
   }
 }
 
-function learnt(
+function timestampQueryResponse(
   record: KvRecord | undefined,
   { idHash, fence }: { readonly idHash: WriteIdHash; readonly fence: HlcTimestamp },
 ): TimestampQueryResponse {
@@ -192,7 +192,7 @@ function learnt(
     : { newest, known, recent };
 }
 
-interface Ballotage {
+interface VoteStep {
   readonly key: RecordKey;
   /** The proposal of Paxos phase 2; undefined in phase 1. */
   readonly record: StrongRecord | undefined;
@@ -201,5 +201,5 @@ interface Ballotage {
   readonly judge: (stored: StrongRecord | undefined) => StrongRecord | undefined;
 }
 
-const DOUBT: Failure = { kind: "unknown", reason: "storage-error" };
+const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
 const RESYNCHRONISING: Failure = { kind: "refused", reason: "resynchronising" };

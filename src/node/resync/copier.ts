@@ -26,14 +26,14 @@ const PASS_PAUSE_MS_MAX = 5_000;
 export const RESTART_MS_MAX = 5 * 60_000;
 
 /** If more buckets than this move, the whole partition is copied in one scan, because each bucket costs a request. */
-const BUCKETS_APART_MAX = 16;
+const SEPARATE_SCANS_MAX = 16;
 
 export interface CopierOptions extends PageCopierOptions {
   readonly requestTimeoutMaxMs: number;
 }
 
 /** The partitions that a node's data directory is missing. */
-export interface Lacking {
+export interface MissingPartitions {
   /** The partitions to copy now. Empty until it is known what is missing, and that the sources have all of it. */
   checkToCopy(): readonly number[];
   /** Changes when there is more to copy. Copies that started before the change are no longer valid. */
@@ -57,7 +57,7 @@ export type CopierModules = PageCopierModules &
     readonly beforeInSync: (partition: number) => Promise<void>;
     /** Called after the last missing partition has been copied. */
     readonly onCopied: () => Promise<void>;
-    readonly lacking: Lacking;
+    readonly missingPartitions: MissingPartitions;
   };
 
 /** The state that the copy of one partition accumulates across its sources. */
@@ -87,7 +87,7 @@ export class Copier {
   readonly #pauses: Pauses;
   readonly #pages: PageCopier;
   /** Why the last attempt to copy from each peer failed. */
-  readonly #obstacles = new Map<NodeId, string>();
+  readonly #blockers = new Map<NodeId, string>();
   /** For each partition that was copied from too few sources: the peers that block it, and since when. */
   readonly #incomplete = new Map<number, ReadonlyMap<NodeId, Instant>>();
   /** Completions are serialised, because each rewrites the stored list of remaining partitions. */
@@ -102,13 +102,13 @@ export class Copier {
   }
 
   get obstacles(): ReadonlyMap<NodeId, string> {
-    return this.#obstacles;
+    return this.#blockers;
   }
 
   /** Called when there may be something to copy. */
   wake(): void {
     if (this.#running !== undefined || this.#pauses.ended) return;
-    if (this.#modules.lacking.checkToCopy().length === 0) return;
+    if (this.#modules.missingPartitions.checkToCopy().length === 0) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
     });
@@ -120,43 +120,46 @@ export class Copier {
   }
 
   async #run(): Promise<void> {
-    const { lacking, telemetry } = this.#modules;
-    telemetry.log.info({ partitions: lacking.checkToCopy().length }, "copying from other replicas");
+    const { missingPartitions, telemetry } = this.#modules;
+    telemetry.log.info(
+      { partitions: missingPartitions.checkToCopy().length },
+      "copying from other replicas",
+    );
     let pauseMs = PASS_PAUSE_MS;
     let waitedFor: number | undefined;
-    let told = "";
-    while (!this.#pauses.ended && lacking.checkToCopy().length > 0) {
-      if (waitedFor !== lacking.generation) {
-        waitedFor = lacking.generation;
+    let lastLogged = "";
+    while (!this.#pauses.ended && missingPartitions.checkToCopy().length > 0) {
+      if (waitedFor !== missingPartitions.generation) {
+        waitedFor = missingPartitions.generation;
         this.#incomplete.clear();
         await this.#pauses.pause(this.#options.requestTimeoutMaxMs);
         continue;
       }
-      this.#obstacles.clear();
-      const before = lacking.checkToCopy().length;
-      const left = lacking.checkToCopy().values();
+      this.#blockers.clear();
+      const before = missingPartitions.checkToCopy().length;
+      const left = missingPartitions.checkToCopy().values();
       await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, () => this.#copyEach(left)));
       if (this.#pauses.ended) return;
-      const brought = lacking.checkToCopy().length < before;
-      const waitsFor = [...this.#obstacles].map((obstacle) => obstacle.join(" "));
-      if (!brought && waitsFor.join() !== told) {
-        told = waitsFor.join();
+      const madeProgress = missingPartitions.checkToCopy().length < before;
+      const waitsFor = [...this.#blockers].map((blocker) => blocker.join(" "));
+      if (!madeProgress && waitsFor.join() !== lastLogged) {
+        lastLogged = waitsFor.join();
         telemetry.log.warn({ for: waitsFor }, "copying partitions is blocked");
       }
-      pauseMs = brought ? PASS_PAUSE_MS : Math.min(2 * pauseMs, PASS_PAUSE_MS_MAX);
-      if (lacking.checkToCopy().length > 0) await this.#pauses.pause(pauseMs);
+      pauseMs = madeProgress ? PASS_PAUSE_MS : Math.min(2 * pauseMs, PASS_PAUSE_MS_MAX);
+      if (missingPartitions.checkToCopy().length > 0) await this.#pauses.pause(pauseMs);
     }
-    if (!lacking.isFullyInSync) return;
+    if (!missingPartitions.isFullyInSync) return;
     await this.#modules.onCopied();
   }
 
   /** @param left an iterator that is shared with the other concurrent workers */
   async #copyEach(left: Iterable<number>): Promise<void> {
-    const { lacking, telemetry } = this.#modules;
-    const { generation } = lacking;
+    const { missingPartitions, telemetry } = this.#modules;
+    const { generation } = missingPartitions;
     for (const partition of left) {
       // A new generation may need other sources, so the delay before copying starts again.
-      if (this.#pauses.ended || generation !== lacking.generation) return;
+      if (this.#pauses.ended || generation !== missingPartitions.generation) return;
       try {
         await this.#copyPartition(partition);
       } catch (error) {
@@ -170,8 +173,8 @@ export class Copier {
   }
 
   async #copyPartition(partition: number): Promise<void> {
-    const { clock, document, isResponding, lacking } = this.#modules;
-    const { areInbound: isInbound, generation } = lacking;
+    const { clock, document, isResponding, missingPartitions } = this.#modules;
+    const { areInbound: isInbound, generation } = missingPartitions;
     const at = { document: document(), partition, node: this.#options.id, isInbound };
     const copied = new Set<NodeId>();
     const missed = (await mayHoldCollected(partition, this.#modules))
@@ -179,70 +182,70 @@ export class Copier {
       : undefined;
     const stored = new StoredPages();
     const sources = sourcesOf(at);
-    const inTheWay = this.#incomplete.get(partition);
-    const away = this.#awayFor(at.document, inTheWay);
+    const blockers = this.#incomplete.get(partition);
+    const away = this.#downForLong(at.document, blockers);
     const failed = new Map<NodeId, Instant>();
     // The other sources were copied before. Try the blockers first, and recopy the rest only if that succeeds.
-    const isLater = (peer: NodeId): number => (inTheWay?.has(peer) === true ? 0 : 1);
+    const isLater = (peer: NodeId): number => (blockers?.has(peer) === true ? 0 : 1);
     for (const peer of sources.toSorted((a, b) => isLater(a) - isLater(b))) {
       if (areEnough(copied, at, away)) break;
-      if (inTheWay !== undefined && !areEnough(without(failed, sources), at, away)) break;
-      const obstacle = isResponding(peer)
+      if (blockers !== undefined && !areEnough(without(failed, sources), at, away)) break;
+      const blocker = isResponding(peer)
         ? await this.#copyFrom(peer, partition, { missed, stored })
         : "unreachable";
-      if (obstacle === undefined) copied.add(peer);
+      if (blocker === undefined) copied.add(peer);
       else {
-        this.#obstacles.set(peer, obstacle);
-        failed.set(peer, inTheWay?.get(peer) ?? clock.now());
+        this.#blockers.set(peer, blocker);
+        failed.set(peer, blockers?.get(peer) ?? clock.now());
       }
       if (this.#pauses.ended) return;
     }
     if (!areEnough(copied, at, away)) {
       this.#incomplete.set(
         partition,
-        new Map([...(inTheWay ?? []), ...failed].filter(([peer]) => !copied.has(peer))),
+        new Map([...(blockers ?? []), ...failed].filter(([peer]) => !copied.has(peer))),
       );
       // All live sources were copied, so only dead members may have had the rest. An operator must accept the loss.
       const dead = failed.size === 0 ? at.document.layout.transfer?.dead : undefined;
-      for (const peer of dead ?? []) this.#obstacles.set(peer, "declared dead");
+      for (const peer of dead ?? []) this.#blockers.set(peer, "declared dead");
       return;
     }
     const isClean = await (missed?.forget(copied) ?? true);
     if (!isClean) return;
     await this.#ending.run(async () => {
       await this.#modules.beforeInSync(partition);
-      await lacking.copied(partition, generation);
+      await missingPartitions.copied(partition, generation);
     });
   }
 
   /** The blockers that have been failing for too long to be merely restarting. */
-  #awayFor(
+  #downForLong(
     { voters }: ClusterConfig,
-    inTheWay: ReadonlyMap<NodeId, Instant> = new Map(),
+    blockers: ReadonlyMap<NodeId, Instant> = new Map(),
   ): ReadonlySet<NodeId> {
     // Without majority voting, no stage of a rebalance ends while a member is down.
     if (voters === undefined) return new Set();
     const before = this.#modules.clock.now() - RESTART_MS_MAX;
-    return new Set([...inTheWay].flatMap(([peer, since]) => (since <= before ? [peer] : [])));
+    return new Set([...blockers].flatMap(([peer, since]) => (since <= before ? [peer] : [])));
   }
 
   /** The buckets to copy in this partition; undefined stands for all of them in one scan. */
   #bucketsToCopy(partition: number): readonly (BucketName | undefined)[] {
-    const { document, lacking } = this.#modules;
+    const { document, missingPartitions } = this.#modules;
     const { buckets, layout, voters } = document();
-    if (!lacking.areInbound || voters === undefined) return [undefined];
+    if (!missingPartitions.areInbound || voters === undefined) return [undefined];
     const gained = [...buckets].flatMap(([name, bucket]) =>
       layout.gaining(partition, bucket).includes(this.#options.id) ? [name] : [],
     );
-    const isAll = gained.length === buckets.size || gained.length > BUCKETS_APART_MAX;
+    const isAll = gained.length === buckets.size || gained.length > SEPARATE_SCANS_MAX;
     return isAll ? [undefined] : gained;
   }
 
   /** @returns the reason for a failure; undefined if everything that the peer has is now stored here. */
   async #copyFrom(peer: NodeId, partition: number, found: Found): Promise<string | undefined> {
     for (const bucket of this.#bucketsToCopy(partition)) {
-      const obstacle = await this.#copyRange(peer, { partition, bucket }, found);
-      if (obstacle !== undefined) return obstacle;
+      const blocker = await this.#copyRange(peer, { partition, bucket }, found);
+      if (blocker !== undefined) return blocker;
     }
     return undefined;
   }
@@ -259,9 +262,9 @@ export class Copier {
       const scan = { partition, after, bucket };
       // Finding the keys that a page lacks requires decoding it, even if an identical page is already stored.
       const known = missed === undefined ? stored : new StoredPages();
-      const answer = await this.#pages.copy(peer, scan, known);
-      if (answer.kind !== "ok") return answer.reason;
-      const { entries, ended, through } = answer.value;
+      const response = await this.#pages.copy(peer, scan, known);
+      if (response.kind !== "ok") return response.reason;
+      const { entries, ended, through } = response.value;
       if (missed !== undefined) {
         const page = { partition, bucket, after, through, entries };
         if (!(await missed.note(page, { peer, floor }))) return "resynchronising";

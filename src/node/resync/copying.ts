@@ -2,12 +2,12 @@ import type { ResyncView } from "../../ports/node-view.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { requestPeer } from "../request-peer.ts";
 import { Copier } from "./copier.ts";
-import type { CopierModules, CopierOptions, Lacking } from "./copier.ts";
+import type { CopierModules, CopierOptions, MissingPartitions } from "./copier.ts";
 import type { Resync } from "./resync.ts";
 
-interface CopyingModules extends Omit<CopierModules, "lacking" | "scan"> {
+interface CopyingModules extends Omit<CopierModules, "missingPartitions" | "scan"> {
   /** The partitions that a rebalance moves to this node. */
-  readonly arrivals: Lacking;
+  readonly inboundTransfers: MissingPartitions;
   readonly resync: Resync;
   readonly transport: Pick<Transport, "send">;
 }
@@ -16,11 +16,11 @@ interface CopyingModules extends Omit<CopierModules, "lacking" | "scan"> {
 export class Copying {
   readonly #resync: Resync;
   readonly #lost: Copier;
-  readonly #arriving: Copier;
+  readonly #inbound: Copier;
 
   constructor(options: CopierOptions, modules: CopyingModules) {
-    const { arrivals, document, onCopied, resync, telemetry } = modules;
-    const copying: Omit<CopierModules, "lacking"> = {
+    const { inboundTransfers, document, onCopied, resync, telemetry } = modules;
+    const copying: Omit<CopierModules, "missingPartitions"> = {
       ...modules,
       scan: (peer, scan, deadline, stored) =>
         requestPeer(
@@ -32,15 +32,15 @@ export class Copying {
     this.#resync = resync;
     this.#lost = new Copier(options, {
       ...copying,
-      lacking: resync.lacking,
+      missingPartitions: resync.missingPartitions,
       onCopied: () => {
         telemetry.log.info({}, "resync complete: the data directory is in sync");
         return onCopied();
       },
     });
-    this.#arriving = new Copier(options, {
+    this.#inbound = new Copier(options, {
       ...copying,
-      lacking: arrivals,
+      missingPartitions: inboundTransfers,
       onCopied: async () => {
         telemetry.log.info({}, "inbound transfer complete: all partitions are copied");
         // A joining node had no data before. Like a resynced node, it has received everything from other replicas.
@@ -53,21 +53,21 @@ export class Copying {
   /** Called when there may be something to copy, or a peer to copy it from. */
   wake(): void {
     this.#lost.wake();
-    this.#arriving.wake();
+    this.#inbound.wake();
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#lost.close(), this.#arriving.close()]);
+    await Promise.all([this.#lost.close(), this.#inbound.close()]);
   }
 
   /** The resync status, including the peers that block the copy. */
   get view(): ResyncView | undefined {
     const { view } = this.#resync;
     if (view === undefined) return undefined;
-    const obstacles = [...this.#lost.obstacles].map(([node, obstacle]) => ({
+    const blockers = [...this.#lost.obstacles].map(([node, blocker]) => ({
       node,
-      what: `a copy of its partitions: ${obstacle}`,
+      what: `a copy of its partitions: ${blocker}`,
     }));
-    return { ...view, awaited: [...view.awaited, ...obstacles] };
+    return { ...view, awaited: [...view.awaited, ...blockers] };
   }
 }

@@ -109,8 +109,8 @@ export class MissedKeys {
       const sources = [...copied].filter((peer) => isSourceOf(document(), key, peer));
       if (!sources.every((peer) => by.has(peer))) continue;
       const isOld = (record: KvRecord): boolean => record.mode === "lww" && record.stamp <= floor;
-      const answer = await commits.maintain({ kind: "purge", key, canPurge: isOld });
-      if (answer.kind !== "ok" && !STAYS.has(answer.reason)) return false;
+      const response = await commits.maintain({ kind: "purge", key, canPurge: isOld });
+      if (response.kind !== "ok" && !STAYS.has(response.reason)) return false;
     }
     return true;
   }
@@ -126,8 +126,8 @@ export class MissedKeys {
       for (const { key: bytes, value } of page) {
         const key = parseRecordKey(bytes);
         if (key === undefined || held.has(latin1Text(key))) continue;
-        const outlined = decodeMetadataRecord(key, value);
-        if (outlined.kind !== "outlined" || outlined.record.stamp <= highestFence()) yield key;
+        const decoded = decodeMetadataRecord(key, value);
+        if (decoded.kind !== "outlined" || decoded.record.stamp <= highestFence()) yield key;
       }
     }
   }

@@ -14,7 +14,7 @@ import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
 /** How often a peer's advancing commit position is stored. A new directory id or start epoch is stored immediately. */
 const PERSIST_EVERY_MS = 5_000;
 
-interface PeerMemoryModules {
+interface PeerDirectoriesModules {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
   /** Writes metadata with fsync. */
@@ -33,21 +33,21 @@ interface Known {
  * cannot detect its own data loss, so its peers remember how far it had got.
  */
 export class PeerDirectories {
-  readonly #modules: PeerMemoryModules;
+  readonly #modules: PeerDirectoriesModules;
   readonly #known: Map<NodeId, Known>;
   /** Peers whose state is being written to disk. */
   readonly #persisting = new Set<NodeId>();
   /** Peers for which the last write failed. */
   readonly #unstored = new Set<NodeId>();
 
-  private constructor(modules: PeerMemoryModules, known: Map<NodeId, Known>) {
+  private constructor(modules: PeerDirectoriesModules, known: Map<NodeId, Known>) {
     this.#modules = modules;
     this.#known = known;
   }
 
   static async open(
     peers: readonly NodeId[],
-    modules: PeerMemoryModules & { readonly storage: Storage },
+    modules: PeerDirectoriesModules & { readonly storage: Storage },
   ): Promise<PeerDirectories> {
     const entries = await modules.storage.getMany(peers.map(peerKey));
     const known = new Map<NodeId, Known>();
@@ -67,10 +67,10 @@ export class PeerDirectories {
     return this.#known.get(peer)?.state;
   }
 
-  onHeard(peer: NodeId, answer: HeartbeatResponse): void {
+  onHeard(peer: NodeId, response: HeartbeatResponse): void {
     const now = this.#modules.clock.now();
     const known = this.#known.get(peer);
-    const state = remember(known?.state, answer);
+    const state = remember(known?.state, response);
     if (known === undefined || isOtherRun(known.state, state)) {
       // The peer relies on this state being durable, so it is not reported back until it is on disk.
       void this.#persist(peer, state, now);

@@ -14,14 +14,14 @@ import type { ResyncView } from "../../ports/node-view.ts";
 import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Directory } from "../store/directory.ts";
-import type { Lacking } from "./copier.ts";
+import type { MissingPartitions } from "./copier.ts";
 import { PeerDirectories } from "./peer-directories.ts";
 import { ScanServer } from "./scan-server.ts";
 import { ResyncState } from "./resync-state.ts";
 import type { ResyncStateOptions } from "./resync-state.ts";
 
 /** A peer that has not reported what it remembers of this node within this time is assumed to be down. */
-export const FIRST_WORDS_MS = 2_000;
+export const PEER_REPORTS_MS_MAX = 2_000;
 
 interface ResyncModules {
   readonly clock: Clock;
@@ -43,7 +43,7 @@ interface ResyncModules {
  */
 export class Resync {
   readonly #modules: ResyncModules;
-  readonly #memory: PeerDirectories;
+  readonly #peerDirectories: PeerDirectories;
   readonly #resyncState: ResyncState;
   readonly #openedAt: Instant;
   readonly #scans: ScanServer;
@@ -56,7 +56,7 @@ export class Resync {
   ) {
     this.#modules = modules;
     this.#openedAt = modules.clock.now();
-    this.#memory = parts.memory;
+    this.#peerDirectories = parts.memory;
     this.#resyncState = parts.resyncState;
     this.#scans = new ScanServer({ ...modules, isInSync: (partition) => this.isInSync(partition) });
     this.#resyncState.watch(() => this.#changed());
@@ -75,7 +75,7 @@ export class Resync {
   }
 
   /** The partitions that need a resync. */
-  get lacking(): Lacking {
+  get missingPartitions(): MissingPartitions {
     return this.#resyncState;
   }
 
@@ -87,7 +87,8 @@ export class Resync {
   /** Every peer has had time to report a data loss on this node. */
   get hasListened(): boolean {
     return (
-      this.#resyncState.isJudged || this.#modules.clock.now() - this.#openedAt >= FIRST_WORDS_MS
+      this.#resyncState.isJudged ||
+      this.#modules.clock.now() - this.#openedAt >= PEER_REPORTS_MS_MAX
     );
   }
 
@@ -130,11 +131,11 @@ export class Resync {
   }
 
   remembered(peer: NodeId): RememberedDirectory | undefined {
-    return this.#memory.remembered(peer);
+    return this.#peerDirectories.remembered(peer);
   }
 
-  onHeard(peer: NodeId, answer: HeartbeatResponse): void {
-    this.#memory.onHeard(peer, answer);
+  onHeard(peer: NodeId, response: HeartbeatResponse): void {
+    this.#peerDirectories.onHeard(peer, response);
   }
 
   onAsked(heartbeat: Heartbeat): void {

@@ -30,7 +30,7 @@ export interface SalvageCount {
 
 type Entries = StoragePage["entries"];
 
-interface Rescue {
+interface Salvage {
   readonly from: Storage;
   readonly to: Storage;
   /** `from` is only part of a database, so related entries may be in another part, or lost. */
@@ -43,7 +43,11 @@ interface Rescue {
  * progress of copies are deliberately left out. The next start therefore creates a new directory id and actor, and
  * resyncs like any other node that may be missing acknowledged writes.
  */
-export async function salvageDatabase({ from, to, isPart = false }: Rescue): Promise<SalvageCount> {
+export async function salvageDatabase({
+  from,
+  to,
+  isPart = false,
+}: Salvage): Promise<SalvageCount> {
   const count = { kept: 0, damaged: 0, gaps: 0 };
   const leases = [await Directory.leaseOf(from), await Directory.leaseOf(to)];
   const lease = Math.max(NO_TIMESTAMP, ...leases.filter((it) => it !== undefined)) as HlcTimestamp;
@@ -54,16 +58,16 @@ export async function salvageDatabase({ from, to, isPart = false }: Rescue): Pro
   ];
   // Uses fsync, because a new database may fail to open if it loses power before its first synced write.
   await to.batch(entries, { sync: true });
-  await copySound(
+  await copyIntact(
     { from, to, range: PEERS, isSound: isPeerEntry },
     { kept: 0, damaged: 0, gaps: 0 },
   );
   const records = { from, to, isSound: isRecord };
-  await copySound({ ...records, range: RECORDS, read: withoutMetadata }, count);
+  await copyIntact({ ...records, range: RECORDS, read: withoutMetadata }, count);
   // In an incomplete database, a value's metadata may have been lost, or may be stored under a corrupted key.
   const isIntact = !isPart && count.gaps === 0 && count.damaged === 0;
   const read = (entries: Entries) => separatedRecords(entries, isIntact ? from : undefined);
-  await copySound({ ...records, range: VALUE_RANGE, read }, count);
+  await copyIntact({ ...records, range: VALUE_RANGE, read }, count);
   return count;
 }
 
@@ -83,7 +87,7 @@ interface Copy {
   readonly read?: (entries: Entries) => Entries | Promise<Entries>;
 }
 
-async function copySound(
+async function copyIntact(
   { from, to, range, isSound, read = (entries) => entries }: Copy,
   count: SalvageCount,
 ): Promise<void> {
@@ -92,11 +96,11 @@ async function copySound(
   for (;;) {
     const page: StoragePage = await from.scan({ after, before: range.before }, PAGE);
     const entries = await read(page.entries);
-    const sound = entries.filter(({ key, value }) => isSound(key, value));
-    const writes = await mergedWith(to, sound);
+    const intact = entries.filter(({ key, value }) => isSound(key, value));
+    const writes = await mergedWith(to, intact);
     if (writes.length > 0) await to.batch(writes, { sync: true });
-    count.kept += sound.length;
-    count.damaged += entries.length - sound.length;
+    count.kept += intact.length;
+    count.damaged += entries.length - intact.length;
     if (page.damaged) count.gaps += 1;
     const last = page.entries.at(-1)?.key;
     if (page.ended || last === undefined) return;
@@ -120,11 +124,11 @@ function withoutMetadata(entries: Entries): Entries {
  */
 async function separatedRecords(entries: Entries, whole: Storage | undefined): Promise<Entries> {
   const records = entries.map(({ key, value }) => ({ key: key.subarray(1), value }));
-  const outlines = await readable(
+  const metadata = await readable(
     whole,
     records.map(({ key }) => key),
   );
-  return records.filter((_, i) => outlines === undefined || outlines[i] !== undefined);
+  return records.filter((_, i) => metadata === undefined || metadata[i] !== undefined);
 }
 
 /** @returns undefined if corruption prevents the read. */
@@ -146,10 +150,10 @@ async function readable(
  */
 async function mergedWith(
   to: Storage,
-  sound: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
+  intact: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
 ): Promise<readonly StorageWrite[]> {
-  const there = await to.getMany(sound.map(({ key }) => key));
-  return sound.map(({ key, value }, i) => {
+  const there = await to.getMany(intact.map(({ key }) => key));
+  return intact.map(({ key, value }, i) => {
     const address = parseRecordKey(key);
     const record = address && recordOf(decodeStored(address, value));
     if (address === undefined || record === undefined) return { key, value };

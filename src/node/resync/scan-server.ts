@@ -56,7 +56,7 @@ export class ScanServer {
         { ...range, after: after ?? range.after },
         { entriesMax: SCAN_ENTRIES_MAX, bytesMax: SCAN_BYTES_MAX },
       );
-      return this.#answer(page);
+      return this.#respond(page);
     } catch (error) {
       telemetry.log.error({ err: error, partition }, "a scan failed");
       return { kind: "unknown", reason: "storage-error" };
@@ -65,7 +65,7 @@ export class ScanServer {
     }
   }
 
-  #answer({ entries: stored, ended, damaged }: StoragePage): ReplicaResponse<ScanPage> {
+  #respond({ entries: stored, ended, damaged }: StoragePage): ReplicaResponse<ScanPage> {
     const entries: { key: RecordKey; record: KvRecord }[] = [];
     let bytes = 0;
     for (const { key, value } of stored) {

@@ -35,8 +35,10 @@ export class StoredPages {
     const stored = this.#pages.get(digest);
     if (stored !== undefined) return { kind: "ok", value: stored };
     // Copy once for all records, because the payload may be a view into a larger buffer.
-    const answer = decodeScanResponse(copyUnpooled(payload));
-    return answer.kind === "ok" ? { kind: "ok", value: pageOf(answer.value, digest) } : answer;
+    const response = decodeScanResponse(copyUnpooled(payload));
+    return response.kind === "ok"
+      ? { kind: "ok", value: pageOf(response.value, digest) }
+      : response;
   }
 
   /** Call this once all records of the page have been merged. */

@@ -91,7 +91,7 @@ export class ChangeLog {
   #end: number;
   #lastBucket: BucketName | undefined;
   /** Returns the timestamp up to which all other replicas store the same. */
-  #alike: () => HlcTimestamp = () => NO_TIMESTAMP;
+  #watermarkOfOthers: () => HlcTimestamp = () => NO_TIMESTAMP;
   /** The last entry found at startup. Any later entries of the previous run were lost in a power failure. */
   readonly #found: number;
 
@@ -149,7 +149,7 @@ export class ChangeLog {
   }
 
   watchOthers(alike: () => HlcTimestamp): void {
-    this.#alike = alike;
+    this.#watermarkOfOthers = alike;
   }
 
   /** Whether a subscriber that has read the log up to this entry can resume from it. */
@@ -233,7 +233,7 @@ export class ChangeLog {
     if (this.#logged.size === 0) return NOTHING;
     const writes: StorageWrite[] = [];
     const now = timestampOfMs(this.#modules.clock.wallMs());
-    const alike = this.#alike();
+    const alike = this.#watermarkOfOthers();
     let skipped = this.#skipped;
     for (const { key, isCopy, isNews, merged } of commits) {
       if (!isNews || merged === undefined) continue;

@@ -69,7 +69,7 @@ export function queuedWriteOf(
     key,
     record,
     durability,
-    isClients: purpose === "client",
+    isClientWrite: purpose === "client",
     above,
     isCopy,
     proven: false,

@@ -93,14 +93,14 @@ export class Directory {
   readonly isNew: boolean;
   readonly #modules: DirectoryModules;
   /** Writes directly to the storage. Use only while nothing else writes to it. */
-  readonly #storeAlone: Store = (writes) => this.#modules.storage.batch(writes, { sync: true });
+  readonly #storeDirectly: Store = (writes) => this.#modules.storage.batch(writes, { sync: true });
   #identity: Identity;
   /** Cached from the identity, because every write needs it. */
   #actor: ActorId;
   #format: number;
   #position: number;
-  readonly #becoming = new SerialQueue();
-  #isForsaken = false;
+  readonly #identityChanges = new SerialQueue();
+  #isAwaitingNewId = false;
 
   private constructor(
     modules: DirectoryModules,
@@ -153,9 +153,9 @@ export class Directory {
       // A salvaged data directory has no identity, but has records that another release may have written.
       since: isEmpty ? 0 : sinceOf(found, nowMs),
     };
-    const forgotten = isNew && found !== undefined ? await removals(storage) : [];
+    const staleMetadata = isNew && found !== undefined ? await removals(storage) : [];
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
-    const writes = [...forgotten, identityWrite(identity), ...(isNew ? firstEntries : [])];
+    const writes = [...staleMetadata, identityWrite(identity), ...(isNew ? firstEntries : [])];
     await storage.batch(writes, { sync: true });
     return new Directory(modules, { identity, lease, position, isNew });
   }
@@ -230,9 +230,9 @@ export class Directory {
    *
    * @param store must be the commit queue once that is running, because the queue has to see every failed batch.
    */
-  async renew(store: Store = this.#storeAlone): Promise<void> {
+  async renew(store: Store = this.#storeDirectly): Promise<void> {
     const { rng } = this.#modules;
-    await this.#become((now) => ({ ...now, actorEpoch: nextEpoch(now, rng) }), { store });
+    await this.#update((now) => ({ ...now, actorEpoch: nextEpoch(now, rng) }), { store });
   }
 
   /**
@@ -243,20 +243,20 @@ export class Directory {
    */
   async replace(
     entries: readonly StorageWrite[],
-    store: Store = this.#storeAlone,
+    store: Store = this.#storeDirectly,
     { claims }: { readonly claims?: true } = {},
   ): Promise<void> {
-    this.#isForsaken = true;
+    this.#isAwaitingNewId = true;
     const directoryId = hex(this.#modules.rng.bytes(DIRECTORY_ID_BYTES));
     const renamed = { directoryId, ...FIRST_EPOCHS, claims };
-    await this.#become((now) => ({ ...now, ...renamed }), { entries, store });
-    this.#isForsaken = false;
+    await this.#update((now) => ({ ...now, ...renamed }), { entries, store });
+    this.#isAwaitingNewId = false;
   }
 
   /** The identity with which this node votes on the cluster configuration. */
   get voter(): Voter {
     const { claims = false, directoryId } = this.#identity;
-    return { directory: this.#isForsaken ? undefined : directoryId, claims };
+    return { directory: this.#isAwaitingNewId ? undefined : directoryId, claims };
   }
 
   /** It takes over the vote of the node's previous data directory, because an operator has accepted the data loss. */
@@ -266,12 +266,12 @@ export class Directory {
 
   /** Drops the claim once the cluster configuration lists this data directory, so that it replaces no later one. */
   async admitted(store: Store): Promise<void> {
-    await this.#become((now) => ({ ...now, claims: undefined }), { store });
+    await this.#update((now) => ({ ...now, claims: undefined }), { store });
   }
 
   /** It is known to be missing data, but its new id is not stored yet, so peers still trust the old one. */
-  get isForsaken(): boolean {
-    return this.#isForsaken;
+  get isAwaitingNewId(): boolean {
+    return this.#isAwaitingNewId;
   }
 
   /**
@@ -280,11 +280,11 @@ export class Directory {
    */
   async finalise(entries: readonly StorageWrite[], store: Store): Promise<void> {
     this.#format = FINAL_FORMAT;
-    await this.#become((now) => now, { entries, store });
+    await this.#update((now) => now, { entries, store });
   }
 
   /** Changes the identity. Changes run serially, so that none overwrites another. */
-  #become(
+  #update(
     next: (now: Identity) => Identity,
     { entries = [], store }: { readonly entries?: readonly StorageWrite[]; readonly store: Store },
   ): Promise<void> {
@@ -294,7 +294,7 @@ export class Directory {
       this.#identity = identity;
       this.#actor = actorOf(identity);
     };
-    return this.#becoming.run(become);
+    return this.#identityChanges.run(become);
   }
 
   /** Records a clean shutdown, so that the next start keeps the actor. Call this after the last commit. */

@@ -4,7 +4,7 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import { metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 
-const FLOOR_KEY = metaKey("floor");
+const WATERMARK_KEY = metaKey("floor");
 
 /**
  * The two timestamps that make tombstone GC safe on this replica. The write fence (`fence`): client writes at or below
@@ -22,7 +22,7 @@ export class GcWatermark {
 
   /** @throws KvError `directory-damaged` */
   static async open(storage: Storage): Promise<GcWatermark> {
-    const [bytes] = await storage.getMany([FLOOR_KEY]);
+    const [bytes] = await storage.getMany([WATERMARK_KEY]);
     return new GcWatermark(bytes === undefined ? NOTHING : parse(bytes));
   }
 
@@ -42,14 +42,14 @@ export class GcWatermark {
   }: Partial<Pick<GcWatermark, "fence" | "floor">>): StorageWrite {
     this.#fence = fence;
     this.#floor = floor;
-    return { key: FLOOR_KEY, value: encodeMeta(FLOOR_KEY, [fence, floor]) };
+    return { key: WATERMARK_KEY, value: encodeMeta(WATERMARK_KEY, [fence, floor]) };
   }
 }
 
 const NOTHING = [NO_TIMESTAMP, NO_TIMESTAMP] as const;
 
 function parse(bytes: Uint8Array): readonly [HlcTimestamp, HlcTimestamp] {
-  const value = decodeMeta(FLOOR_KEY, bytes);
+  const value = decodeMeta(WATERMARK_KEY, bytes);
   const [fence, floor]: readonly unknown[] = Array.isArray(value) ? value : [];
   if (
     typeof fence === "number" &&

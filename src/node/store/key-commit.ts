@@ -23,7 +23,7 @@ export interface QueuedWrite {
   readonly rewrites?: boolean;
   readonly durability: Durability;
   /** A client write, as opposed to a repair or a copy from other replicas. */
-  readonly isClients?: boolean;
+  readonly isClientWrite?: boolean;
   /** As in `ReplicaWrite`. */
   readonly above?: HlcTimestamp | undefined;
   /** As in `ReplicaWrite`. */
@@ -40,7 +40,7 @@ const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-
 const TOO_LATE: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
 /** A stored state that a write can be merged with. */
-type Judged = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
+type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
 /** All writes of one batch to one key, and their result. */
 export class KeyCommit {
@@ -80,7 +80,7 @@ export class KeyCommit {
    * Merges the writes into the stored record. A quarantined key is merged like any other, but stays unconfirmed. The
    * stored record is not retained, because a batch of small writes may replace many large values.
    */
-  merge(stored: Judged, fence: HlcTimestamp): void {
+  merge(stored: Mergeable, fence: HlcTimestamp): void {
     const before = stored.kind === "outlined" ? stored.outline.record : stored.record;
     this.#before = stored.kind === "quarantined" ? "quarantined" : "whole";
     this.#replacedBytes = sizeOf(stored);
@@ -115,12 +115,12 @@ export class KeyCommit {
   /**
    * Whether the write would replace the stored record although a newer tombstone may have been garbage-collected here.
    */
-  #isLate({ above, isClients }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
-    const last = isClients === true ? fence : above;
+  #isLate({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
+    const last = isClientWrite === true ? fence : above;
     if (last === undefined || record.stamp > last || record.mode !== "lww") return false;
     if (record.stamp <= (this.merged?.stamp ?? NO_TIMESTAMP)) return false;
     // Other replicas may still have a tombstone that this one has collected, and read repair may write it back.
-    return isClients === true || !isCollectable(record, last);
+    return isClientWrite === true || !isCollectable(record, last);
   }
 
   /** All writes to the key in this batch come from the copy of its partition. */
@@ -158,7 +158,7 @@ export class KeyCommit {
 }
 
 /** @returns undefined if it is not known. */
-function sizeOf(stored: Judged): number | undefined {
+function sizeOf(stored: Mergeable): number | undefined {
   if (stored.kind === "outlined") return stored.outline.recordBytes;
   return stored.kind === "whole" ? (stored.record?.bytes.length ?? 0) : undefined;
 }

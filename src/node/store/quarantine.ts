@@ -31,7 +31,7 @@ export class Quarantine {
 
   constructor(modules: QuarantineModules) {
     this.#modules = modules;
-    this.#show();
+    this.#updateGauge();
   }
 
   has(key: RecordKey): boolean {
@@ -72,7 +72,7 @@ export class Quarantine {
       "a stored record is damaged; it will be repaired from the other replicas",
     );
     this.#keys.set(latin1Text(key), key);
-    this.#show();
+    this.#updateGauge();
     this.#onAdded(key);
   }
 
@@ -86,10 +86,10 @@ export class Quarantine {
   lift(key: RecordKey): void {
     this.#lifted += 1;
     this.#keys.delete(latin1Text(key));
-    this.#show();
+    this.#updateGauge();
   }
 
-  #show(): void {
+  #updateGauge(): void {
     this.#modules.telemetry.metrics.quarantinedRecords.with().set(this.#keys.size);
   }
 }

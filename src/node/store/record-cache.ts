@@ -30,7 +30,7 @@ interface Kept {
   /** Looked up since it was last considered for eviction. */
   used: boolean;
   /** Its bytes do not share a buffer with other records. */
-  readonly isApart: boolean;
+  readonly isUnpooled: boolean;
 }
 
 /** Detects a commit between the start of a storage read and its result. */
@@ -149,7 +149,7 @@ export class RecordCache {
   #enter(id: string, known: KnownRecord): void {
     const before = this.#entries.get(id);
     if (before !== undefined) this.#bytes -= sizeOf(id, before.known);
-    this.#entries.set(id, { known, used: false, isApart: false });
+    this.#entries.set(id, { known, used: false, isUnpooled: false });
     this.#bytes += sizeOf(id, known);
     if (this.#bytes > this.#bytesMax) this.#evict();
   }
@@ -163,8 +163,8 @@ export class RecordCache {
       const [id, entry] = value;
       this.#entries.delete(id);
       if (entry.used) {
-        const known = entry.isApart ? entry.known : apart(id, entry.known);
-        this.#entries.set(id, { known, used: false, isApart: true });
+        const known = entry.isUnpooled ? entry.known : apart(id, entry.known);
+        this.#entries.set(id, { known, used: false, isUnpooled: true });
       } else {
         this.#bytes -= sizeOf(id, entry.known);
       }

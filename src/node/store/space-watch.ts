@@ -75,14 +75,14 @@ export class SpaceWatch {
 
   spent(bytes: number): void {
     this.#space.spent(bytes);
-    this.#show();
+    this.#reportState();
   }
 
   /** Called when a batch has failed for lack of space. No write is accepted until the storage has been reopened. */
   filled(error: unknown): void {
     this.#full = true;
     this.#modules.telemetry.log.error({ err: error }, "the disk is full");
-    this.#show();
+    this.#reportState();
   }
 
   /** Waits for a measurement or recovery in progress. */
@@ -110,7 +110,7 @@ export class SpaceWatch {
       if (this.#measurable) telemetry.log.warn({ err: error }, "free space cannot be measured");
       this.#measurable = false;
     }
-    this.#show();
+    this.#reportState();
   }
 
   async #recover(): Promise<void> {
@@ -118,7 +118,7 @@ export class SpaceWatch {
     try {
       await recover();
       this.#full = false;
-      this.#show();
+      this.#reportState();
     } catch (error) {
       if (storageErrorKind(error) === "no-space") {
         telemetry.log.warn({ err: error }, "the storage cannot be opened: too little disk space");
@@ -129,7 +129,7 @@ export class SpaceWatch {
     }
   }
 
-  #show(): void {
+  #reportState(): void {
     const { telemetry } = this.#modules;
     telemetry.metrics.readOnly.with().set(this.readOnly ? 1 : 0);
     if (this.readOnly === this.#shown) return;

@@ -7,7 +7,7 @@ import { readClusterConfig } from "../../core/messages/cluster-config.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import { decodeMeta, encodeMeta, metaKey } from "./meta.ts";
 
-const DOCUMENT_KEY = metaKey("document");
+const CONFIG_KEY = metaKey("document");
 /** A configuration salvaged from a corrupt database. The node may have acknowledged newer ones. */
 const SALVAGED_KEY = metaKey("salvaged-document");
 
@@ -34,11 +34,11 @@ export async function findClusterConfig(
   first: ClusterConfig,
   storage: Storage,
 ): Promise<FoundConfig> {
-  const [stored, salvaged] = await storage.getMany([DOCUMENT_KEY, SALVAGED_KEY]);
+  const [stored, salvaged] = await storage.getMany([CONFIG_KEY, SALVAGED_KEY]);
   const isStored = stored !== undefined;
   const bytes = stored ?? salvaged;
   if (bytes === undefined) return { document: first, isStored };
-  const json = decodeMeta(isStored ? DOCUMENT_KEY : SALVAGED_KEY, bytes);
+  const json = decodeMeta(isStored ? CONFIG_KEY : SALVAGED_KEY, bytes);
   if (json === undefined) {
     throw new KvError("directory-damaged", "the stored cluster configuration is damaged");
   }
@@ -50,10 +50,9 @@ export async function findClusterConfig(
 
 /** @returns undefined if the database has no readable configuration. */
 export async function salvageClusterConfig(storage: Storage): Promise<SalvagedConfig | undefined> {
-  const [stored, salvaged] = await storage.getMany([DOCUMENT_KEY, SALVAGED_KEY]).catch(() => []);
+  const [stored, salvaged] = await storage.getMany([CONFIG_KEY, SALVAGED_KEY]).catch(() => []);
   const json =
-    (stored && decodeMeta(DOCUMENT_KEY, stored)) ??
-    (salvaged && decodeMeta(SALVAGED_KEY, salvaged));
+    (stored && decodeMeta(CONFIG_KEY, stored)) ?? (salvaged && decodeMeta(SALVAGED_KEY, salvaged));
   if (typeof json !== "object" || json === null || !("version" in json)) return undefined;
   const write = { key: SALVAGED_KEY, value: encodeMeta(SALVAGED_KEY, json) };
   return { version: Number(json.version), isFinal: "finality" in json, write };
@@ -76,5 +75,5 @@ export function isMember({ layout }: ClusterConfig, node: NodeId): boolean {
 }
 
 export function clusterConfigWrite(document: ClusterConfig): StorageWrite {
-  return { key: DOCUMENT_KEY, value: encodeMeta(DOCUMENT_KEY, clusterConfigJson(document)) };
+  return { key: CONFIG_KEY, value: encodeMeta(CONFIG_KEY, clusterConfigJson(document)) };
 }

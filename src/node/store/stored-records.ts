@@ -93,7 +93,7 @@ export class StoredRecords {
     }
     telemetry.metrics.readDuration.with().observe((clock.now() - begun) / 1_000);
     const judged = keys.map((key, i) =>
-      this.#judge(key, found[i] ?? { kind: "bytes", bytes: undefined }),
+      this.#classify(key, found[i] ?? { kind: "bytes", bytes: undefined }),
     );
     const failed = judged.filter((each) => each.kind === "failed");
     if (failed[0] !== undefined) {
@@ -118,7 +118,7 @@ export class StoredRecords {
     }
   }
 
-  #judge(key: RecordKey, found: Found): StoredMetadata {
+  #classify(key: RecordKey, found: Found): StoredMetadata {
     const { quarantine } = this.#modules;
     if (found.kind === "failed") {
       if (storageErrorKind(found.error) !== "corruption") return found;

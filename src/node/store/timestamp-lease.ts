@@ -15,11 +15,11 @@ import { StorageError } from "../../ports/storage.ts";
 const LEASE_MS = 200;
 const LEASE_TIMESTAMPS = LEASE_MS * TIMESTAMPS_PER_MS;
 /** How long `assignPromptly` waits for a lease to be stored before it proceeds without one. */
-const PATIENCE_MS = 100;
+const WAIT_MS_MAX = 100;
 /** The limit on waiters, about 50 MB. Operations time out, but their waits last until the disk responds. */
 const WAITING_MAX = 65_536;
 
-interface StampLeaseModules {
+interface TimestampLeaseModules {
   readonly clock: Clock;
   readonly rng: Rng;
   /** How far ahead another node's clock can be without being considered skewed. */
@@ -41,7 +41,7 @@ interface StampLeaseModules {
  */
 export class TimestampLease implements Timestamps {
   readonly #directory: { readonly actor: ActorId };
-  readonly #modules: StampLeaseModules;
+  readonly #modules: TimestampLeaseModules;
   readonly #hlc: Hlc;
   #lease: HlcTimestamp;
   #renewal: Promise<void> | undefined;
@@ -49,9 +49,12 @@ export class TimestampLease implements Timestamps {
   #renewingSince: Instant = 0;
   #waiting = 0;
   /** The temporary actor for versions created without a lease. It is random, so no other run or node uses it. */
-  #passingActor: ActorId | undefined;
+  #temporaryActor: ActorId | undefined;
 
-  private constructor(opts: { actor: ActorId; lease: HlcTimestamp }, modules: StampLeaseModules) {
+  private constructor(
+    opts: { actor: ActorId; lease: HlcTimestamp },
+    modules: TimestampLeaseModules,
+  ) {
     this.#directory = opts;
     this.#modules = modules;
     this.#lease = opts.lease;
@@ -61,7 +64,7 @@ export class TimestampLease implements Timestamps {
   /** Waits until the wall clock has passed the stored lease, for at most `LEASE_MS`. */
   static async open(
     opts: { actor: ActorId; lease: HlcTimestamp },
-    modules: StampLeaseModules,
+    modules: TimestampLeaseModules,
   ): Promise<TimestampLease> {
     const aheadMs = opts.lease / TIMESTAMPS_PER_MS - modules.clock.wallMs();
     if (aheadMs > 0) await sleep(modules.clock, Math.min(aheadMs, LEASE_MS));
@@ -81,12 +84,12 @@ export class TimestampLease implements Timestamps {
     return timestampOfMs(this.#modules.clock.wallMs());
   }
 
-  latest(told: HlcTimestamp): HlcTimestamp {
+  latest(reported: HlcTimestamp): HlcTimestamp {
     const { clock, clockOffsetMaxMs } = this.#modules;
     const reading = this.reading();
-    if (told <= reading) return reading;
+    if (reported <= reading) return reading;
     const most = timestampOfMs(clock.wallMs() + clockOffsetMaxMs);
-    return told < most ? told : most;
+    return reported < most ? reported : most;
   }
 
   /** Renews in the background once less than half of the lease is left. */
@@ -111,7 +114,7 @@ export class TimestampLease implements Timestamps {
     const wallMs = this.#modules.clock.wallMs();
     if (this.#headroom(wallMs) > 0) return { stamp: this.#hlc.mint(wallMs), actor: this.actor };
     // Do not wait for a hanging disk, or every write would leave a waiter behind.
-    const isHanging = this.#renewal !== undefined && this.#patienceLeftMs <= 0;
+    const isHanging = this.#renewal !== undefined && this.#waitLeftMs <= 0;
     return isHanging ? this.#assignWithoutLease(wallMs) : this.#assignInTime();
   }
 
@@ -123,7 +126,7 @@ export class TimestampLease implements Timestamps {
     });
     let timer: Timer | undefined;
     const late = new Promise<undefined>((resolve) => {
-      timer = clock.after(Math.max(0, this.#patienceLeftMs), () => resolve(undefined));
+      timer = clock.after(Math.max(0, this.#waitLeftMs), () => resolve(undefined));
     });
     const stamp = await Promise.race([leased, late]).finally(() => timer?.cancel());
     if (stamp !== undefined) return { stamp, actor: this.actor };
@@ -132,13 +135,13 @@ export class TimestampLease implements Timestamps {
   }
 
   #assignWithoutLease(wallMs: number): Dot {
-    this.#passingActor ??= parseActorId(hex(this.#modules.rng.bytes(ACTOR_BYTES)));
-    return { stamp: this.#hlc.mint(wallMs), actor: this.#passingActor };
+    this.#temporaryActor ??= parseActorId(hex(this.#modules.rng.bytes(ACTOR_BYTES)));
+    return { stamp: this.#hlc.mint(wallMs), actor: this.#temporaryActor };
   }
 
   /** How much longer to wait for the current renewal. */
-  get #patienceLeftMs(): number {
-    return this.#renewingSince + PATIENCE_MS - this.#modules.clock.now();
+  get #waitLeftMs(): number {
+    return this.#renewingSince + WAIT_MS_MAX - this.#modules.clock.now();
   }
 
   /** If the clock has passed the new lease by the time it is stored, the timestamp lags behind the clock. */

@@ -23,7 +23,7 @@ type Wanted = (key: Uint8Array) => boolean;
 const ALL: Wanted = () => true;
 
 /** The metadata of a record with a separately stored value, and its index among the requested keys. */
-interface Outline {
+interface MetadataEntry {
   readonly at: number;
   readonly key: RecordKey;
   readonly outlined: MetadataRecord;
@@ -58,13 +58,13 @@ export class ValueReader {
    * @returns the entries with full records; undefined for those that have been removed since
    */
   async join(keys: readonly Uint8Array[], found: Found, isWanted = ALL): Promise<Found> {
-    const outlines = metadataAmong(keys, found).filter(({ key }) => isWanted(key));
-    if (outlines.length === 0) return found;
+    const metadata = metadataAmong(keys, found).filter(({ key }) => isWanted(key));
+    if (metadata.length === 0) return found;
     this.#expecting = READS_EXPECTING;
-    const values = await this.#storage.getMany(outlines.map(({ key }) => valueKey(key)));
+    const values = await this.#storage.getMany(metadata.map(({ key }) => valueKey(key)));
     const joined = [...found];
-    const others: Outline[] = [];
-    for (const [i, outline] of outlines.entries()) {
+    const others: MetadataEntry[] = [];
+    for (const [i, outline] of metadata.entries()) {
       const value = values[i];
       if (value !== undefined && outline.outlined.isOf(value)) joined[outline.at] = value;
       else others.push(outline);
@@ -77,15 +77,15 @@ export class ValueReader {
   }
 
   /** Like `join`, but an unreadable block affects only the records in it. */
-  async joinSound(keys: readonly Uint8Array[], found: Found): Promise<Found> {
+  async joinIntact(keys: readonly Uint8Array[], found: Found): Promise<Found> {
     try {
       return await this.join(keys, found);
     } catch (error) {
       if (storageErrorKind(error) !== "corruption") throw error;
       if (keys.length === 1) return [DAMAGED];
       const half = keys.length >> 1;
-      const first = await this.joinSound(keys.slice(0, half), found.slice(0, half));
-      return [...first, ...(await this.joinSound(keys.slice(half), found.slice(half)))];
+      const first = await this.joinIntact(keys.slice(0, half), found.slice(0, half));
+      return [...first, ...(await this.joinIntact(keys.slice(half), found.slice(half)))];
     }
   }
 
@@ -95,12 +95,12 @@ export class ValueReader {
     const found = await this.#storage.getMany([...keys, ...wanted.map(valueKey)]);
     const joined = found.slice(0, keys.length);
     const values = new Map(wanted.map((key, i) => [key, found[keys.length + i]]));
-    const outlines = metadataAmong(keys, joined).filter(({ key }) => isWanted(key));
-    for (const { at, key, outlined } of outlines) {
+    const metadata = metadataAmong(keys, joined).filter(({ key }) => isWanted(key));
+    for (const { at, key, outlined } of metadata) {
       const value = values.get(key);
       joined[at] = value !== undefined && outlined.isOf(value) ? value : DAMAGED;
     }
-    if (outlines.length > 0) this.#expecting = READS_EXPECTING;
+    if (metadata.length > 0) this.#expecting = READS_EXPECTING;
     else if (wanted.length > 0) this.#expecting -= 1;
     return joined;
   }
@@ -113,13 +113,13 @@ export function recordBytesAt(key: Uint8Array, value: Uint8Array): number {
 }
 
 /** Skips corrupt metadata, which the caller then sees as a corrupt record. */
-function metadataAmong(keys: readonly Uint8Array[], found: Found): readonly Outline[] {
-  const outlines: Outline[] = [];
+function metadataAmong(keys: readonly Uint8Array[], found: Found): readonly MetadataEntry[] {
+  const metadata: MetadataEntry[] = [];
   for (const [at, value] of found.entries()) {
     const key = keys[at];
     if (value === undefined || !isMetadataEntry(value) || key === undefined) continue;
     const outlined = isRecordKey(key) ? decodeMetadataRecord(key, value) : undefined;
-    if (isRecordKey(key) && outlined?.kind === "outlined") outlines.push({ at, key, outlined });
+    if (isRecordKey(key) && outlined?.kind === "outlined") metadata.push({ at, key, outlined });
   }
-  return outlines;
+  return metadata;
 }

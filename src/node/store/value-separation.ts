@@ -23,7 +23,7 @@ import { recordBytesAt, ValueReader } from "./value-reader.ts";
  */
 export const SEPARATED_BYTES_MIN = 16 * 1024;
 
-interface ApartStorageOptions {
+interface ValueSeparationOptions {
   /** Whether the cluster is finalised at a release that knows this format. Until then, nothing is stored separately. */
   readonly isFinal: () => boolean;
   readonly apartBytesMin?: number | undefined;
@@ -43,7 +43,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
 
   constructor(
     storage: Storage,
-    { isFinal, apartBytesMin = SEPARATED_BYTES_MIN }: ApartStorageOptions,
+    { isFinal, apartBytesMin = SEPARATED_BYTES_MIN }: ValueSeparationOptions,
   ) {
     this.#storage = storage;
     this.#values = new ValueReader(storage);
@@ -124,7 +124,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
       const isTogether = !taken.some(({ value }) => isMetadataEntry(value));
       if (isTogether) return { entries: taken, ended, damaged: damaged || page.damaged };
       const keys = taken.map(({ key }) => key);
-      const joined = await this.#values.joinSound(
+      const joined = await this.#values.joinIntact(
         keys,
         taken.map(({ value }) => value),
       );

@@ -4,7 +4,7 @@ import type { QueuedWrite } from "./key-commit.ts";
 /** Records above this size are queued separately, so that they do not delay small ones. */
 const SMALL_RECORD_BYTES_MAX = 64 * 1024;
 
-class Line {
+class WriteQueue {
   /** In order of arrival. */
   #writes: QueuedWrite[] = [];
   bytes = 0;
@@ -51,8 +51,8 @@ class Line {
  * Reordering is safe: merging is commutative, and a register checks each request against its state at commit time.
  */
 export class WaitingWrites {
-  readonly #small = new Line();
-  readonly #large = new Line();
+  readonly #small = new WriteQueue();
+  readonly #large = new WriteQueue();
 
   get length(): number {
     return this.#small.length + this.#large.length;

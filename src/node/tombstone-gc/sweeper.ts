@@ -106,24 +106,24 @@ export class Sweeper {
       const key = parseRecordKey(bytes);
       if (key === undefined) return [];
       const bucket = bucketOfRecordKey(key);
-      const until = this.#forgettable(bucket, clusterWatermark);
+      const until = this.#collectableUpTo(bucket, clusterWatermark);
       const mayDrop = (record: KvRecord): boolean =>
         this.#isOfNoBucket(bucket, { record, clusterWatermark }) || isCollectable(record, until);
-      const outlined = decodeMetadataRecord(key, value);
-      return outlined.kind === "outlined" && mayDrop(outlined.record) ? [{ key, mayDrop }] : [];
+      const decoded = decodeMetadataRecord(key, value);
+      return decoded.kind === "outlined" && mayDrop(decoded.record) ? [{ key, mayDrop }] : [];
     });
     const { commits } = this.#modules;
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       drops.map(({ key, mayDrop }) => commits.maintain({ kind: "purge", key, canPurge: mayDrop })),
     );
-    const dropped = answers.filter(({ kind }) => kind === "ok").length;
+    const dropped = responses.filter(({ kind }) => kind === "ok").length;
     return { dropped, left: drops.length - dropped };
   }
 
   /**
    * The timestamp up to which the bucket's tombstones can be collected. Buckets with a change feed keep them longer.
    */
-  #forgettable(bucket: BucketName, clusterWatermark: HlcTimestamp): HlcTimestamp {
+  #collectableUpTo(bucket: BucketName, clusterWatermark: HlcTimestamp): HlcTimestamp {
     const { clock, document } = this.#modules;
     const properties = document().buckets.get(bucket);
     if (properties?.changesSince === undefined) return clusterWatermark;

@@ -31,7 +31,7 @@ interface TombstoneGcModules {
   readonly telemetry: Telemetry;
 }
 
-interface Heard {
+interface ReceivedHeartbeat {
   readonly state: WatermarkState;
   readonly isLacking: boolean;
   /** How far the peer's wall clock is ahead of this node's. */
@@ -49,7 +49,7 @@ const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, floor: NO_TIMESTA
 export class TombstoneGc {
   readonly #options: TombstoneGcOptions;
   readonly #modules: TombstoneGcModules;
-  readonly #heard = new Map<NodeId, Heard>();
+  readonly #peerStates = new Map<NodeId, ReceivedHeartbeat>();
   #announced: Omit<WatermarkState, "highestFence"> = NOTHING;
   #clusterWatermark = NO_TIMESTAMP;
   #highestFence: HlcTimestamp;
@@ -77,7 +77,7 @@ export class TombstoneGc {
 
   /** The peer's local GC watermark; undefined while the peer is out of sync or has not reported. */
   floorOf(peer: NodeId): HlcTimestamp | undefined {
-    const heard = this.#heard.get(peer);
+    const heard = this.#peerStates.get(peer);
     const isUnknown = heard === undefined || heard.isLacking;
     return isUnknown && this.#highestFence > NO_TIMESTAMP
       ? undefined
@@ -91,13 +91,13 @@ export class TombstoneGc {
 
   onHeard(peer: NodeId, { floor: state, resynchronising, wallMs }: HeartbeatResponse): void {
     const aheadMs = wallMs - this.#modules.clock.wallMs();
-    this.#heard.set(peer, { state, isLacking: resynchronising, aheadMs });
-    this.#judge();
+    this.#peerStates.set(peer, { state, isLacking: resynchronising, aheadMs });
+    this.#recompute();
   }
 
   /** The highest local GC watermark of any member. No cluster GC watermark has ever been higher. */
   get highestWatermark(): HlcTimestamp {
-    const floors = [...this.#heard.values()].map(({ state }) => state.floor);
+    const floors = [...this.#peerStates.values()].map(({ state }) => state.floor);
     return Math.max(this.#modules.floor.floor, ...floors) as HlcTimestamp;
   }
 
@@ -196,7 +196,7 @@ export class TombstoneGc {
   #earlierReading(): HlcTimestamp {
     const { clock, peers } = this.#modules;
     const now = clock.now();
-    const aheadMs = Math.min(0, ...peers().map((peer) => this.#heard.get(peer)?.aheadMs ?? 0));
+    const aheadMs = Math.min(0, ...peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0));
     const stamp = timestampOfMs(Math.max(0, clock.wallMs() + aheadMs));
     const readings = [...this.#readings, { at: now, stamp }];
     const isOld = ({ at }: { readonly at: Instant }): boolean =>
@@ -211,15 +211,15 @@ export class TombstoneGc {
     const { floor, telemetry } = this.#modules;
     this.#announced = { ...this.#announced, ...state };
     telemetry.metrics.floor.with().set(msOfTimestamp(floor.floor) / 1_000);
-    this.#judge();
+    this.#recompute();
   }
 
-  #judge(): void {
+  #recompute(): void {
     this.#clusterWatermark = Math.max(
       this.#clusterWatermark,
       this.#lowest("floor"),
     ) as HlcTimestamp;
-    const fences = [...this.#heard.values()].map(({ state }) => state.highestFence);
+    const fences = [...this.#peerStates.values()].map(({ state }) => state.highestFence);
     this.#highestFence = Math.max(
       this.#highestFence,
       this.#modules.floor.fence,
@@ -229,7 +229,7 @@ export class TombstoneGc {
 
   #lowest(which: keyof typeof NOTHING): HlcTimestamp {
     const { peers } = this.#modules;
-    const others = peers().map((peer) => this.#heard.get(peer)?.state[which] ?? NO_TIMESTAMP);
+    const others = peers().map((peer) => this.#peerStates.get(peer)?.state[which] ?? NO_TIMESTAMP);
     return Math.min(this.#announced[which], ...others) as HlcTimestamp;
   }
 }

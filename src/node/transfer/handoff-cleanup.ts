@@ -35,7 +35,7 @@ interface HandoffCleanupModules {
   readonly commits: Pick<CommitQueue, "maintain">;
   readonly document: () => ClusterConfig;
   /** Whether the current cluster configuration is in effect on all nodes. */
-  readonly isSpread: () => boolean;
+  readonly checkInEffect: () => boolean;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
   /** Switches this node to a new actor. */
@@ -85,16 +85,16 @@ export class HandoffCleanup {
     return new HandoffCleanup(options, modules, known);
   }
 
-  get areGone(): boolean {
+  get isDone(): boolean {
     return lastUnmoved(this.#modules.document().layout) <= this.#cleared;
   }
 
   /** Called when there may be something to delete. */
   wake(): void {
-    if (this.#running !== undefined || this.#pauses.ended || this.areGone) return;
+    if (this.#running !== undefined || this.#pauses.ended || this.isDone) return;
     // A node that was declared dead by mistake keeps its data, which may still be needed.
     if (this.#modules.document().layout.isDead(this.#options.id)) return;
-    if (!this.#modules.isSpread()) return;
+    if (!this.#modules.checkInEffect()) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
     });
@@ -149,9 +149,11 @@ export class HandoffCleanup {
         const keys = entries
           .flatMap(({ key }) => parseRecordKey(key) ?? [])
           .filter((key) => this.#isForeign(key));
-        if (keys.length > 0) await this.#becomeAnother(epoch);
-        const answers = await Promise.all(keys.map((key) => this.#drop(key)));
-        const failures = answers.flatMap((answer) => (answer.kind === "ok" ? [] : [answer.reason]));
+        if (keys.length > 0) await this.#renewActor(epoch);
+        const responses = await Promise.all(keys.map((key) => this.#drop(key)));
+        const failures = responses.flatMap((response) =>
+          response.kind === "ok" ? [] : [response.reason],
+        );
         failure ??= failures[0];
         dropped += keys.length - failures.length;
         const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
@@ -167,7 +169,7 @@ export class HandoffCleanup {
    * appear to supersede the deleted ones. The actor is renewed before the first deletion, because a node that is
    * stopped halfway may find nothing left to delete after its restart.
    */
-  async #becomeAnother(epoch: number): Promise<void> {
+  async #renewActor(epoch: number): Promise<void> {
     if (this.#renewed === epoch) return;
     await this.#modules.renewActor();
     this.#renewed = epoch;

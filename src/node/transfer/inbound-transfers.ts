@@ -6,9 +6,9 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
-import type { Lacking } from "../resync/copier.ts";
+import type { MissingPartitions } from "../resync/copier.ts";
 
-const ARRIVALS_KEY = metaKey("arrivals");
+const INBOUND_KEY = metaKey("arrivals");
 
 /** The partitions that are still to be copied in one layout epoch. */
 interface Entry {
@@ -20,7 +20,7 @@ interface InboundTransfersModules {
   readonly clock: Pick<Clock, "now">;
   readonly document: () => ClusterConfig;
   /** Whether the current cluster configuration is in effect on all nodes. */
-  readonly isSpread: () => boolean;
+  readonly checkInEffect: () => boolean;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly storage: Storage;
@@ -32,13 +32,13 @@ interface InboundTransfersModules {
  * already counts as their replica. That is safe because, during the move, every quorum includes as many of the previous
  * replicas as before.
  */
-export class InboundTransfers implements Lacking {
+export class InboundTransfers implements MissingPartitions {
   readonly areInbound = true;
   readonly #id: NodeId;
   readonly #modules: InboundTransfersModules;
   #entry: Entry;
   /** The last epoch that was found to be in effect on all nodes. */
-  #spread: number | undefined;
+  #epochInEffect: number | undefined;
   /** The completion times of the most recent partitions in this epoch. */
   #copiedAt: readonly Instant[] = [];
 
@@ -51,16 +51,17 @@ export class InboundTransfers implements Lacking {
 
   static async open(id: NodeId, modules: InboundTransfersModules): Promise<InboundTransfers> {
     const isFirst = modules.document().layout.epoch.number === FIRST_EPOCH_NUMBER;
-    const [bytes] = isFirst ? [] : await modules.storage.getMany([ARRIVALS_KEY]);
-    const stored = bytes && decodeMeta(ARRIVALS_KEY, bytes);
+    const [bytes] = isFirst ? [] : await modules.storage.getMany([INBOUND_KEY]);
+    const stored = bytes && decodeMeta(INBOUND_KEY, bytes);
     return new InboundTransfers(id, modules, isEntry(stored) ? stored : undefined);
   }
 
   /** The partitions to copy now; empty until the epoch is in effect on all nodes. Records when it is. */
   checkToCopy(): readonly number[] {
     const { epoch, left } = this.#entry;
-    if (left.length > 0 && this.#spread !== epoch && this.#modules.isSpread()) this.#spread = epoch;
-    return this.#spread === epoch ? left : [];
+    if (left.length > 0 && this.#epochInEffect !== epoch && this.#modules.checkInEffect())
+      this.#epochInEffect = epoch;
+    return this.#epochInEffect === epoch ? left : [];
   }
 
   get generation(): number {
@@ -90,7 +91,7 @@ export class InboundTransfers implements Lacking {
     const epoch = document.layout.epoch.number;
     if (this.#entry.epoch === epoch) return;
     this.#copiedAt = [];
-    this.#become({ epoch, left: gainedBy(document, this.#id) });
+    this.#update({ epoch, left: gainedBy(document, this.#id) });
   }
 
   async copied(partition: number, generation: number): Promise<void> {
@@ -98,7 +99,7 @@ export class InboundTransfers implements Lacking {
     if (epoch !== generation) return;
     const entry = { epoch, left: left.filter((other) => other !== partition) };
     try {
-      await this.#modules.put({ key: ARRIVALS_KEY, value: encodeMeta(ARRIVALS_KEY, entry) });
+      await this.#modules.put({ key: INBOUND_KEY, value: encodeMeta(INBOUND_KEY, entry) });
     } catch (error) {
       this.#modules.telemetry.log.warn(
         { err: error },
@@ -108,10 +109,10 @@ export class InboundTransfers implements Lacking {
     }
     if (this.#entry.epoch !== epoch) return;
     this.#copiedAt = [...this.#copiedAt, this.#modules.clock.now()].slice(-COPIES_TIMED);
-    this.#become(entry);
+    this.#update(entry);
   }
 
-  #become(entry: Entry): void {
+  #update(entry: Entry): void {
     this.#entry = entry;
     this.#modules.telemetry.metrics.arrivingPartitions.with().set(entry.left.length);
   }

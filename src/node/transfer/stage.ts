@@ -8,9 +8,9 @@ import type { Membership } from "../membership/membership.ts";
 
 interface StageModules {
   readonly self: NodeId;
-  readonly documents: Pick<ConfigManager, "current" | "isBehind">;
+  readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   /** This node's own state. */
-  readonly holdings: {
+  readonly ownership: {
     readonly isTransferring: boolean;
     readonly resync: { readonly isFullyInSync: boolean };
   };
@@ -30,7 +30,7 @@ export class Stage {
 
   /** The members that the stage is waiting for; empty if no rebalance is in progress. */
   get awaited(): readonly AwaitedMember[] {
-    const document = this.#modules.documents.current;
+    const document = this.#modules.configManager.current;
     if (document.layout.transfer === undefined) return [];
     return this.#participants(document).flatMap((node) => {
       const why = blockerOf(document, this.#reportOf(node));
@@ -40,19 +40,19 @@ export class Stage {
 
   /** Whether every member has done its part, and the current cluster configuration is in effect. */
   checkDone(): boolean {
-    const { documents, membership } = this.#modules;
+    const { configManager, membership } = this.#modules;
     return (
-      !documents.isBehind && membership.propagation.checkInEffect() && this.awaited.length === 0
+      !configManager.isBehind && membership.propagation.checkInEffect() && this.awaited.length === 0
     );
   }
 
   #reportOf(node: NodeId): MemberReport | undefined {
-    const { documents, holdings, membership, self } = this.#modules;
+    const { configManager, ownership, membership, self } = this.#modules;
     if (node !== self) return membership.responseOf(node);
     return {
-      documentVersion: documents.current.version,
-      resynchronising: !holdings.resync.isFullyInSync,
-      transferring: holdings.isTransferring,
+      documentVersion: configManager.current.version,
+      resynchronising: !ownership.resync.isFullyInSync,
+      transferring: ownership.isTransferring,
     };
   }
 

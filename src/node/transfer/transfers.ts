@@ -16,16 +16,16 @@ import type { Stage } from "./stage.ts";
 const ADVANCE_MS_MAX = 10_000;
 const RETRY_MS = 1_000;
 /** The polling interval. A member that waits only for itself or for dead members gets no heartbeats to wake it. */
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 /** After this time another member starts the next stage, because the sequencer may not reach all participants. */
-const PATIENCE_MS = 15_000;
+const WAIT_MS_MAX = 15_000;
 
 interface TransfersModules {
   readonly clock: Clock;
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
-  readonly documents: Pick<ConfigManager, "current">;
+  readonly configManager: Pick<ConfigManager, "current">;
   /** Whether the member is responding, or is this node. */
-  readonly isThere: (member: NodeId) => boolean;
+  readonly isUp: (member: NodeId) => boolean;
   /** The directory history of a member. */
   readonly remembered: (member: NodeId) => RememberedDirectory | undefined;
   readonly stage: Pick<Stage, "checkDone">;
@@ -56,9 +56,9 @@ export class Transfers {
 
   /** Called when a stage may have finished. */
   wake(): void {
-    const { clock, documents, stage } = this.#modules;
+    const { clock, configManager, stage } = this.#modules;
     if (this.#isAdvancing || this.#pauses.ended) return;
-    const isDone = documents.current.layout.transfer !== undefined && stage.checkDone();
+    const isDone = configManager.current.layout.transfer !== undefined && stage.checkDone();
     this.#doneSince = isDone ? (this.#doneSince ?? clock.now()) : undefined;
     const next = isDone && this.#isDriving ? this.#next() : undefined;
     if (next !== undefined) void this.#change(next);
@@ -70,8 +70,8 @@ export class Transfers {
 
   async #run(): Promise<void> {
     while (!this.#pauses.ended) {
-      await this.#pauses.pause(LOOK_MS);
-      if (this.#pauses.ended || this.#modules.documents.current.layout.transfer === undefined)
+      await this.#pauses.pause(POLL_MS);
+      if (this.#pauses.ended || this.#modules.configManager.current.layout.transfer === undefined)
         continue;
       this.#modules.wakeOwnership();
       this.wake();
@@ -80,9 +80,11 @@ export class Transfers {
 
   /** With majority voting, it is harmless if two members start the same stage. */
   get #isDriving(): boolean {
-    const { changes, clock, documents } = this.#modules;
+    const { changes, clock, configManager } = this.#modules;
     const forMs = clock.now() - (this.#doneSince ?? clock.now());
-    return changes.isSequencer || (documents.current.voters !== undefined && forMs >= PATIENCE_MS);
+    return (
+      changes.isSequencer || (configManager.current.voters !== undefined && forMs >= WAIT_MS_MAX)
+    );
   }
 
   async #change(next: AdvanceChange | RetireChange): Promise<void> {
@@ -106,13 +108,13 @@ export class Transfers {
    * @returns undefined if no majority of the remaining members is up
    */
   #next(): AdvanceChange | RetireChange | undefined {
-    const { documents, isThere, remembered } = this.#modules;
-    const { layout, voters } = documents.current;
+    const { configManager, isUp, remembered } = this.#modules;
+    const { layout, voters } = configManager.current;
     const { epoch, fullMembers, transfer } = layout;
     const advance = { kind: "advance", epoch: epoch.number } as const;
     if (voters === undefined || transfer?.stage !== "moving") return advance;
-    if ([...voters.keys()].some((id) => !stays(documents.current.layout, id))) {
-      const id = nextToRetire(documents.current, isThere);
+    if ([...voters.keys()].some((id) => !stays(configManager.current.layout, id))) {
+      const id = nextToRetire(configManager.current, isUp);
       return id && { kind: "retire", id };
     }
     const gone = fullMembers

@@ -1,4 +1,4 @@
-import { FIRST_WORDS_MS } from "../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../src/node/resync/resync.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
@@ -88,7 +88,7 @@ export const CRASHES: readonly Schedule[] = [
       a.kill();
       for (const node of [b, c]) node.losePower();
       for (const node of [b, c]) await cluster.run(node.start());
-      await stage.advance(FIRST_WORDS_MS);
+      await stage.advance(PEER_REPORTS_MS_MAX);
       const found = await cluster.run(stage.get(b, key));
       stage.expect(valueIn(found) === "3", "Both nodes acknowledged it and lost nothing since.");
       await cluster.run(a.start());

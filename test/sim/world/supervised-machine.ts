@@ -2,7 +2,7 @@ import type { ClockRange } from "../../../src/checker/guarantees/expiry.ts";
 import type { Operations } from "../../../src/ports/operations.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { ServedNode } from "../../../src/node/served-node.ts";
-import { FIRST_WORDS_MS } from "../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../src/node/resync/resync.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import { Machine } from "../../../src/simulation/machine.ts";
 import type { MachineOptions, Program } from "../../../src/simulation/machine.ts";
@@ -187,7 +187,7 @@ export class SupervisedMachine extends Machine {
    */
   async #judged(node: ServedNode): Promise<void> {
     const judged = node.judged().then(() => true);
-    const waited = (): Promise<boolean> => sleep(this.clock, FIRST_WORDS_MS).then(() => false);
+    const waited = (): Promise<boolean> => sleep(this.clock, PEER_REPORTS_MS_MAX).then(() => false);
     while (!(await Promise.race([judged, waited()]))) {
       if (!this.#world.diskRolledBack || node.memberStatus?.isMember === false) return;
     }

@@ -37,7 +37,7 @@ export const DOCUMENTS: Readonly<Record<string, Mutant>> = {
     breaks: "a change counts although members that did not hear of it still act by the one before",
     checkers: ["regular"],
     file: "src/node/cluster-config/majority-changes",
-    find: "while (this.#counted < document.version)",
+    find: "while (this.#versionInEffect < document.version)",
     replace: "while (false)",
   },
   "n-falls-without-a-copy": {

@@ -19,7 +19,7 @@ export const COORDINATORS: Readonly<Record<string, Mutant>> = {
   "coordinator-believes-the-unheard": {
     breaks: "a coordinator takes what a rolled-back disk lacks for absent",
     file: "src/node/peers/peer-server",
-    find: "QUESTIONS.has(request.kind) && !isVouchedFor()",
+    find: "QUERIES.has(request.kind) && !isVouchedFor()",
     replace: "false",
     checkers: ["regular"],
   },

@@ -12,7 +12,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     breaks: "a node answers whoever asks, also by another layout, so quorums need not meet",
     checkers: ["regular"],
     file: "src/node/peers/peer-server",
-    find: "if (!areCompatible(epoch, layout.epoch) || (isLate && !NEWS.has(message.request.kind))) {",
+    find: "if (!areCompatible(epoch, layout.epoch) || (isLate && !ANY_EPOCH.has(message.request.kind))) {",
     replace: "if (false) {",
   },
   "quorums-stay-small": {

@@ -118,7 +118,12 @@ export class ReplicaBench {
     });
     store.start();
     const replica = new Replica(options, {
-      ...store.records,
+      cache: store.cache,
+      changeLog: store.changeLog,
+      commits: store.commits,
+      quarantine: store.quarantine,
+      storage: store.storage,
+      stored: store.stored,
       clock,
       telemetry,
       clockReading: () => timestampOfMs(clock.wallMs()),

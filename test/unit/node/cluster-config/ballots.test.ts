@@ -16,7 +16,11 @@ function promise(round: number): VoteRequest {
 test("a member votes on nothing while its directory may lack what it has promised", async () => {
   const storage = await new MemoryDisk().open();
   const resync = { hasListened: false };
-  const directory = { claims: false, isForsaken: false, state: { directoryId: "1".repeat(16) } };
+  const directory = {
+    claims: false,
+    isAwaitingNewId: false,
+    state: { directoryId: "1".repeat(16) },
+  };
   const pledged: unknown[] = [];
   const store = {
     directory,
@@ -25,7 +29,11 @@ test("a member votes on nothing while its directory may lack what it has promise
   };
   const ballots = await Ballots.open(storage, {
     coordinators: { quietMs: Infinity },
-    documents: { current, stored: () => Promise.resolve(current), adopt: () => Promise.resolve() },
+    configManager: {
+      current,
+      stored: () => Promise.resolve(current),
+      adopt: () => Promise.resolve(),
+    },
     membership: {
       configLease: { onAccepted: () => {} },
       propagation: { previousLeaseAgesMs: () => ({}) },
@@ -36,10 +44,10 @@ test("a member votes on nothing while its directory may lack what it has promise
   // It has started a moment ago, and others may remember more of it than it does.
   expect(await ballots.answer(promise(1))).toMatchObject({ granted: false });
   resync.hasListened = true;
-  directory.isForsaken = true;
+  directory.isAwaitingNewId = true;
   expect(await ballots.answer(promise(2))).toMatchObject({ granted: false });
   expect(pledged).toEqual([]);
-  directory.isForsaken = false;
+  directory.isAwaitingNewId = false;
   expect(await ballots.answer(promise(3))).toMatchObject({ granted: true });
   expect(pledged).toHaveLength(1);
 });

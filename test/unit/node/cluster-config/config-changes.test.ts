@@ -30,7 +30,7 @@ async function changedBy(
   const changes = new ConfigChanges({
     self: parseNodeId("n1"),
     clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
-    documents: {
+    configManager: {
       checkMembers: () => undefined,
       current: n1,
       adopt: (document) => {
@@ -77,7 +77,7 @@ test("a member that knows none of the present ones changes nothing", async () =>
   const changes = new ConfigChanges({
     self: parseNodeId("n1"),
     clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
-    documents: {
+    configManager: {
       checkMembers: () => {
         throw new KvError("starting-or-draining", "it has nobody to ask");
       },

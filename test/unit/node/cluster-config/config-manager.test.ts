@@ -36,69 +36,69 @@ function documentsOf(
 test("a document that is on its way to the disk is not overwritten by the one before", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const storage = await new MemoryDisk().open();
-  const documents = documentsOf("n1", { document: first, isStored: false }, (write) =>
+  const configManager = documentsOf("n1", { document: first, isStored: false }, (write) =>
     storage.batch([write], { sync: true }),
   );
-  const adopted = documents.adopt({ ...first, version: 2 });
+  const adopted = configManager.adopt({ ...first, version: 2 });
   await Promise.resolve();
   // The last word that was awaited: n2 knows of no change yet.
-  documents.onHeard(parseNodeId("n2"), 0);
+  configManager.onHeard(parseNodeId("n2"), 0);
   await adopted;
   await drain();
-  expect(documents.current.version).toBe(2);
+  expect(configManager.current.version).toBe(2);
   expect((await findClusterConfig(parseNodeId("n1"), first, storage)).document.version).toBe(2);
 });
 
 test("a stranger with a later layout stops no node that another member agrees with", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
-  const documents = documentsOf("n2", { document: { ...first, version: 5 }, isStored: true });
-  documents.onLaterEpoch();
-  expect(documents.isBehind).toBe(true);
-  const served = documents.caughtUp("not-applied", 1_000);
-  documents.onHeard(parseNodeId("n3"), 5);
+  const configManager = documentsOf("n2", { document: { ...first, version: 5 }, isStored: true });
+  configManager.onLaterEpoch();
+  expect(configManager.isBehind).toBe(true);
+  const served = configManager.caughtUp("not-applied", 1_000);
+  configManager.onHeard(parseNodeId("n3"), 5);
   await served;
-  documents.onLaterEpoch();
-  expect(documents.isBehind).toBe(false);
+  configManager.onLaterEpoch();
+  expect(configManager.isBehind).toBe(false);
 });
 
 test("a change that only a lost disk had holds no node up once its owner is back without it", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
-  const documents = documentsOf("n2", { document: { ...first, version: 5 }, isStored: true });
+  const configManager = documentsOf("n2", { document: { ...first, version: 5 }, isStored: true });
   const [n1, n3] = [parseNodeId("n1"), parseNodeId("n3")];
-  documents.onHeard(n1, 6);
-  documents.onHeard(n3, 5);
-  expect(documents.isBehind).toBe(true);
-  const served = documents.caughtUp("not-applied", 1_000);
-  documents.onHeard(n1, 0);
+  configManager.onHeard(n1, 6);
+  configManager.onHeard(n3, 5);
+  expect(configManager.isBehind).toBe(true);
+  const served = configManager.caughtUp("not-applied", 1_000);
+  configManager.onHeard(n1, 0);
   await served;
-  expect(documents.isBehind).toBe(false);
+  expect(configManager.isBehind).toBe(false);
 });
 
 test("a node that knows none of the present members does not become a cluster of its own by a change", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1"));
-  const documents = documentsOf("n1", { document: first, isStored: true });
-  documents.checkMembers();
-  documents.onLaterEpoch();
-  expect(() => documents.checkMembers()).toThrow("lists none of the current members");
+  const configManager = documentsOf("n1", { document: first, isStored: true });
+  configManager.checkMembers();
+  configManager.onLaterEpoch();
+  expect(() => configManager.checkMembers()).toThrow("lists none of the current members");
   // A change that was under way at that moment.
-  await documents.adopt({ ...first, version: 2 });
-  expect(documents.isInformed).toBe(false);
+  await configManager.adopt({ ...first, version: 2 });
+  expect(configManager.isInformed).toBe(false);
 });
 
 test("a final document is followed by those of its own cluster alone, and by none that is final at an earlier release", async () => {
   const finality = { release: FINAL_RELEASE, identity: "0123456789abcdef" };
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const document = { ...first, version: 2, finality };
-  const documents = documentsOf("n1", { document, isStored: true });
+  const configManager = documentsOf("n1", { document, isStored: true });
   const other = { ...finality, identity: "fedcba9876543210" };
   const former = { ...finality, release: FIRST_FINAL_RELEASE };
   for (const foreign of [undefined, other, former]) {
-    const adopted = documents.adopt({ ...first, version: 9, finality: foreign });
+    const adopted = configManager.adopt({ ...first, version: 9, finality: foreign });
     await expect(adopted).rejects.toThrow("a different cluster");
   }
-  expect(documents.current).toBe(document);
-  await documents.adopt({ ...document, version: 3 });
-  expect(documents.current).toMatchObject({ version: 3, finality });
+  expect(configManager.current).toBe(document);
+  await configManager.adopt({ ...document, version: 3 });
+  expect(configManager.current).toMatchObject({ version: 3, finality });
 });
 
 test("a salvage in parts keeps the final document, though another part has a later version", async () => {

@@ -42,7 +42,7 @@ function changesOfOne(
   return new ConfigChanges({
     self: parseNodeId("n1"),
     clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
-    documents: {
+    configManager: {
       checkMembers: () => undefined,
       get current() {
         return held.get("n1") ?? FIRST;

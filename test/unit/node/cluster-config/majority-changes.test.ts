@@ -29,7 +29,7 @@ test("a change counts only after a while if the member that made it cannot store
     ballots: { answer: () => Promise.reject(full) },
     client: { vote: async (id, request) => ({ kind: "ok", value: voteOf(id, request) }) },
     clock: time.clock(),
-    documents: { current, adopt: () => Promise.reject(full) },
+    configManager: { current, adopt: () => Promise.reject(full) },
     // Everybody has the document that this member still goes by.
     membership: {
       responseOf: () => undefined,

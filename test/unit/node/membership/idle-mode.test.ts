@@ -8,7 +8,7 @@ const USUAL_MS = 200;
 const USUAL_MS_MAX = 1.25 * USUAL_MS;
 const OPTIONS = { restAfterMs: REST_AFTER_MS, clockOffsetMaxMs: 500 };
 
-interface Beat {
+interface SentHeartbeat {
   readonly from: NodeId;
   readonly to: NodeId;
 }
@@ -19,8 +19,8 @@ async function resting(nodes: number): Promise<VirtualCluster> {
   return cluster;
 }
 
-async function beatsIn(cluster: VirtualCluster, ms: number): Promise<readonly Beat[]> {
-  const beats: Beat[] = [];
+async function beatsIn(cluster: VirtualCluster, ms: number): Promise<readonly SentHeartbeat[]> {
+  const beats: SentHeartbeat[] = [];
   const { fate } = cluster;
   cluster.fate = (message) => {
     const { from, leg, payload, to } = message;

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { VERSION } from "../../../../src/core/releases/build.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { msOfTimestamp } from "../../../../src/core/hlc.ts";
-import { FIRST_WORDS_MS } from "../../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
 import {
   failureOf,
   valueOf,
@@ -154,7 +154,7 @@ describe("a clock that is off from a majority (N=3 R=W=2)", () => {
     cluster.cut([node], [cluster.node(2), cluster.node(3)]);
     node.kill();
     await cluster.run(node.start());
-    await cluster.time.advance(FIRST_WORDS_MS);
+    await cluster.time.advance(PEER_REPORTS_MS_MAX);
     await cluster.run(node.put("k", "v", { w: 1 }));
     expect(node.clockProblem).toBeUndefined();
   });

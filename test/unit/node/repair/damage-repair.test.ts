@@ -4,7 +4,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { FIRST_WORDS_MS } from "../../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -79,7 +79,7 @@ describe("a rotten record (N=3 R=2 W=2)", () => {
     expect(quarantined(n2)).toBe(1);
     n2.losePower();
     await cluster.run(n2.start());
-    await cluster.time.advance(FIRST_WORDS_MS);
+    await cluster.time.advance(PEER_REPORTS_MS_MAX);
     expect(await cluster.errorOf(n2.get("k"))).toMatchObject({ code: "read-unavailable" });
     expect(quarantined(n2)).toBe(1);
     cluster.heal([n3], [n2]);

@@ -11,7 +11,9 @@ const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
 /** Lets one check pass over the disk. */
 async function checked(bench: ReplicaBench): Promise<void> {
   const check = new ValueCheck({
-    ...bench.store.records,
+    commits: bench.store.commits,
+    storage: bench.store.storage,
+    stored: bench.store.stored,
     clock: bench.time.clock(),
     telemetry: bench.telemetry,
   });

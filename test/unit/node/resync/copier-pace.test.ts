@@ -36,15 +36,15 @@ async function copy(resyncBytesPerSecond: number) {
     await sleep(clock, kind === "ends" ? 3 * STEP_MS : STEP_MS);
     running[kind] -= 1;
   };
-  const lacking = {
+  const missingPartitions = {
     toCopy: PARTITIONS,
-    checkToCopy: (): readonly number[] => lacking.toCopy,
+    checkToCopy: (): readonly number[] => missingPartitions.toCopy,
     generation: 1,
     isFullyInSync: false,
     areInbound: false,
     copied: async (partition: number) => {
       await step("ends");
-      lacking.toCopy = lacking.toCopy.filter((other) => other !== partition);
+      missingPartitions.toCopy = missingPartitions.toCopy.filter((other) => other !== partition);
     },
   };
   const sent = new Map<string, number>();
@@ -66,13 +66,13 @@ async function copy(resyncBytesPerSecond: number) {
       return { kind: "ok", value: { ...page, ended, bytes: PAGE_BYTES, digest: `${number}` } };
     },
     telemetry: new RecordingTelemetry(),
-    lacking,
+    missingPartitions,
   };
   const options = { commitQueueMax: 100, resyncBytesPerSecond, requestTimeoutMaxMs: 1 };
   const copier = new Copier({ id: parseNodeId("n1"), ...options }, modules as CopierModules);
   const begun = clock.now();
   copier.wake();
-  await time.runUntil(() => lacking.toCopy.length === 0);
+  await time.runUntil(() => missingPartitions.toCopy.length === 0);
   const tookMs = clock.now() - begun;
   await time.settled(copier.close());
   return { tookMs, most };

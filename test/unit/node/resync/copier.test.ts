@@ -26,19 +26,19 @@ test("when there is more to copy, what began before it is waited for anew, also 
   const clock = time.clock();
   const document = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const copied: { partition: number; generation: number; at: number }[] = [];
-  const lacking = {
+  const missingPartitions = {
     toCopy: [1, 2, 3] as readonly number[],
-    checkToCopy: (): readonly number[] => lacking.toCopy,
+    checkToCopy: (): readonly number[] => missingPartitions.toCopy,
     generation: 1,
     isFullyInSync: false,
     areInbound: false,
     copied: async (partition: number, generation: number) => {
-      if (generation !== lacking.generation) return;
+      if (generation !== missingPartitions.generation) return;
       copied.push({ partition, generation, at: clock.now() });
-      lacking.toCopy = lacking.toCopy.filter((other) => other !== partition);
+      missingPartitions.toCopy = missingPartitions.toCopy.filter((other) => other !== partition);
       if (copied.length > 1) return;
-      lacking.generation = 2;
-      lacking.toCopy = [1, 2, 3];
+      missingPartitions.generation = 2;
+      missingPartitions.toCopy = [1, 2, 3];
     },
   };
   const copier = new Copier(
@@ -58,12 +58,12 @@ test("when there is more to copy, what began before it is waited for anew, also 
       scan: () => Promise.resolve({ kind: "ok", value: NOTHING }),
       storage: new ValueSeparatingStorage(await new MemoryDisk().open(), { isFinal: () => true }),
       telemetry: new RecordingTelemetry(),
-      lacking,
+      missingPartitions,
     } as Partial<CopierModules> as CopierModules,
   );
   const begun = clock.now();
   copier.wake();
-  await time.runUntil(() => lacking.toCopy.length === 0);
+  await time.runUntil(() => missingPartitions.toCopy.length === 0);
   const early = copied.filter(({ generation, at }) => at - begun < generation * REQUEST_MS_MAX);
   expect(early).toEqual([]);
   expect(copied.map(({ partition }) => partition)).toEqual([1, 1, 2, 3]);
@@ -83,14 +83,14 @@ async function copying(
   },
 ) {
   const asked = new Set<string>();
-  const lacking = {
+  const missingPartitions = {
     toCopy: [given.partition] as readonly number[],
-    checkToCopy: (): readonly number[] => lacking.toCopy,
+    checkToCopy: (): readonly number[] => missingPartitions.toCopy,
     generation: 1,
     isFullyInSync: false,
     areInbound: given.areInbound,
     copied: () => {
-      lacking.toCopy = [];
+      missingPartitions.toCopy = [];
       return Promise.resolve();
     },
   };
@@ -114,11 +114,11 @@ async function copying(
       },
       storage: new ValueSeparatingStorage(await new MemoryDisk().open(), { isFinal: () => true }),
       telemetry: new RecordingTelemetry(),
-      lacking,
+      missingPartitions,
     } as Partial<CopierModules> as CopierModules,
   );
   copier.wake();
-  return { asked, copier, lacking };
+  return { asked, copier, missingPartitions };
 }
 
 test.each([
@@ -134,16 +134,16 @@ test.each([
   const partition = Array.from({ length: 256 }, (_, i) => i).find((it) =>
     document.layout.gaining(it, { n: 3 }).includes(N4),
   );
-  const { asked, copier, lacking } = await copying(time, {
+  const { asked, copier, missingPartitions } = await copying(time, {
     id: N4,
     document,
     partition: partition ?? -1,
     areInbound: true,
   });
   await time.advance(RESTART_MS_MAX);
-  expect(lacking.toCopy).toHaveLength(1);
+  expect(missingPartitions.toCopy).toHaveLength(1);
   await time.advance(RESTART_MS_MAX);
-  expect(lacking.toCopy).toHaveLength(isDecided ? 0 : 1);
+  expect(missingPartitions.toCopy).toHaveLength(isDecided ? 0 : 1);
   expect([...asked].toSorted()).toEqual(["n1", "n3"]);
   await time.settled(copier.close());
 });
@@ -155,9 +155,9 @@ test("a lost directory that nobody but the dead could complete says so", async (
   const plan = { ...NO_PLAN, dead: [N2], sizes: new Map([[DEFAULT_BUCKET, { n: 2 }]]) };
   const document = changedConfig({ ...first, voters }, plan);
   const lost = { id: N1, document, partition: 0, areInbound: false };
-  const { copier, lacking } = await copying(time, lost);
+  const { copier, missingPartitions } = await copying(time, lost);
   await time.advance(60_000);
   expect([...copier.obstacles]).toEqual([[N2, "declared dead"]]);
-  expect(lacking.toCopy).toHaveLength(1);
+  expect(missingPartitions.toCopy).toHaveLength(1);
   await time.settled(copier.close());
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
-import { FIRST_WORDS_MS } from "../../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -84,7 +84,7 @@ describe("a disk that fills (N=3 R=2 W=2)", () => {
     for (const node of [n2, n3]) node.losePower();
     n1.kill();
     await cluster.run(Promise.all([n2.start(), n3.start()]));
-    await cluster.time.advance(FIRST_WORDS_MS);
+    await cluster.time.advance(PEER_REPORTS_MS_MAX);
     expect(valueOf(await cluster.run(n2.get("k")))).toBe("v");
   });
 

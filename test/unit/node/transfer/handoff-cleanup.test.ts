@@ -44,7 +44,7 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
   expect(records).not.toEqual([]);
   await storage.batch([cleared, ...records], { sync: true });
   const drops: number[] = [];
-  const leftovers = await HandoffCleanup.open(
+  const handoffCleanup = await HandoffCleanup.open(
     { id, requestTimeoutMaxMs: REQUEST_MS_MAX, resyncBytesPerSecond: 1_000_000 },
     {
       clock: time.clock(),
@@ -55,14 +55,14 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
         },
       },
       document: () => document,
-      isSpread: () => true,
+      checkInEffect: () => true,
       put: () => Promise.resolve(),
       renewActor: () => Promise.resolve(),
       storage,
       telemetry: new RecordingTelemetry(),
     },
   );
-  leftovers.wake();
+  handoffCleanup.wake();
   await time.advance(60_000);
   return drops[0];
 }

@@ -21,30 +21,30 @@ test("a copy that began before the node was taken back and added again counts fo
   move();
   const storage = await new MemoryDisk().open();
   let now = 0;
-  const arrivals = await InboundTransfers.open(id, {
+  const inboundTransfers = await InboundTransfers.open(id, {
     clock: { now: () => now },
     document: () => document,
-    isSpread: () => true,
+    checkInEffect: () => true,
     put: (write) => storage.batch([write], { sync: true }),
     storage,
     telemetry: new RecordingTelemetry(),
   });
-  const { generation } = arrivals;
-  const toCopy = arrivals.checkToCopy();
+  const { generation } = inboundTransfers;
+  const toCopy = inboundTransfers.checkToCopy();
   const [partition = -1] = toCopy;
 
   change({ kind: "remove-member", id });
   move();
-  arrivals.onConfig();
-  await arrivals.copied(partition, generation);
-  expect(arrivals.checkToCopy()).toEqual(toCopy);
-  await arrivals.copied(partition, arrivals.generation);
-  expect(arrivals.checkToCopy()).toEqual(toCopy.slice(1));
-  const { left } = arrivals;
-  expect(arrivals.leftMs).toBeUndefined();
+  inboundTransfers.onConfig();
+  await inboundTransfers.copied(partition, generation);
+  expect(inboundTransfers.checkToCopy()).toEqual(toCopy);
+  await inboundTransfers.copied(partition, inboundTransfers.generation);
+  expect(inboundTransfers.checkToCopy()).toEqual(toCopy.slice(1));
+  const { left } = inboundTransfers;
+  expect(inboundTransfers.leftMs).toBeUndefined();
   for (const next of toCopy.slice(1, 5)) {
     now += 100;
-    await arrivals.copied(next, arrivals.generation);
+    await inboundTransfers.copied(next, inboundTransfers.generation);
   }
-  expect(arrivals.leftMs).toBe((left - 4) * 100);
+  expect(inboundTransfers.leftMs).toBe((left - 4) * 100);
 });

@@ -30,18 +30,18 @@ class Seen {
   };
   readonly up = new Set<NodeId>([N2, N4]);
   readonly busy = new Set<NodeId>();
-  isSpread = true;
+  isInEffect = true;
   isSequencer = true;
   readonly stage: Stage;
   readonly transfers: Transfers;
 
   constructor() {
-    const [documentNow, isSpread, isSequencer] = [
+    const [documentNow, checkInEffect, isSequencer] = [
       () => this.document,
-      () => this.isSpread,
+      () => this.isInEffect,
       () => this.isSequencer,
     ];
-    const documents = {
+    const configManager = {
       get current() {
         return documentNow();
       },
@@ -49,11 +49,11 @@ class Seen {
     };
     this.stage = new Stage({
       self: N1,
-      documents,
-      holdings: { isTransferring: false, resync: { isFullyInSync: true } },
+      configManager,
+      ownership: { isTransferring: false, resync: { isFullyInSync: true } },
       membership: {
         responseOf: (peer) => this.#responseOf(peer),
-        propagation: { checkInEffect: isSpread },
+        propagation: { checkInEffect: checkInEffect },
       },
     });
     this.transfers = new Transfers({
@@ -64,8 +64,8 @@ class Seen {
           return isSequencer();
         },
       },
-      documents,
-      isThere: (id) => id === N1 || this.up.has(id),
+      configManager,
+      isUp: (id) => id === N1 || this.up.has(id),
       remembered: (id) => ({
         directoryId: directoryOf(id),
         startEpoch: 1,
@@ -140,7 +140,7 @@ describe("a member that is away", () => {
 
 test("no stage begins while somebody may act by the one before", async () => {
   const seen = new Seen();
-  seen.isSpread = false;
+  seen.isInEffect = false;
   seen.change(additionOf({ id: N4 }));
   await seen.time.advance(60_000);
   expect(seen.stageName).toBe("planned");

@@ -1,7 +1,7 @@
 import { messageOf } from "../../../../core/errors.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { Node } from "../../../../node/node.ts";
-import { FIRST_WORDS_MS } from "../../../../node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../../node/resync/resync.ts";
 import { sleep } from "../../../../ports/clock.ts";
 import { Machine } from "../../../../simulation/machine.ts";
 import type { MachineModules } from "../../../../simulation/machine.ts";
@@ -54,7 +54,7 @@ export class PlayingMachine extends Machine {
         onStorageError: (error) => equipment.clock.soon(() => fail(error)),
       });
       // As a real process, it serves clients once its peers have said what they remember of it.
-      await Promise.race([node.judged(), sleep(equipment.clock, FIRST_WORDS_MS)]);
+      await Promise.race([node.judged(), sleep(equipment.clock, PEER_REPORTS_MS_MAX)]);
       return node;
     }).catch(fail);
   }
