@@ -3,7 +3,7 @@ import type { Mutant } from "./mutant.ts";
 /** What followers of a bucket are told. */
 export const CHANGES: Readonly<Record<string, Mutant>> = {
   "position-in-another-directory": {
-    breaks: "a position in the log of a lost directory counts in the one that took its place",
+    breaks: "a change feed position from a lost data directory is accepted by its replacement",
     file: "src/node/replica/log-reader",
     find: "position?.directory === directory.state.directoryId",
     replace: "position !== undefined",
@@ -17,25 +17,26 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     ],
   },
   "changes-of-too-few-members": {
-    breaks: "followers are told what one member too few has logged",
+    breaks: "subscribers receive changes from one member too few",
     file: "src/core/changes/coverage",
     find: "return Math.max(r, n - w + 1) + extra;",
     replace: "return Math.max(r, n - w + 1) + extra - 1;",
   },
   "copies-not-logged": {
-    breaks: "what a replica copies is in no log, even if followers have not heard of it",
+    breaks:
+      "records that a replica copies are not logged, even if subscribers have not received them",
     file: "src/node/store/change-log",
     find: "if (isCopy && isLww && merged.stamp <= alike)",
     replace: "if (isCopy)",
   },
   "deletes-forgotten-early": {
-    breaks: "a delete is forgotten although followers may not have heard of it",
+    breaks: "a tombstone is garbage-collected before subscribers can have received it",
     file: "src/node/tombstone-gc/sweeper",
     find: "if (properties?.changesSince === undefined)",
     replace: "if (true)",
   },
   "expiries-not-told": {
-    breaks: "nobody hears of values that expire",
+    breaks: "subscribers are not notified of expired values",
     seeds: 100,
     workload: "followers",
     checkers: ["followers"],
@@ -44,7 +45,8 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     replace: 'kind: "expiry", expired: [], ',
   },
   "changes-unsettled": {
-    breaks: "followers are told what a single replica holds, which may never come about",
+    breaks:
+      "subscribers receive a version that only one replica stores, which may never take effect",
     seeds: 100,
     workload: "followers",
     checkers: ["followers"],

@@ -3,52 +3,53 @@ import type { Mutant } from "./mutant.ts";
 /** How a majority decides the cluster document, and who may act by it. */
 export const DOCUMENTS: Readonly<Record<string, Mutant>> = {
   "document-decided-by-one": {
-    breaks: "one vote decides the next cluster document",
+    breaks: "a single vote decides the next cluster configuration",
     file: "src/node/cluster-config/majority-changes",
     find: "if (votes.granted >= votes.needed)",
     replace: "if (votes.granted >= 1)",
   },
   "accepted-document-ignored": {
-    breaks: "a proposer puts its own document in the place of one that may be decided",
+    breaks: "a proposer replaces a configuration that may already be decided with its own",
     file: "src/node/cluster-config/majority-changes",
     find: "(vote.granted ? (vote.accepted ?? []) : [])",
     replace: "[]",
   },
   "vote-forgotten-at-restart": {
-    breaks: "a restarted member has forgotten which document it had accepted",
+    breaks: "a restarted member forgets which configuration it had accepted",
     file: "src/node/cluster-config/ballots",
     find: "return new Ballots(modules, entry);",
     replace: "return new Ballots(modules, undefined);",
   },
   "vote-of-another-directory": {
-    breaks: "a member votes although it has lost the directory that its vote is bound to",
+    breaks: "a member votes although it has lost the data directory that its vote is bound to",
     file: "src/node/cluster-config/majority-changes",
     find: "vote.granted && isVoter(document, id, vote)",
     replace: "vote.granted",
   },
   "acts-without-the-right": {
-    breaks: "a node that is cut off goes on by a document that a majority may have replaced",
+    breaks: "a partitioned node keeps using a configuration that a majority may have replaced",
     checkers: ["regular"],
     file: "src/node/membership/config-lease",
     find: "return clock.now() < this.#until.at && clock.wallMs() < this.#until.wallMs;",
     replace: "return true;",
   },
   "change-counts-at-once": {
-    breaks: "a change counts although members that did not hear of it still act by the one before",
+    breaks:
+      "a change takes effect while members that missed it still use the previous configuration",
     checkers: ["regular"],
     file: "src/node/cluster-config/majority-changes",
     find: "while (this.#versionInEffect < document.version)",
     replace: "while (false)",
   },
   "n-falls-without-a-copy": {
-    breaks: "where N falls the replicas that stay are taken to hold everything",
+    breaks: "when N is lowered, the remaining replicas are assumed to store everything",
     checkers: ["regular"],
     file: "src/core/layout/layout",
     find: "return isFalling ? coming :",
     replace: "return",
   },
   "dead-members-copied-from": {
-    breaks: "a transfer waits for copies from members that are dead for good",
+    breaks: "a transfer waits for data from members that are permanently dead",
     file: "src/core/layout/layout",
     find: ".filter((node) => !this.isDead(node))",
     replace: "",

@@ -11,20 +11,21 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     replace: "if (true)",
   },
   "storage-error-as-refusal": {
-    breaks: "a write whose fsync failed counts as refused, although a restart may find it",
+    breaks: "a write whose fsync failed is reported as rejected, although a restart may find it",
     checkers: ["outcome-honesty"],
     file: "src/node/store/commit-queue",
     find: 'const OUTCOME_UNKNOWN = { kind: "unknown", reason: "storage-error" };',
     replace: 'const OUTCOME_UNKNOWN = { kind: "refused", reason: "stopping" };',
   },
   "lease-forgotten": {
-    breaks: "a restarted node mints by its wall clock alone, perhaps what it minted before",
+    breaks:
+      "a restarted node assigns timestamps from its wall clock alone, and may repeat earlier ones",
     file: "src/node/store/directory",
     find: "const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);",
     replace: "const lease = NO_TIMESTAMP;",
   },
   "checksum-off": {
-    breaks: "a stored record is believed whatever its checksum says",
+    breaks: "a stored record is trusted despite a wrong checksum",
     seeds: 50,
     first: 8,
     checkers: ["unwritten", "process"],
@@ -40,32 +41,33 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     replace: "",
   },
   "resynchronising-node-answers": {
-    breaks: "a wiped node answers reads and learns before it was copied from others",
+    breaks: "a wiped node serves reads and timestamp queries before its resync",
     file: "src/node/resync/resync",
     find: "return this.#resyncState.isInSync(partition) && this.hasListened;",
     replace: "return true;",
   },
   "rolled-back-directory-believed": {
-    breaks: "what peers remember of a node's directory counts for nothing",
+    breaks: "the directory history that peers keep of a node is ignored",
     file: "src/node/resync/resync-state",
     find: "if (!isRetired && contradicts(remembered, own, this.#state.entry.predecessors))",
     replace: "if (false)",
   },
   "peer-memory-forgotten": {
-    breaks: "a restarted node has forgotten what its peers had announced to it",
+    breaks: "a restarted node forgets what its peers had announced to it",
     file: "src/node/resync/peer-directories",
     find: "if (isDirectoryState(state))",
     replace: "if (false)",
   },
   "peers-counted-before-their-word": {
-    breaks: "a node counts itself beside peers that did not say yet what they remember of it",
+    breaks:
+      "a node counts itself in a quorum with peers that have not yet reported its directory history",
     checkers: ["regular"],
     file: "src/core/membership/liveness",
     find: "if (!hasAsked)",
     replace: "if (false)",
   },
   "salvage-without-resync": {
-    breaks: "a salvaged directory is taken for the one that was damaged, as if it lacked nothing",
+    breaks: "a salvaged data directory is treated as the original, with nothing missing",
     file: "src/node/resync/salvage",
     find: "const count = { kept: 0, damaged: 0, gaps: 0 };",
     replace:
@@ -73,21 +75,21 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   },
   "repair-before-writes-ended": {
     breaks:
-      "a damaged record is repaired from others before writes that it had acknowledged reached them",
+      "a corrupt record is repaired from replicas that have not yet received its acknowledged writes",
     checkers: ["regular"],
     file: "src/node/repair/damage-repair",
     find: "retryMs: RETRY_MS }, this.#waitMs)",
     replace: "retryMs: RETRY_MS }, 0)",
   },
   "repair-from-one": {
-    breaks: "a damaged record is replaced by what one other replica holds, be it older",
+    breaks: "a corrupt record is replaced by that of a single other replica, even if it is older",
     checkers: ["durability", "regular", "monotonic-reads", "write-order"],
     file: "src/node/repair/repair-read",
     find: "const needed = othersThatHoldAll({ n, w }) + extra;",
     replace: "const needed = 1;",
   },
   "quarantine-counts": {
-    breaks: "what was written to a damaged record since is read as if nothing had been lost",
+    breaks: "later writes to a corrupt record are read as if nothing had been lost",
     checkers: ["regular", "monotonic-reads"],
     file: "src/node/store/stored-records",
     find: 'return { kind: "quarantined", record: stored.record };',

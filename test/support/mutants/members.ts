@@ -3,20 +3,20 @@ import type { Mutant } from "./mutant.ts";
 /** Who belongs to the cluster, who is up, whose clock is right, and who holds what. */
 export const MEMBERS: Readonly<Record<string, Mutant>> = {
   "clock-guard-off": {
-    breaks: "a node coordinates although it knows that its clock is wrong",
+    breaks: "a node coordinates although it knows that its clock is unsafe",
     file: "src/node/membership/clock-guard",
     find: 'throw new KvError("clock-unsafe", this.#problem, { retryAfterMs: RETRY_AFTER_MS });',
     replace: "",
   },
   "epoch-ignored": {
-    breaks: "a node answers whoever asks, also by another layout, so quorums need not meet",
+    breaks: "a node serves requests made under another layout, so quorums need not overlap",
     checkers: ["regular"],
     file: "src/node/peers/peer-server",
     find: "if (!areCompatible(epoch, layout.epoch) || (isLate && !ANY_EPOCH.has(message.request.kind))) {",
     replace: "if (false) {",
   },
   "quorums-stay-small": {
-    breaks: "while a partition moves, quorums are no larger and need not meet",
+    breaks: "quorums are not enlarged while a partition moves, so they need not overlap",
     seeds: 50,
     first: 8,
     workload: "members",
@@ -26,7 +26,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     replace: "const extra = 0;",
   },
   "moved-without-a-copy": {
-    breaks: "a node takes over partitions and copies nothing",
+    breaks: "a node takes over partitions without copying them",
     seeds: 50,
     first: 8,
     workload: "members",
@@ -36,7 +36,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     replace: "left: []",
   },
   "silent-replicas-waited-for": {
-    breaks: "nobody suspects a peer that is silent, or asks another replica in its place",
+    breaks: "an unresponsive peer is never suspected, and no hedged request is sent",
     seeds: 20,
     mode: "strong",
     workload: "lone-faults",
@@ -59,7 +59,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
   },
   "records-of-the-next-release": {
     breaks:
-      "records are stored as the release before cannot read them, while nodes can still go back",
+      "records are stored in a format that the previous release cannot read, before finalisation",
     seeds: 50,
     first: 2,
     workload: "upgrade",

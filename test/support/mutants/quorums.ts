@@ -3,7 +3,7 @@ import type { Mutant } from "./mutant.ts";
 /** What reads and writes of last-write-wins buckets rest on: enough replicas, one order, one effect. */
 export const QUORUMS: Readonly<Record<string, Mutant>> = {
   "learn-round-skipped": {
-    breaks: "writes are stamped by wall clocks alone, so skew reorders acknowledged ones",
+    breaks: "timestamps come from wall clocks alone, so clock skew reorders acknowledged writes",
     seeds: 50,
     checkers: ["write-order", "regular"],
     file: "src/coordinator/lww/write",
@@ -11,7 +11,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace: "= { newest: 0, recent: new Uint8Array(0), witnesses: [] };",
   },
   "learn-quorum-of-one": {
-    breaks: "a write learns from one replica, which may have missed the newest one",
+    breaks: "the timestamp query phase uses one replica, which may have missed the newest write",
     seeds: 100,
     first: 2,
     checkers: ["write-order", "regular"],
@@ -20,7 +20,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace: "return 1;",
   },
   "spare-counts-one-node-twice": {
-    breaks: "a spare's answer is that of the silent replica, asked again, which so counts twice",
+    breaks: "a hedged request goes to the unresponsive replica again, which then counts twice",
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/rounds/round",
     find: "this.#plan.ask(this.#modules.replicas.of(node),",
@@ -28,7 +28,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
       "const asked = isBeside ? (this.#silent()[0]?.node ?? node) : node; this.#plan.ask(this.#modules.replicas.of(asked),",
   },
   "suspicion-changes-quorum": {
-    breaks: "a read needs no answer of replicas that are out of reach or suspect",
+    breaks:
+      "a read does not count unreachable or suspect replicas towards the responses that it needs",
     seeds: 50,
     first: 4,
     checkers: ["regular", "monotonic-reads"],
@@ -64,7 +65,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace: "compareVersions(incoming, stored) < 0",
   },
   "no-tie-break": {
-    breaks: "versions of one stamp count as equal, so replicas may differ for ever",
+    breaks: "versions with the same timestamp count as equal, so replicas may never converge",
     seeds: 200,
     first: 24,
     checkers: ["convergence", "monotonic-reads"],
@@ -82,35 +83,35 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace: "void 0;",
   },
   "write-back-waits-for-one": {
-    breaks: "a read answers when one replica holds the newest version",
+    breaks: "a read returns once a single replica stores the newest version",
     checkers: ["monotonic-reads", "directed"],
     file: "src/coordinator/rounds/write-back",
     find: "const needed = writeBackQuorumSize({ n: preferenceList.length - extra, r, w }) + extra;",
     replace: "const needed = 1;",
   },
   "write-back-of-usual-size": {
-    breaks: "a read while a partition moves writes back to as many replicas as at any time",
+    breaks: "read repair uses the normal quorum size while a partition moves",
     checkers: ["monotonic-reads"],
     file: "src/coordinator/rounds/write-back",
     find: "const needed = writeBackQuorumSize({ n: preferenceList.length - extra, r, w }) + extra;",
     replace: "const needed = writeBackQuorumSize({ n: preferenceList.length - extra, r, w });",
   },
   "writes-of-usual-size": {
-    breaks: "a write while a partition moves is acknowledged by as many replicas as at any time",
+    breaks: "a write uses the normal quorum size while a partition moves",
     checkers: ["regular"],
     file: "src/coordinator/rounds/replicate",
     find: "new WriteQuorum({ replicas, needed: w })",
     replace: "new WriteQuorum({ replicas, needed: plan.w })",
   },
   "reads-of-usual-size": {
-    breaks: "a read while a partition moves asks as many replicas as at any time",
+    breaks: "a read uses the normal quorum size while a partition moves",
     checkers: ["regular"],
     file: "src/coordinator/rounds/quorum-read",
     find: "needed: r }, modules.clusterWatermark());\n    let asked = 0;",
     replace: "needed: plan.r }, modules.clusterWatermark());\n    let asked = 0;",
   },
   "unknown-as-not-applied": {
-    breaks: "a write in doubt is reported as not applied",
+    breaks: "a write of unknown outcome is reported as not applied",
     seeds: 20,
     checkers: ["outcome-honesty"],
     file: "src/core/quorum/write-quorum",
@@ -118,7 +119,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace: '? "not-applied" : "not-applied"',
   },
   "deadline-ignored": {
-    breaks: "a write whose deadline has passed is done late, when nobody waits for it any more",
+    breaks: "a write is applied after its deadline has passed",
     file: "src/node/store/waiting-writes",
     find: "if (now > waiting.deadline) {",
     replace: "if (false) {",
@@ -136,7 +137,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     ],
   },
   "write-id-ignored": {
-    breaks: "a retry is minted anew although the write was acknowledged",
+    breaks: "a retry of an acknowledged write gets a new timestamp",
     seeds: 20,
     first: 3,
     checkers: ["one-effect"],
@@ -161,7 +162,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace: "const same = witnesses;",
   },
   "replicas-never-compared": {
-    breaks: "a replica that missed writes lacks them until somebody reads them",
+    breaks: "a replica that missed writes gets them only when a client reads them",
     seeds: 200,
     checkers: ["liveness"],
     file: "src/node/repair/anti-entropy",
@@ -169,7 +170,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace: "antiEntropyKeysPerSecond < 0",
   },
   "session-token-ignored-by-reads": {
-    breaks: "a read at R=1 shows less than its session has seen",
+    breaks: "a read at R=1 returns an older version than its session has seen",
     seeds: 50,
     first: 6,
     workload: "sessions",
@@ -179,7 +180,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace: "true",
   },
   "session-token-ignored-by-writes": {
-    breaks: "a write is stamped below what its session has seen, by a node whose clock is behind",
+    breaks: "a node whose clock lags gives a write a timestamp below what its session has seen",
     seeds: 50,
     first: 7,
     workload: "sessions",

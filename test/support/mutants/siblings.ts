@@ -3,7 +3,7 @@ import type { Mutant } from "./mutant.ts";
 /** What keeps concurrent versions apart, and whom a new one supersedes. */
 export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "actor-not-renewed": {
-    breaks: "a node that may have forgotten what it minted goes on under its old name",
+    breaks: "a node that may have lost versions that it created keeps its actor id",
     file: "src/node/store/directory",
     find: "before.clean ? actorEpochOf(before) : startEpoch",
     replace: "actorEpochOf(before)",
@@ -16,13 +16,13 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     ],
   },
   "actor-not-renewed-after-full-disk": {
-    breaks: "a node whose batch failed on a full disk goes on under its old name",
+    breaks: "a node whose batch failed on a full disk keeps its actor id",
     file: "src/node/store/store",
     find: "await directory.renew();",
     replace: "",
   },
   "context-ignored": {
-    breaks: "a write supersedes what is there, whatever its writer has seen",
+    breaks: "a write supersedes all siblings, whatever its writer has seen",
     seeds: 20,
     mode: "siblings",
     checkers: ["lost-siblings", "false-siblings"],
@@ -32,20 +32,20 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   },
   "blind-write-sees-own-disk-alone": {
     breaks:
-      "a blind write that overwrites supersedes what its minter holds, not what it has learned",
+      "a blind overwrite supersedes what its sequencer stores, not what the timestamp query phase found",
     file: "src/coordinator/siblings/siblings-sequencer",
     find: 'const context = plan.context ?? (blindWrites === "overwrite" ? seen : NOTHING_SEEN);',
     replace:
       'const context = plan.context ?? (blindWrites === "overwrite" ? (before?.context ?? NOTHING_SEEN) : NOTHING_SEEN);',
   },
   "one-id-one-version": {
-    breaks: "two versions of one write id are shown as one, whatever they say",
+    breaks: "two versions with one write id are returned as one, even if their values differ",
     file: "src/core/version/view",
     find: "a.writeId === b.writeId && contentHashOf(a) === contentHashOf(b)",
     replace: "a.writeId === b.writeId",
   },
   "context-of-any-key": {
-    breaks: "a context of one key is taken for one of another",
+    breaks: "a context of one key is accepted for another key",
     seeds: 200,
     first: 11,
     mode: "siblings",
@@ -67,7 +67,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
       "const all = ([actor, stamp]) => (before?.entries ?? []).every((it) => it.actor !== actor || newestOf(it) <= stamp); const seen = [...context].filter(all).map(",
   },
   "deletes-take-nothing": {
-    breaks: "a delete that leaves a value does not take away what its writer had seen",
+    breaks: "a delete that leaves a sibling does not remove those that its writer had seen",
     seeds: 50,
     mode: "siblings",
     checkers: ["false-siblings"],
@@ -83,7 +83,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   },
   "context-of-a-write-tells-too-much": {
     breaks:
-      "the context of a write covers earlier versions of its minter that its writer never saw",
+      "the context of a write covers earlier versions of its sequencer that its writer never saw",
     seeds: 100,
     mode: "siblings",
     checkers: ["lost-siblings"],
@@ -92,14 +92,15 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     replace: "only !== undefined ?",
   },
   "new-version-alone": {
-    breaks: "a new version is sent out without the record that it belongs to",
+    breaks: "a new version is replicated without the record that it belongs to",
     checkers: ["lost-siblings"],
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "const record = successor(plan.key, before, {",
     replace: "const record = successor(plan.key, undefined, {",
   },
   "fold-discards": {
-    breaks: "of two dots of one write the older one is superseded, and all before it of its actor",
+    breaks:
+      "the older of two dots of one write is superseded, with all earlier versions of its actor",
     checkers: ["lost-siblings"],
     file: "src/core/version/siblings/siblings",
     find: "return [...merged.values()];",
@@ -107,7 +108,8 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
       "const all = [...merged.values()]; const newest = new Map(); for (const { version: v } of all.flatMap((it) => it.siblings)) newest.set(v.writeId, Math.max(newest.get(v.writeId) ?? 0, v.stamp)); return all.map((it) => { const older = it.siblings.filter((s) => newest.get(s.version.writeId) > s.stamp); const discarded = Math.max(it.discarded, ...older.map((s) => s.stamp)); return { ...it, discarded, siblings: it.siblings.filter((s) => s.stamp > discarded) }; });",
   },
   "dots-counted-by-the-record": {
-    breaks: "a node numbers versions by the record that it holds, under one name for ever",
+    breaks:
+      "a node numbers versions from the record that it stores, and never changes its actor id",
     checkers: ["lost-siblings", "one-dot"],
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "const stamp = timestampAfter({\n            own: minted.stamp,\n            newest: newestKnown(newest, before, context),\n        });",
@@ -128,14 +130,14 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   },
   "new-name-past-the-queue": {
     breaks:
-      "a node whose new name did not fit on its disk acknowledges what a restart will not find",
+      "a node whose new actor id did not fit on its disk acknowledges writes that a restart loses",
     checkers: ["lost-siblings"],
     file: "src/node/store/store",
     find: "this.directory.renew((writes) => this.put(...writes))",
     replace: "this.directory.renew()",
   },
   "older-siblings-expire-too": {
-    breaks: "a sibling that expires takes along those of its actor that were written before",
+    breaks: "an expiring sibling also removes the earlier siblings of its actor",
     seeds: 100,
     mode: "siblings",
     workload: "forgetting",
@@ -145,14 +147,14 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     replace: "entry.siblings.findLastIndex(isDead) + 1;",
   },
   "refused-by-own-disk-is-nothing": {
-    breaks: "a node goes on under its old name although its disk lacks what it sent out",
+    breaks: "a node keeps its actor id although its disk lacks versions that it has replicated",
     checkers: ["lost-siblings"],
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "this.#trust.lose();",
     replace: ";",
   },
   "minter-ignores-write-id": {
-    breaks: "a retry among siblings is minted anew although the write was acknowledged",
+    breaks: "a retry of an acknowledged siblings write creates a new version",
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "if (witnesses.length > 0)",
     replace: "if (false)",

@@ -3,7 +3,7 @@ import type { Mutant } from "./mutant.ts";
 /** What makes each key of a strong bucket one register. */
 export const STRONG: Readonly<Record<string, Mutant>> = {
   "lower-ballot-promised": {
-    breaks: "a promise is taken back for whoever asks with a lower ballot",
+    breaks: "a replica abandons its promise for a lower ballot",
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/core/version/strong/strong",
@@ -12,7 +12,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
       "return ballot > accepted ? encodeStrong(key, { promised: ballot, accepted, held }) : undefined;",
   },
   "promise-not-kept": {
-    breaks: "a replica accepts what it has promised not to accept any more",
+    breaks: "a replica accepts a ballot that it has promised to reject",
     seeds: 20,
     mode: "strong",
     checkers: ["linearizable-register"],
@@ -21,7 +21,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     replace: "proposal !== stored",
   },
   "promise-not-synced": {
-    breaks: "a replica forgets with its power what it has promised",
+    breaks: "a replica loses its promises in a power loss",
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/node/store/commit-requests",
@@ -29,7 +29,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     replace: 'next, durability: record === undefined ? "async" : "sync"',
   },
   "unmet-without-a-round": {
-    breaks: "what a read or a refused write tells of may have been accepted by a minority",
+    breaks: "a read or a failed write may report a version that only a minority accepted",
     seeds: 50,
     mode: "strong",
     checkers: ["linearizable-register"],
@@ -39,7 +39,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
       'const { held: next, version } = await this.#next(held); if (version === undefined) return { kind: "unmet", votes: new VoteQuorum({ replicas: this.#order, needed: 1 }), record: encodeStrong(key, { promised: ballot, accepted: ballot, held: next }) };',
   },
   "condition-checked-before": {
-    breaks: "a condition is compared with what a read shows, and then the write takes place",
+    breaks: "a condition is checked by a separate read before the write, not atomically",
     seeds: 20,
     first: 2,
     mode: "strong",
@@ -50,7 +50,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
       'const { ifMatch, ifNoneMatch } = condition ?? {}; let decided = await forward({ ...asked, intent: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...asked, condition: undefined }, order, modules);',
   },
   "lost-directory-votes": {
-    breaks: "a replica that may lack what it promised and accepted votes all the same",
+    breaks: "a replica votes although it may have lost its promises and accepted values",
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/node/replica/replica",
@@ -58,7 +58,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     replace: "const { commits } = this.#modules; const isInSync = () => true;",
   },
   "known-proposal-ignored": {
-    breaks: "a write that took place takes place again when it is attempted again",
+    breaks: "a retry applies a write that has already taken effect",
     seeds: 20,
     first: 2,
     mode: "strong",
