@@ -8,7 +8,7 @@ export interface Usage {
   readonly writtenBytes: number;
 }
 
-/** Linux counts processor time in these, whatever the kernel's own tick is. */
+/** Linux counts CPU time in these, whatever the kernel's own tick is. */
 const TICKS_PER_SECOND = 100;
 /** Fields of /proc/PID/stat, counted from behind the command, which may hold spaces. */
 const PARENT = 1;
@@ -54,7 +54,7 @@ function usageOfOne(pid: number): Usage {
   };
 }
 
-/** Seconds of processor time that the process's first thread has used, and all its others together. */
+/** Seconds of CPU time that the process's first thread has used, and all its others together. */
 export function threadsOf(pid: number): { readonly main: number; readonly others: number } {
   const main = secondsIn(statOf(pid, `/task/${pid}`));
   return { main, others: secondsIn(statOf(pid)) - main };

@@ -1,8 +1,8 @@
 /**
  * `npm run bench`: what a quorum costs. Divides the CPU time of all node processes per GET (R=2) and per fsynced PUT
- * (W=2) on three nodes by that of a bare `node:http` server that stores nothing. Both are measured in turns in one run,
+ * (W=2) on three nodes by that of a bare `node:http` server that stores nothing. Both are measured in interleaved rounds in one run,
  * so the machine's speed cancels out of the ratio. The load goes to one node. A third ratio is that of PUTs with a
- * causal context in a siblings bucket to PUTs in an lww bucket, a fourth that of PUTs in a bucket that can be followed.
+ * causal context in a siblings bucket to PUTs in an lww bucket, a fourth that of PUTs in a bucket with a change feed.
  */
 import { parseArgs } from "node:util";
 import { keySetOf } from "./load/keys.ts";
@@ -42,7 +42,7 @@ function targetOf(contender: Contender): Target {
   return target;
 }
 
-/** The contender whose processor time a row shows, and the load that drives it for some seconds. */
+/** The contender whose CPU time a row shows, and the load that drives it for some seconds. */
 interface Row {
   readonly name: string;
   readonly contender: Contender;
@@ -135,7 +135,7 @@ function print(samples: ReadonlyMap<string, readonly Sample[]>): void {
     `CPU of a PUT with context in a siblings bucket, relative to lww: ${ratio("the same, siblings", "PUT, own keys, lww")}×`,
   );
   console.log(
-    `CPU of a PUT in a bucket that can be followed, relative to one that cannot: ${ratio("the same, changes on", "PUT, own keys, lww")}×`,
+    `CPU of a PUT in a bucket with a change feed, relative to one without: ${ratio("the same, changes on", "PUT, own keys, lww")}×`,
   );
 }
 

@@ -7,7 +7,7 @@ import type { BackgroundOptions } from "./options.ts";
 /** By then nodes have compared what little they hold, and have begun to rest. */
 const SETTLE_MS = 50_000;
 
-/** Nobody asks the cluster for anything. */
+/** Measures a cluster that receives no requests. */
 export async function idle(options: BackgroundOptions): Promise<string> {
   await using cluster = await startCluster({
     nodes: options.nodes,

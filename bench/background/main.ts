@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- background`: what nodes do when no client asks for it, in processor time: copying a lost directory,
- * handing over missed writes, and nothing at all.
+ * `npm run bench -- background`: the CPU time of background work: resyncing a lost data directory, delivering
+ * missed writes, and an idle cluster.
  */
 import process from "node:process";
 import { parseArgs } from "node:util";

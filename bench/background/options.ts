@@ -13,7 +13,7 @@ export interface BackgroundOptions {
   readonly seconds: number;
   /** Its nodes never rest, so that they talk as much as busy ones do. */
   readonly awake: boolean;
-  /** Requests a second that clients send meanwhile; 0: none. */
+  /** Requests per second that clients send meanwhile; 0: none. */
   readonly rate: number;
   /** A folder for a profile of each process. */
   readonly profile: string | undefined;

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- backup`: how long a whole backup takes, and an increment after some of the keys have changed. Exits with 1
- * when the increment takes more than its share.
+ * `npm run bench -- backup`: the duration of a full backup, and of an incremental one after some keys have changed.
+ * Exits with 1 if the incremental backup exceeds its allowed fraction of the full one.
  */
 import process from "node:process";
 import { parseArgs } from "node:util";
@@ -10,7 +10,7 @@ import { median } from "../median.ts";
 import { atLeastOne } from "../options.ts";
 import { timeBackups } from "./run.ts";
 
-/** An increment after one key in a hundred has changed takes less than this part of a whole backup. */
+/** An increment after one key in a hundred has changed takes less than this part of a full backup. */
 const SHARE_MAX = 0.05;
 
 exitOnSignals();

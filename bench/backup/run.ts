@@ -15,7 +15,7 @@ interface Round {
   readonly incrementMs: number;
 }
 
-/** Fills three nodes, and takes a whole backup and an increment in each round, as `kv` in a process of its own. */
+/** Fills three nodes, and takes a full backup and an increment in each round, as `kv` in a process of its own. */
 export async function timeBackups({
   keys,
   rounds,

@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- compare`: compares Quorate with what a user might take instead. This command starts every contender,
- * and drives them in turns on one machine. bench/README.md says how, and how to read the results.
+ * and drives them in interleaved rounds on one machine. bench/README.md says how, and how to read the results.
  */
 import type { Contender } from "../contenders/contender.ts";
 import { save } from "../report/save.ts";

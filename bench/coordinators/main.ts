@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- coordinators`: what an operation costs the members of a cluster, and what it costs the nodes without data
- * that coordinate it. The first of the two says how many operations a second the members can do when others coordinate.
+ * `npm run bench -- coordinators`: the CPU time of an operation on the members and on the coordinator-only nodes.
+ * The members' share determines the cluster's maximum throughput when other nodes coordinate.
  */
 import { readFile, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -33,7 +33,7 @@ const KEY_SET = keySetOf(100);
 
 interface Sample {
   readonly rate: number;
-  /** Microseconds of processor time an operation. */
+  /** Microseconds of CPU time an operation. */
   readonly members: number;
   readonly coordinators: number;
 }

@@ -79,7 +79,7 @@ export async function growth(options: GrowthOptions): Promise<Growth> {
 }
 
 /**
- * Starts the nodes anew, each with all keys, and warms them up with other keys, because their code is compiled as it
+ * Restarts the nodes, each with all keys, and warms them up with other keys, because their code is compiled as it
  * runs.
  */
 async function holdKeys(cluster: Cluster, keySet: KeySet): Promise<void> {

@@ -1,4 +1,4 @@
-/** Goes from the rate to ten times the rate: shows where latency begins to rise, and that answers stay honest. */
+/** Goes from the rate to ten times the rate: shows where latency begins to rise, and that responses stay honest. */
 import type { Options } from "k6/options";
 import { rampingArrivals } from "./lib/arrivals.ts";
 import { iteration } from "./lib/iteration.ts";
@@ -13,7 +13,7 @@ export const options: Options = {
       { target: RATE * 10, duration: seconds(0.8) },
     ]),
   },
-  // Above its capacity a node sheds with 429: that is an answer, but not a service.
+  // Above its capacity a node sheds with 429: that is a response, but not a service.
   thresholds: thresholds({ checks: ["rate>0.95"], kv_unavailable: ["rate<0.05"] }),
 };
 

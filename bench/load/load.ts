@@ -24,6 +24,6 @@ export interface LoadResult {
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly p999Ms: number;
-  /** Answers that are no success, and requests without an answer. */
+  /** Error responses, and requests without a response. */
   readonly errors: number;
 }

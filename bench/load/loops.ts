@@ -17,7 +17,7 @@ const FILL_PAUSE_MS = 250;
 
 export interface OpenLoadResult extends LoadResult {
   readonly offeredPerSecond: number;
-  /** Requests that were not sent, because `BEHIND_MAX` others had no answer yet. They count among the errors. */
+  /** Requests that were not sent, because `BEHIND_MAX` others had no response yet. They count among the errors. */
   readonly dropped: number;
   /** The 99th percentile of the delay that the driver's own event loop added. */
   readonly driverP99Ms: number;

@@ -7,7 +7,7 @@ import type { Session } from "./session.ts";
 import type { NatsTarget } from "./template.ts";
 import { Turns } from "./turns.ts";
 
-/** Where the answers of a connection arrive. */
+/** Where the responses of a connection arrive. */
 const INBOX = "_INBOX.bench";
 const HELLO = { verbose: false, pedantic: false, headers: true, no_responders: true };
 
@@ -28,7 +28,7 @@ export async function openNatsSession(target: NatsTarget, connections: number): 
   };
 }
 
-/** One connection, on which a request is a message with an address for its answer. */
+/** One connection, on which a request is a message with an address for its response. */
 export class NatsConnection {
   readonly #socket: Socket;
   readonly #reader = new NatsReader();

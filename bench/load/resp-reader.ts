@@ -6,11 +6,11 @@ export class RespError {
   }
 }
 
-/** Cuts a stream into Redis' answers: texts, errors, integers and values. No command here is answered with a list. */
+/** Cuts a stream into Redis' responses: texts, errors, integers and values. No command here is answered with a list. */
 export class RespReader {
   #rest: Buffer = Buffer.alloc(0);
 
-  /** @returns the answers that are complete now. */
+  /** @returns the responses that are complete now. */
   push(chunk: Buffer): readonly unknown[] {
     this.#rest = this.#rest.byteLength === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
     const answers: unknown[] = [];

@@ -48,7 +48,7 @@ class RespConnection {
     return new RespConnection(socket);
   }
 
-  /** @returns one answer for each command, or undefined when the connection broke. */
+  /** @returns one response for each command, or undefined when the connection broke. */
   ask(commands: readonly (readonly string[])[]): Promise<readonly unknown[] | undefined> {
     if (this.#broken) return Promise.resolve(undefined);
     return new Promise((done) => {

@@ -28,7 +28,7 @@ export interface RespTarget {
   readonly port: number;
   readonly get: (key: string) => readonly (readonly string[])[];
   readonly put: (key: string) => readonly (readonly string[])[];
-  /** Whether these answers mean that the request did what was asked. */
+  /** Whether these responses mean that the request did what was asked. */
   readonly succeeded: (op: Op, answers: readonly unknown[]) => boolean;
 }
 
@@ -37,13 +37,13 @@ interface NatsMessage {
   readonly payload: string;
 }
 
-/** A contender that speaks the protocol of NATS: the message of one request, which has one answer. */
+/** A contender that speaks the protocol of NATS: the message of one request, which has one response. */
 export interface NatsTarget {
   readonly kind: "nats";
   readonly port: number;
   readonly get: (key: string) => NatsMessage;
   readonly put: (key: string) => NatsMessage;
-  /** Whether this answer means that the request did what was asked. */
+  /** Whether this response means that the request did what was asked. */
   readonly succeeded: (op: Op, answer: { readonly payload: Buffer }) => boolean;
 }
 

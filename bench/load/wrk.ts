@@ -33,12 +33,12 @@ export function driveWithWrk(load: Load, target: HttpTarget): Promise<LoadResult
   return runScript(wrkScript(load, target), { url, threads, connections, seconds });
 }
 
-/** A closed loop of PUTs, each with the causal context that the last answer about its key carried, if any. */
+/** A closed loop of PUTs, each with the causal context that the last response about its key carried, if any. */
 export function driveWithContexts(
   put: { readonly url: string; readonly bucket: string; readonly valueBytes: number },
   seconds: number,
 ): Promise<LoadResult> {
-  // A thread with one connection knows which request an answer is to.
+  // A thread with one connection knows which request a response is to.
   const threads = CONNECTIONS;
   const { url } = put;
   return runScript(contextScript(put), { url, threads, connections: threads, seconds });

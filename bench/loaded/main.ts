@@ -1,7 +1,6 @@
 /**
- * `npm run bench -- loaded`: processor time of the one thread on which a node coordinates, for each request that it takes
- * from clients. With `--build FOLDER`, given once or more, other builds of this project are driven in turns with each
- * other: their ratio holds on a machine that is shared, too.
+ * `npm run bench -- loaded`: the CPU time per client request on the coordinator's main thread. Each `--build FOLDER`
+ * adds a build of this project. The builds run in interleaved rounds, so their ratio is valid on a shared machine too.
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -76,7 +75,7 @@ function lowerQuartile(numbers: readonly number[]): number {
 
 function print(builds: readonly Build[]): void {
   console.log(
-    `${rounds} rounds of ${seconds} s, 64 connections to one node, values of ${VALUE_BYTES} bytes; lower quartiles of the processor time of a request`,
+    `${rounds} rounds of ${seconds} s, 64 connections to one node, values of ${VALUE_BYTES} bytes; lower quartiles of the CPU time of a request`,
   );
   for (const op of ["get", "put"] as const) {
     const mainOf = ({ samples }: Build): number =>

@@ -3,7 +3,7 @@ import { Course } from "./course.ts";
 import type { Step } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
 
-/** Five nodes lose a disk, then a node for good, and go on changing without it. */
+/** Five nodes lose a disk, then a node permanently, and go on changing without it. */
 export async function changeWithoutDead(options: MembersOptions): Promise<readonly Step[]> {
   await using course = await Course.begin({ nodes: 5, joiners: 1 }, options);
   const [n2, n4] = [course.node("n2"), course.node("n4")];

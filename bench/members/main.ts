@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- members`: the members of clusters and the N of buckets change, also while members are dead, and clients
- * read and write. Exits with 1 when a request fails or an acknowledged write is missing.
+ * `npm run bench -- members`: changes membership and the N of buckets under load, including while members are dead.
+ * Exits with 1 if a request fails or an acknowledged write is missing.
  */
 import process from "node:process";
 import { exitOnSignals } from "../../test/support/processes/leftovers.ts";

@@ -6,7 +6,7 @@ export type ScenarioName = (typeof SCENARIOS)[number];
 
 export interface MembersOptions {
   readonly only: ScenarioName | undefined;
-  /** Requests a second. */
+  /** Requests per second. */
   readonly rate: number;
   /** Of each bucket. */
   readonly keys: number;

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- operations`: processor time of an operation on three nodes in this one process, connected over
- * loopback, without HTTP, LevelDB and fsync. Unlike time on the clock, processor time is about the same on a quiet
- * machine and on one that is merely shared, so two builds can be compared in turns.
+ * `npm run bench -- operations`: CPU time of an operation on three nodes in this one process, connected over
+ * loopback, without HTTP, LevelDB and fsync. Unlike time on the clock, CPU time is about the same on a quiet
+ * machine and on one that is merely shared, so two builds can be compared in interleaved rounds.
  */
 import process from "node:process";
 import { parseArgs } from "node:util";
@@ -49,7 +49,7 @@ const write = (bucket: BucketName, key: Key, context: string | undefined) =>
     content,
   });
 const put = (): Promise<unknown> => write(DEFAULT_BUCKET, nextKey(), undefined);
-/** The context that the last write of each key was told. */
+/** The context that the last write of each key returned. */
 const contexts = new Map<Key, string | undefined>();
 const putWithContext = async (): Promise<void> => {
   const key = nextKey();

@@ -5,7 +5,7 @@ export interface SoakOptions {
   readonly minutes: number;
   /** Share of the rate that a closed loop reached just before. */
   readonly share: number;
-  /** Requests a second, instead of a share of what was measured. */
+  /** Requests per second, instead of a share of what was measured. */
   readonly rate: number | undefined;
   /** The third node is stopped and started again this often. */
   readonly restartSeconds: number;

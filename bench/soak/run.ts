@@ -23,7 +23,7 @@ export interface Soak {
   readonly format: 1;
   readonly machine: Machine;
   readonly options: SoakOptions;
-  /** Requests a second of the closed loop before; undefined: a rate was given. */
+  /** Requests per second of the closed loop before; undefined: a rate was given. */
   readonly capacity: number | undefined;
   readonly offeredPerSecond: number;
   readonly samples: readonly SoakSample[];

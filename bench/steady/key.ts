@@ -15,7 +15,7 @@ export interface Write {
   readonly body: string;
 }
 
-/** What an answer says of a version. */
+/** What a response says of a version. */
 export interface Version {
   readonly etag: string | undefined;
   readonly context: string | undefined;
@@ -81,7 +81,7 @@ export class CountedKey {
     this.#wasRepeated ||= written?.isRepeated ?? true;
     if (written === undefined) return;
     this.#acknowledged = this.#sent;
-    // The answer to a second attempt may not know what the first one left: the next read does.
+    // The response to a second attempt may not know what the first one left: the next read does.
     if (written.isRepeated && this.#mode === "siblings") return;
     this.#conditions = this.#conditionsOf(written);
   }

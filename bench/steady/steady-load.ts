@@ -13,7 +13,7 @@ export interface Tally {
   readonly requests: number;
   /** How often each kind of failure was met. */
   readonly failures: Readonly<Record<string, number>>;
-  /** Writes that were sent more than once under their write id, as answers said, and then succeeded. */
+  /** Writes that were sent more than once under their write id, as responses said, and then succeeded. */
   readonly again: number;
   readonly longestMs: number;
   /** How late the driver itself was with a request at worst: it shares the processors with the nodes. */

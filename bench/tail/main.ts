@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- tail`: the slowest requests while a replica is paused, while its disk is slow, while
- * LevelDB compacts and in a burst, with spares and without.
+ * `npm run bench -- tail`: tail latency while a replica is paused, while its disk is slow, while LevelDB compacts,
+ * and in a burst, with and without hedged requests.
  */
 import process from "node:process";
 import { save } from "../report/save.ts";

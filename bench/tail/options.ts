@@ -4,7 +4,7 @@ import { atLeastOne, positive } from "../options.ts";
 export interface TailOptions {
   /** Duration of each of the three phases. */
   readonly seconds: number;
-  /** Requests a second. */
+  /** Requests per second. */
   readonly rate: number;
   readonly out: string;
 }

@@ -17,7 +17,7 @@ import type { Trouble } from "./trouble.ts";
 const VALUE_BYTES = 100;
 const KEY_SET = keySetOf(VALUE_BYTES);
 const LOAD = { keySet: KEY_SET, keys: "uniform", getShare: 0.9 } as const;
-/** A delay with which a node never asks a spare replica in time. */
+/** A delay with which a node never sends a hedged request in time. */
 const NEVER_MS = "30000";
 
 const VARIANTS: readonly {

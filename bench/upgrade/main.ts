@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- upgrade`: a cluster of a former release is upgraded node by node, taken back, and upgraded for good,
- * while clients read and write through nginx. Exits with 1 when a request fails or an acknowledged write is missing.
+ * `npm run bench -- upgrade`: upgrades a cluster from the previous release node by node, rolls it back, then upgrades
+ * and finalises it, while clients read and write through nginx. Exits with 1 if a request fails or an acknowledged
+ * write is missing.
  */
 import process from "node:process";
 import { exitOnSignals } from "../../test/support/processes/leftovers.ts";

@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 import { positive } from "../options.ts";
 
 export interface UpgradeOptions {
-  /** Requests a second. */
+  /** Requests per second. */
   readonly rate: number;
   /** Which `nginx.conf` stands in front: operators upgrade nodes before proxies, or after. */
   readonly nginx: "former" | "present";

@@ -47,7 +47,7 @@ export interface Upgrade {
   readonly stages: readonly Stage[];
 }
 
-/** Upgrades a cluster node by node, takes it back, and upgrades it for good, while clients read and write. */
+/** Upgrades a cluster node by node, rolls it back, then upgrades and finalises it, while clients read and write. */
 export async function upgrade(options: UpgradeOptions): Promise<Upgrade> {
   const machine = thisMachine();
   const former = formerRelease();

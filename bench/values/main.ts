@@ -1,8 +1,8 @@
 /**
- * `npm run bench -- values`: processor time that values of several sizes cost one replica, kept inline and apart
- * from their records. `SEPARATED_BYTES_MIN` belongs where "apart" stops being dearer. It is the time of all threads,
- * LevelDB's among them. The records are on the disk and nothing is cached but by LevelDB and the system; nothing waits
- * for an fsync.
+ * `npm run bench -- values`: the CPU time that values of several sizes cost one replica, stored inline and with
+ * key-value separation ("apart" in the output). `SEPARATED_BYTES_MIN` should be the size at which separation stops
+ * being more expensive. All threads are counted, including LevelDB's. The records are on disk, only LevelDB and the
+ * operating system cache them, and nothing waits for an fsync.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -15,7 +15,7 @@ import { openReplica } from "./one-replica.ts";
 import type { Work } from "./one-replica.ts";
 
 const SIZES_KIB = [4, 16, 32, 64, 1_024];
-/** In turns, so that whatever else the machine does meets both. */
+/** Interleaved, so that whatever else the machine does meets both. */
 const ARRANGEMENTS = { inline: Infinity, apart: 0 };
 const ROUND_MS = 100;
 /** Last what writes, because LevelDB goes on compacting afterwards. */
@@ -24,7 +24,7 @@ const WORKS: readonly Work[] = ["get", "digest", "scan", "put"];
 const { values } = parseArgs({ options: { rounds: { type: "string", default: "7" } } });
 const rounds = atLeastOne("rounds", values.rounds);
 
-/** Microseconds of the processor for one piece of the work. */
+/** Microseconds of CPU time for one piece of the work. */
 async function costOf(work: () => Promise<number>): Promise<number> {
   const end = performance.now() + ROUND_MS;
   const before = process.cpuUsage();
@@ -36,7 +36,7 @@ async function costOf(work: () => Promise<number>): Promise<number> {
 
 const folder = await mkdtemp(join(tmpdir(), "quorate-values-"));
 try {
-  console.log("µs of processor time a key: inline / apart, the median of rounds taken in turns");
+  console.log("µs of CPU time a key: inline / apart, the median of rounds taken in turns");
   console.log(["KiB", ...WORKS].map((title) => title.padStart(17)).join(""));
   for (const kib of SIZES_KIB) {
     const replicas = await Promise.all(

@@ -7,7 +7,7 @@ import { URLS } from "./settings.ts";
 type Op = "get" | "put";
 type Answer = RefinedResponse<"text">;
 
-/** Requests that the cluster did not serve even at the second try. */
+/** Requests that the cluster did not serve even at the retry. */
 const unavailable = new Rate("kv_unavailable");
 const secondTries = new Rate("kv_second_tries");
 
@@ -16,12 +16,12 @@ const served = http.expectedStatuses({ min: 200, max: 399 }, 404);
 
 let writes = 0;
 
-/** A read; 404 is an answer too. */
+/** A read; 404 is a response too. */
 export function get(key: string): Promise<Answer> {
   return twice("get", key, null, {});
 }
 
-/** A write under one id, so that a second try is recognised as the same write. */
+/** A write under one id, so that a retry is recognised as the same write. */
 export function put(key: string, value: string): Promise<Answer> {
   writes += 1;
   const random = Math.random().toString(36).slice(2);
@@ -33,7 +33,7 @@ export function isServed({ status }: Answer): boolean {
   return (status >= 200 && status < 300) || status === 404;
 }
 
-/** What a client library or nginx does: one more try elsewhere when a node gave no good answer. */
+/** What a client library or nginx does: one more try elsewhere when a node gave no good response. */
 async function twice(
   op: Op,
   key: string,

@@ -1,9 +1,9 @@
 /** What `npm run bench -- k6` and `k6 run -e NAME=value` may set. */
 const { KV_URL = "", KV_RATE = "", KV_SECONDS = "", KV_P99_MS = "" } = __ENV;
 
-/** Nodes or proxies, separated by commas; a second try goes to another one. */
+/** Nodes or proxies, separated by commas; a retry goes to another one. */
 export const URLS: readonly string[] = (KV_URL || "http://127.0.0.1:7080").split(",");
-/** Iterations a second of a steady load. */
+/** Iterations per second of a steady load. */
 export const RATE = Number(KV_RATE || "200");
 export const SECONDS = Number(KV_SECONDS || "30");
 

@@ -13,7 +13,7 @@ interface Params {
 type IsExpected = (status: number) => boolean;
 
 interface Response {
-  /** 0: there was no answer, as in k6. */
+  /** 0: there was no response, as in k6. */
   readonly status: number;
   readonly body: string | null;
 }
@@ -52,7 +52,7 @@ async function exchange(
   }
 }
 
-/** Which answers `http_req_failed` does not count. */
+/** Which responses `http_req_failed` does not count. */
 function expectedStatuses(
   ...expected: readonly (number | { readonly min: number; readonly max: number })[]
 ): IsExpected {
