@@ -26,13 +26,7 @@ export class DevRun implements AsyncDisposable {
 
   static async open(): Promise<DevRun> {
     const home = await mkdtemp(join(tmpdir(), "quorate-dev-"));
-    // Client ports and peer ports, 100 above, must both be free.
-    const port = await waitFor("two free ranges", async () => {
-      const [first = 0] = await freePorts(1);
-      const sockets = await Promise.all([0, 1, 2, 100, 101, 102].map((n) => isOpen(first + n)));
-      return sockets.includes(true) ? undefined : first;
-    });
-    const run = new DevRun(home, port);
+    const run = new DevRun(home, await freeDevPort());
     await run.#ready();
     return run;
   }
@@ -87,6 +81,15 @@ export class DevRun implements AsyncDisposable {
     await this.end();
     await rm(this.home, { recursive: true, force: true });
   }
+}
+
+/** A `--port` for three nodes of `kv dev`: their client ports and their peer ports, 100 above, are free. */
+export function freeDevPort(): Promise<number> {
+  return waitFor("two free ranges", async () => {
+    const [first = 0] = await freePorts(1);
+    const sockets = await Promise.all([0, 1, 2, 100, 101, 102].map((n) => isOpen(first + n)));
+    return sockets.includes(true) ? undefined : first;
+  });
 }
 
 /** @param mark stands in its command line, unless the number belongs to another process by now */

@@ -1,0 +1,42 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+
+const LINES_MAX = 300;
+const CELL_CHARACTERS_MAX = 200;
+/** The changelog and the pages that `npm run docs` generates grow with the product. */
+const ANY_LENGTH = [
+  "CHANGELOG.md",
+  "docs/errors.md",
+  "docs/kv.md",
+  "docs/options.md",
+  "docs/reference/metrics.md",
+];
+
+const pages = [
+  ...readdirSync("."),
+  ...["bench", "deploy", "docs", "test"].flatMap((folder) =>
+    readdirSync(folder, { recursive: true, encoding: "utf8" }).map((file) => join(folder, file)),
+  ),
+].filter((file) => file.endsWith(".md"));
+
+const linesOf = (page: string) => readFileSync(page, "utf8").trimEnd().split("\n");
+
+test(`no hand-written page has more than ${LINES_MAX} lines`, () => {
+  expect(pages).toContain("docs/start/tutorial.md");
+  const long = pages.filter((page) => !ANY_LENGTH.includes(page) && linesOf(page).length > LINES_MAX);
+  expect(long).toEqual([]);
+});
+
+test(`no table cell shows more than ${CELL_CHARACTERS_MAX} characters`, () => {
+  const long = pages.flatMap((page) =>
+    linesOf(page)
+      .filter((line) => line.startsWith("|"))
+      .flatMap((row) => row.split(/(?<!\\)\|/))
+      // A reader sees the text of a link, not its target.
+      .map((cell) => cell.trim().replace(/\[([^\]]*)\]\([^)]*\)/g, "$1"))
+      .filter((cell) => cell.length > CELL_CHARACTERS_MAX && !/^[-:]+$/.test(cell))
+      .map((cell) => `${page}: ${cell}`),
+  );
+  expect(long).toEqual([]);
+});
