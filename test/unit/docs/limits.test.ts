@@ -24,7 +24,9 @@ const linesOf = (page: string) => readFileSync(page, "utf8").trimEnd().split("\n
 
 test(`no hand-written page has more than ${LINES_MAX} lines`, () => {
   expect(pages).toContain("docs/start/tutorial.md");
-  const long = pages.filter((page) => !ANY_LENGTH.includes(page) && linesOf(page).length > LINES_MAX);
+  const long = pages.filter(
+    (page) => !ANY_LENGTH.includes(page) && linesOf(page).length > LINES_MAX,
+  );
   expect(long).toEqual([]);
 });
 
