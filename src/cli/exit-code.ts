@@ -16,13 +16,13 @@ export const EXIT = {
 } as const;
 
 export const EXIT_DOC: Readonly<Record<keyof typeof EXIT, string>> = {
-  ok: "done",
+  ok: "success",
   internal: "a bug, or the command failed",
   usage: "the command line, the format of a file or the request is wrong",
   notFound: "no such key or bucket",
-  conflict: "refused because of what is stored",
+  conflict: "rejected: conflicts with what is stored",
   unavailable: "too few replicas; nothing was applied",
-  unknown: "no answer in time; a write may have been applied",
+  unknown: "no response in time; a write may have been applied",
   forbidden: "not allowed",
   unreachable: "no endpoint could be reached",
   checkFailed: "a check ran and found something wrong",
@@ -42,12 +42,12 @@ export class CliError extends Error {
   }
 }
 
-/** The process was told to end by a signal. */
+/** The process was interrupted by a signal. */
 export class Interrupted extends Error {
   override readonly name = "Interrupted";
-  /** Id of the write that was under way. */
+  /** Id of the write that was in flight. */
   readonly writeId: string | undefined;
-  /** What becomes of the cluster change that was under way. */
+  /** What happens to the cluster change that was in progress. */
   readonly consequence: string | undefined;
 
   constructor(cause: string, pending: Partial<Pick<Interrupted, "consequence" | "writeId">> = {}) {
@@ -66,7 +66,7 @@ export function exitCodeOf(error: unknown): number {
 
 const PASSING: ReadonlySet<number> = new Set([EXIT.unavailable, EXIT.unknown, EXIT.unreachable]);
 
-/** Whether the failure ends by itself, though not as soon as the client gives up. */
+/** Whether the failure is transient, although it outlasted the client's retries. */
 export function isPassing(error: unknown): boolean {
   return PASSING.has(exitCodeOf(error));
 }
@@ -82,7 +82,7 @@ function exitCodeOfProblem(error: KvError): number {
     return EXIT.unreachable;
   }
   if (error.code === "unauthenticated" || error.code === "forbidden") return EXIT.forbidden;
-  // A repeated write is no exception: what is stored under its id is another write.
+  // Also for a repeated write: a different write is stored under its id.
   if (error.code === "write-id-reused") return EXIT.conflict;
   if (error.code === "option-invalid" || error.code === "secret-required") return EXIT.usage;
   const { status } = error;

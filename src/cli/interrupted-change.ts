@@ -21,7 +21,7 @@ export async function sentChange<T>(response: Promise<T>, check: string): Promis
   }
 }
 
-/** Adds to an interruption what becomes of the change. Any other error is returned as it is. */
+/** Adds the consequence to an interruption. Any other error is returned unchanged. */
 export function withConsequence(error: unknown, consequence: string): unknown {
   // An aborted timer wraps the signal's reason.
   const reason = error instanceof Error && hasErrno(error, "ABORT_ERR") ? error.cause : error;

@@ -30,8 +30,8 @@ export function addBucketOptions(command: KvCommand): KvCommand {
 }
 
 /**
- * For a change of the cluster, unless somebody says another time. While a member is away, a change has to wait until that
- * member cannot act by the former state any more.
+ * The default timeout of a cluster change. While a member is unreachable, a change must wait until that member's
+ * configuration lease has expired.
  */
 export const CHANGE_MS_MAX = 20_000;
 
@@ -48,7 +48,7 @@ export function addKey(command: KvCommand, argument = "<KEY>"): KvCommand {
 }
 
 export function addReadQuorum(command: KvCommand): KvCommand {
-  return command.option("-r <COUNT>", `replicas that must answer: ${QUORUMS}`, quorum);
+  return command.option("-r <COUNT>", `replicas that must respond: ${QUORUMS}`, quorum);
 }
 
 export function addWriteOptions(command: KvCommand): KvCommand {
@@ -65,7 +65,10 @@ export function addWriteOptions(command: KvCommand): KvCommand {
 /** Options of a command that writes one key. */
 export function addOneWrite(command: KvCommand): KvCommand {
   return addWriteOptions(command)
-    .option("--write-id <ID>", "repeat this earlier write instead of making a new one")
+    .option(
+      "--write-id <ID>",
+      "idempotency key: retry this earlier write instead of making a new one",
+    )
     .option(
       "--causal-context <CONTEXT>",
       "replace what the read with this context returned, and nothing else",
@@ -109,7 +112,7 @@ function quorum(text: string): QuorumChoice {
   throw new InvalidArgumentError("It must be a whole number from 1, or one, quorum or all.");
 }
 
-/** Each row at once takes memory, even before the first one is read. */
+/** Each concurrent row costs memory, even before the first one is read. */
 const ROWS_AT_ONCE_MAX = 10_000;
 
 export function rowsAtOnce(text: string): number {

@@ -1,6 +1,6 @@
 import { Command } from "commander";
 
-/** A command with examples, which stand in its help and in docs/kv.md, and which a test tries. */
+/** A command with examples, which appear in its help and in docs/kv.md, and which a test runs. */
 export class KvCommand extends Command {
   #examples: readonly string[] = [];
 

@@ -15,27 +15,27 @@ const interrupt = (cause: string): void => {
 };
 process.on("SIGINT", interrupt);
 process.on("SIGTERM", interrupt);
-// Whoever closes the terminal ends what runs in it. Without a terminal (a service, nohup) the signal comes from a log
-// rotation, or from a terminal that must not matter; Node.js has forgotten that nohup told it to ignore this signal.
+// SIGHUP stops the process only if it has a terminal. Without one (a service, nohup) the signal comes from log rotation
+// or from an unrelated terminal, and must be ignored here because Node.js resets the disposition that nohup set.
 const hasTerminal = [0, 1, 2].some((file) => isatty(file));
 process.on("SIGHUP", (cause) => {
   // The kernel and the shell may both send it, and the second must not cut the first short.
   if (hasTerminal && !interruption.signal.aborted) interrupt(cause);
 });
 // A channel to the parent process (kv dev, the tests) closes when the parent ends, however it ends.
-// Nobody else would stop this process then.
+// Nothing else would stop this process then.
 if (process.channel !== undefined)
   process.once("disconnect", () => interrupt("the parent process has ended"));
 
 const stdout = openStdout();
 stdout.on("error", (error: NodeJS.ErrnoException) => {
-  // The reader of a pipe has seen enough. A command that goes on writing gets the error from its write.
+  // The reader has closed the pipe. A command that keeps writing gets the error from its write.
   if (error.code === "EPIPE") return;
   process.stderr.write(`kv: ${fileError("write", "stdout", error).message}\n`);
   process.exit(EXIT.internal);
 });
 
-// Notes and errors that nobody reads change no outcome. EIO: the terminal is closed.
+// A closed stderr does not change the outcome. EIO means that the terminal is closed.
 process.stderr.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code !== "EPIPE" && error.code !== "EIO") process.exit(EXIT.internal);
 });
@@ -49,5 +49,5 @@ const exitCode = await run(process.argv.slice(2), {
   openReadEnd,
   mainFile: fileURLToPath(import.meta.url),
 });
-// The process cannot wait until nothing is left to do: a stuck fsync or an open stdin would keep it alive.
+// Exit explicitly: a stuck fsync or an open stdin would keep the event loop alive.
 process.exit(exitCode);

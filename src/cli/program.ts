@@ -47,9 +47,9 @@ export async function run(argv: readonly string[], shell: Shell): Promise<number
     await program.parseAsync(asFlag(argv, program), { from: "user" });
     return exitCode;
   } catch (error) {
-    // commander has printed its message already; help and version are no failures.
+    // commander has already printed its message; help and version are not failures.
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-    // The reader of the output has seen enough, e.g. `kv export … | head`.
+    // The reader has closed the pipe, as in `kv export … | head`.
     if (hasErrno(error, "EPIPE")) return EXIT.ok;
     // The error of a stream that the signal closed says only that it was closed, not why.
     const reason: unknown = hasErrno(error, "ABORT_ERR") ? shell.signal.reason : error;
@@ -84,11 +84,11 @@ export function buildProgram(shell: Shell, exits: Exits): KvCommand {
     program.commandsGroup(title);
     for (const add of commands) add(program, shell, exits);
   }
-  // Added last, so that it stands in the last group.
+  // Added last, so that it appears in the last group.
   return program.helpCommand("help [command]", "explain a command");
 }
 
-/** As the help lists them: what most users need stands first. */
+/** In the order of the help: the most used commands first. */
 const GROUPS = [
   ["Keys:", [addGet, addPut, addDel, addWatch, addLs, addImport, addExport]],
   [

@@ -9,9 +9,9 @@ export interface Shell {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Aborts with `Interrupted` at the first signal that ends the process; a second one ends it at once. */
   readonly signal: AbortSignal;
-  /** For commands that wait: aborts when nobody reads stdout any more. Whoever opens it disposes of it. */
+  /** For commands that wait: aborts when the reader of stdout has exited. The caller disposes of it. */
   readonly openReadEnd: () => AbortSignal & Disposable;
-  /** File of the entry point, for commands that start the program anew. */
+  /** The entry point's file, for commands that spawn kv again. */
   readonly mainFile: string;
 }
 

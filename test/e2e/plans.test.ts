@@ -10,7 +10,7 @@ import { kv } from "../support/processes/shell.ts";
 
 const KEYS = Array.from({ length: 50 }, (_, at) => `key-${at}`);
 
-/** The commit of release 0.2.0, whose command knows no plans. */
+/** The commit of release 0.2.0, whose command does not support plans. */
 const EARLIER = "9ea633b7";
 
 const run = promisify(execFile);
@@ -66,7 +66,7 @@ test("one plan replaces a dead node by a new one and raises N; another is taken 
 
   expect((await kv(["member", "set", "n1", "--zone", "far"], { env })).exitCode).toBe(0);
   const cancelled = await kv(["plan", "cancel"], { env });
-  expect([cancelled.exitCode, cancelled.stderr]).toEqual([0, "kv: taken back: n1 gets zone far\n"]);
+  expect([cancelled.exitCode, cancelled.stderr]).toEqual([0, "kv: cancelled: n1 gets zone far\n"]);
   expect((await client.plan()).plan).toBeNull();
 });
 

@@ -8,9 +8,9 @@ import { FORMAT, manifestOf } from "./manifest.ts";
 import type { Block, Manifest } from "./manifest.ts";
 import { sha256Of, decompress } from "./compression.ts";
 
-/** A million blocks take less. */
+/** Enough for the manifest of a million blocks. */
 const MANIFEST_BYTES_MAX = 512 * 1024 * 1024;
-/** A block ends with the row that makes it long enough. One has up to 32 values of a MiB, whose bytes JSON may write as six. */
+/** A block can overshoot its target size by one row: up to 32 values of 1 MiB, at up to six bytes of JSON per byte. */
 const BLOCK_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface OpenFile {
@@ -18,14 +18,14 @@ export interface OpenFile {
   readonly bytes: number;
 }
 
-/** What is in a backup cannot be trusted. */
+/** The backup is corrupt or incomplete. */
 export class Damaged extends CliError {
   constructor(message: string, advice?: string) {
     super(EXIT.checkFailed, message, advice);
   }
 }
 
-/** A backup that is complete, as far as its manifest can tell. */
+/** An open backup file with a valid manifest. Its blocks are verified when they are read. */
 export class BackupFile implements AsyncDisposable {
   readonly path: string;
   readonly bytes: number;
@@ -42,12 +42,12 @@ export class BackupFile implements AsyncDisposable {
     this.#handle = handle;
   }
 
-  /** @throws CliError that tells whether it is no backup, cut short, damaged, or written by a later kv */
+  /** @throws CliError if the file is not a backup, is truncated or damaged, or was written by a newer kv */
   static async open(path: string): Promise<BackupFile> {
     return BackupFile.from(path, await opened(path));
   }
 
-  /** Like {@link open}, for a file that is open already. It takes over the handle. @param path for messages */
+  /** Like {@link open}, for a file that is already open. Takes ownership of the handle. @param path for messages */
   static async from(path: string, { handle, bytes }: OpenFile): Promise<BackupFile> {
     try {
       const manifest = await manifestIn(path, { handle, bytes });
@@ -62,19 +62,19 @@ export class BackupFile implements AsyncDisposable {
   async rowsOf(block: Block): Promise<readonly string[]> {
     const packed = await this.check(block);
     const text = await decompress(packed, BLOCK_BYTES_MAX).catch((error: unknown) => {
-      throw new Damaged(`'${this.path}' cannot be unpacked: ${String(error)}`);
+      throw new Damaged(`'${this.path}' cannot be decompressed: ${String(error)}`);
     });
     return text.toString().trimEnd().split("\n");
   }
 
-  /** @returns the packed bytes. @throws Damaged unless they are what was written */
+  /** @returns the compressed bytes. @throws Damaged if they do not match their checksum */
   async check(block: Block): Promise<Buffer> {
     const packed = await read(this.path, this.#handle, block);
     if (sha256Of(packed) === block.sha256) return packed;
     const what = `${block.rows} rows of bucket '${block.bucket}'`;
     throw new Damaged(
-      `'${this.path}' is damaged: ${what}, from byte ${block.at} on, are not as they were written`,
-      "Copy the file again from where it came from, or take another backup.",
+      `'${this.path}' is damaged: ${what}, starting at byte ${block.at}, do not match their checksum`,
+      "Copy the file again from its source, or take another backup.",
     );
   }
 
@@ -87,7 +87,7 @@ async function opened(path: string): Promise<OpenFile> {
   try {
     const found = await stat(path);
     if (found.isDirectory()) {
-      throw new CliError(EXIT.usage, `'${path}' is a folder: name a backup in it`);
+      throw new CliError(EXIT.usage, `'${path}' is a directory: name a backup in it`);
     }
     if (!found.isFile()) {
       throw new CliError(
@@ -104,14 +104,14 @@ async function opened(path: string): Promise<OpenFile> {
 async function manifestIn(path: string, { handle, bytes }: OpenFile): Promise<Manifest> {
   const begin = await read(path, handle, { at: 0, bytes: Math.min(bytes, BEGIN.length) });
   if (bytes === 0 || !begin.equals(BEGIN.subarray(0, bytes))) {
-    throw new CliError(EXIT.usage, `'${path}' is no backup that kv backup has written`);
+    throw new CliError(EXIT.usage, `'${path}' is not a backup written by kv backup`);
   }
   const endAt = Math.max(0, bytes - END_BYTES);
   const place = manifestPlace(await read(path, handle, { at: endAt, bytes: bytes - endAt }));
   if (place === undefined) {
     throw new Damaged(
-      `'${path}' is cut short or damaged: its end is missing`,
-      "Was it copied while it was written, or was the disk full? Copy it again, or take another backup.",
+      `'${path}' is truncated or damaged: its end is missing`,
+      "It may have been copied while it was being written, or the disk was full. Copy it again, or take another backup.",
     );
   }
   if (place.at + place.bytes !== endAt) {
@@ -123,7 +123,7 @@ async function manifestIn(path: string, { handle, bytes }: OpenFile): Promise<Ma
   if (manifest === undefined) throw new Damaged(`'${path}' is damaged: its manifest is unreadable`);
   if (manifest.format <= FORMAT) return manifest;
   const { release } = manifest;
-  throw new CliError(EXIT.usage, `'${path}' was written by a later kv (${release}): use that one`);
+  throw new CliError(EXIT.usage, `'${path}' was written by a newer kv (${release}): use that one`);
 }
 
 async function read(

@@ -6,12 +6,12 @@ import type { Place } from "./frame.ts";
 import type { Block, Manifest } from "./manifest.ts";
 import { compress, sha256Of } from "./compression.ts";
 
-/** Of text, in characters: small enough to go on in the middle, and large enough to pack well. */
+/** Characters per block: small enough to resume a restore midway, and large enough to compress well. */
 const BLOCK_LENGTH = 4 * 1024 * 1024;
 
 type Kind = Pick<Block, "bucket" | "isNews">;
 
-/** Writes rows in blocks, and the manifest when it is told that they are complete. */
+/** Writes rows in compressed blocks, and the manifest on `finish`. */
 export class BackupWriter {
   readonly #sink: Pick<Sink, "append">;
   #blocks: Block[] = [];
@@ -19,7 +19,7 @@ export class BackupWriter {
   #kind: Kind = { bucket: "", isNews: false };
   #lines: string[] = [];
   #length = 0;
-  /** One block is packed and written while the next one is gathered. */
+  /** The write of the previous block, which runs while the next one is buffered. */
   #before: Promise<void>;
 
   constructor(sink: Pick<Sink, "append">) {
@@ -32,7 +32,7 @@ export class BackupWriter {
     this.#kind = kind;
   }
 
-  /** What was written of the bucket until now counts no longer. */
+  /** Drops the bucket's blocks so far from the manifest. Their bytes stay in the file. */
   async forget(bucket: string): Promise<void> {
     await this.#end();
     await this.#before;
@@ -46,7 +46,7 @@ export class BackupWriter {
     if (this.#length >= BLOCK_LENGTH) await this.#end();
   }
 
-  /** @returns how many bytes the backup has. */
+  /** @returns the size of the backup in bytes. */
   async finish(about: Omit<Manifest, "blocks">): Promise<number> {
     await this.#end();
     await this.#before;
@@ -82,7 +82,7 @@ export class BackupWriter {
   }
 }
 
-/** Whoever waits for it next gets its error. */
+/** Prevents an unhandled rejection. The next `await` of the promise still gets the error. */
 function handled(writing: Promise<void>): Promise<void> {
   writing.catch(() => undefined);
   return writing;

@@ -5,10 +5,10 @@ import { BackupFile, Damaged } from "./backup-file.ts";
 import { newestAt } from "./folder.ts";
 import { isStream, spool } from "./spool.ts";
 
-/** A backup and all that it needs, the oldest first. */
+/** A backup and the earlier backups that it depends on, oldest first. */
 export class Chain implements AsyncDisposable {
   readonly files: readonly BackupFile[];
-  /** The one that was asked for. */
+  /** The requested backup. */
   readonly last: BackupFile;
 
   private constructor(needed: readonly BackupFile[], last: BackupFile) {
@@ -16,7 +16,7 @@ export class Chain implements AsyncDisposable {
     this.last = last;
   }
 
-  /** @throws CliError when one of the files is missing, is another backup, or is not complete */
+  /** @throws CliError if one of the files is missing, incomplete, or a different backup */
   static async open(path: string): Promise<Chain> {
     const last = await BackupFile.open(path);
     const needed: BackupFile[] = [];
@@ -31,7 +31,7 @@ export class Chain implements AsyncDisposable {
     }
   }
 
-  /** Opens what a user named: a file, a folder for its newest backup, a pipe, or `-` for stdin. */
+  /** Opens a backup argument: a file, a directory (its newest backup), a pipe, or `-` for stdin. */
   static async named(path: string, shell: Shell): Promise<Chain> {
     if (!(await isStream(path))) return Chain.open(await newestAt(path));
     const last = await BackupFile.from(path, await spool(path, shell));
@@ -41,7 +41,7 @@ export class Chain implements AsyncDisposable {
     throw new CliError(
       EXIT.usage,
       `'${path}' is an incremental backup, and a pipe cannot supply the earlier backups that it needs`,
-      `Save it to a file in one folder with ${needed.join(", ")}, and name that file.`,
+      `Save it to a file in the same directory as ${needed.join(", ")}, and name that file.`,
     );
   }
 

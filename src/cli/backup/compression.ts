@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { crc32, gunzip, gzip } from "node:zlib";
 import { promisify } from "node:util";
 
-/** A gzip member that is not compressed, so that its length and bytes are known: the frame of a backup. */
+/** An uncompressed gzip member, whose length and bytes are predictable. Used for the header and trailer of a backup. */
 export function plainMember(text: string): Buffer {
   const bytes = Buffer.from(text);
   const head = Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255, 1, 0, 0, 0, 0]);

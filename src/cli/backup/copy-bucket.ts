@@ -8,7 +8,7 @@ import type { BackupWriter } from "./backup-writer.ts";
 import type { BucketCopy } from "./manifest.ts";
 import type { NodeTime } from "./node-time.ts";
 
-/** How long to read changes that keep coming as fast as they are read. */
+/** How long to try to catch up with a change feed before giving up. */
 const FOLLOW_MS_MAX = 15 * 60_000;
 
 export interface CopyModules {
@@ -20,15 +20,15 @@ export interface CopyModules {
 }
 
 export interface Copied extends Omit<BucketCopy, "properties"> {
-  /** Whatever was acknowledged by then is in the copy. */
+  /** Every write acknowledged by this time is in the copy. */
   readonly fromMs: number;
-  /** Why it is whole although the earlier backup has a cursor. */
+  /** Why this is a full copy although the earlier backup has a cursor. */
   readonly fullCopyReason?: string | undefined;
 }
 
 /**
- * Copies what a bucket holds, or what has changed in it since a cursor. It does so in two steps, so that the changes of all
- * buckets can be read last: then the copies of all of them are of nearly the same moment.
+ * Copies a bucket in full, or its changes since a cursor. The work has two steps so that the change feeds of all buckets
+ * can be read last, which brings all copies to nearly the same point in time.
  */
 export class BucketCopier {
   readonly #bucket: Bucket;
@@ -44,13 +44,13 @@ export class BucketCopier {
     this.#modules = modules;
   }
 
-  /** @param since undefined: lists all keys, because nothing of the bucket is in an earlier backup, or it cannot be followed */
+  /** @param since undefined: list all keys, because no earlier backup has the bucket or it has no change feed */
   async begin(since: string | undefined): Promise<void> {
     this.#cursor = since;
     if (since === undefined) await this.#list();
   }
 
-  /** Adds what has changed since the beginning. */
+  /** Adds the changes made since `begin`. */
   async finish(): Promise<Copied> {
     try {
       return await this.#finish();
@@ -64,7 +64,7 @@ export class BucketCopier {
   }
 
   async #finish(): Promise<Copied> {
-    // A bucket that was removed while it was listed may be there again.
+    // A bucket that was removed during its listing may have been created again.
     if (this.#cursor === undefined && !this.#isFullCopy) await this.#list();
     const since = this.#cursor;
     const followed = since === undefined ? { fromMs: this.#listedMs } : await this.#follow(since);
@@ -91,7 +91,7 @@ export class BucketCopier {
     this.#isFullCopy = true;
   }
 
-  /** @returns undefined when the bucket cannot be followed */
+  /** @returns undefined if the bucket has no change feed */
   async #cursorNow(): Promise<string | undefined> {
     const { name, changes } = this.#bucket;
     if (changes !== "on") return undefined;
@@ -104,7 +104,7 @@ export class BucketCopier {
     }
   }
 
-  /** Adds all changes until nothing is left that had changed when the nodes were asked. */
+  /** Adds changes until the feed has caught up with the time of the last request. */
   async #follow(since: string): Promise<Pick<Copied, "fromMs" | "cursor">> {
     const { client, time, writer } = this.#modules;
     const { name } = this.#bucket;
@@ -124,7 +124,7 @@ export class BucketCopier {
       throw new CliError(
         EXIT.unavailable,
         `bucket '${name}' changes faster than its changes can be read`,
-        "Take the backup at a time when less is written.",
+        "Take the backup when the write load is lower.",
       );
     }
   }
@@ -141,7 +141,7 @@ export class BucketCopier {
   }
 }
 
-/** So many replicas know of every acknowledged write, also where usual reads ask fewer. @returns undefined: all reads do */
+/** An R that overlaps every write quorum, even if the bucket's own R is smaller. @returns undefined in strong mode, where every read does */
 export function readQuorum({ mode, n, r, w }: Bucket): number | undefined {
   return mode === "strong" ? undefined : Math.max(r, n - w + 1);
 }

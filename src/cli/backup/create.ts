@@ -25,7 +25,7 @@ export interface CreateModules {
 
 interface CreateOptions {
   readonly clusterId: string;
-  /** Only what has changed since, where that can be told. */
+  /** The base of an incremental backup; undefined for a full one. */
   readonly earlier: Chain | undefined;
 }
 
@@ -34,7 +34,7 @@ interface Copy {
   readonly copied: Copied;
 }
 
-/** Writes a backup of all buckets, also of those that are created meanwhile. */
+/** Writes a backup of all buckets, including those created while it runs. */
 export async function createBackup(
   { clusterId, earlier }: CreateOptions,
   modules: CreateModules,
@@ -69,7 +69,7 @@ export async function createBackup(
 
 type CopyingModules = CreateModules & { readonly writer: BackupWriter };
 
-/** Copies the buckets one after the other, and then what has changed in them meanwhile. */
+/** Copies the buckets one by one, and then the changes made to them in the meantime. */
 class Copying {
   readonly #earlier: Chain | undefined;
   readonly #modules: CopyingModules;
@@ -81,7 +81,7 @@ class Copying {
     this.#modules = modules;
   }
 
-  /** @returns a moment before which no bucket was created that is not copied */
+  /** @returns a time such that every bucket created before it is copied */
   async begin(): Promise<number> {
     const { client, signal, time } = this.#modules;
     for (;;) {
@@ -116,7 +116,7 @@ class Copying {
     } catch (error) {
       if (!hasCode(error, "bucket-not-found")) throw error;
       await writer.forget(name);
-      await onNote(`bucket '${name}' was removed meanwhile, and is left out`);
+      await onNote(`bucket '${name}' was removed during the backup, and is left out`);
       return undefined;
     }
   }
@@ -130,14 +130,14 @@ function fullCopyReason({ properties, copied }: Copy, cursor: string | undefined
   const { name, changes } = properties;
   const why =
     changes !== "on"
-      ? `it does not remember changes: kv bucket set ${name} --changes on makes it`
+      ? `its change feed is off: kv bucket set ${name} --changes on enables it`
       : cursor === undefined
-        ? "the earlier backup does not say where its changes go on"
-        : `its changes since the earlier backup cannot be told (${copied.fullCopyReason})`;
-  return `bucket '${name}' is copied whole: ${why}`;
+        ? "the earlier backup has no change feed cursor for it"
+        : `its changes since the earlier backup are unavailable (${copied.fullCopyReason})`;
+  return `bucket '${name}' is copied in full: ${why}`;
 }
 
-/** The earlier backups from the last one on in which all buckets are whole whose changes are here. */
+/** The earlier backups that this one depends on: back to the last full copy of each bucket that is incremental here. */
 function neededBy(copies: readonly Copy[], earlier: Chain | undefined): readonly Needed[] {
   const files = earlier?.files ?? [];
   const begins = copies
@@ -154,7 +154,7 @@ function neededBy(copies: readonly Copy[], earlier: Chain | undefined): readonly
     .map(({ path, manifest }) => ({ file: basename(path), id: manifest.id }));
 }
 
-/** The last of these backups in which the bucket is whole. */
+/** The index of the last backup that has a full copy of the bucket. */
 export function fullBackupAt(
   manifests: readonly Pick<Manifest, "buckets">[],
   bucket: string,

@@ -11,14 +11,14 @@ const SUFFIX = ".backup.gz";
 export interface Listed {
   readonly path: string;
   readonly bytes: number;
-  /** Or why the backup cannot be used. */
+  /** The manifest, or why the backup cannot be used. */
   readonly manifest: Manifest | CliError;
 }
 
-/** Inspects a backup further than its manifest. @throws CliError if it cannot be used */
+/** An extra check beyond the manifest. @throws CliError if the backup cannot be used */
 type Check = (file: BackupFile) => Promise<void>;
 
-/** All backups in a folder, whatever their names are, the oldest first. */
+/** All backups in a directory, recognised by content rather than name, oldest first. */
 export async function backupsIn(folder: string, check?: Check): Promise<readonly Listed[]> {
   const names = await readdir(folder).catch((error: unknown) => {
     throw fileError("read", folder, error);
@@ -56,7 +56,7 @@ function timeOf({ manifest }: Listed): string {
   return manifest instanceof CliError ? "" : manifest.to;
 }
 
-/** The newest backup of this cluster in a folder, or the file itself. */
+/** The newest backup of this cluster in a directory, or the file itself. */
 export async function newestOf(clusterId: string, path: string): Promise<string> {
   if (!(await isFolder(path))) return path;
   const newest = wholeIn(await backupsIn(path)).findLast(
@@ -66,11 +66,11 @@ export async function newestOf(clusterId: string, path: string): Promise<string>
   throw new CliError(EXIT.usage, `there is no backup of cluster '${clusterId}' in '${path}'`);
 }
 
-/** The newest backup of a folder, or the file itself. @throws CliError when it is not clear which is the newest */
+/** The newest backup of a directory, or the file itself. @throws CliError when it is not clear which is the newest */
 export async function newestAt(path: string): Promise<string> {
   if (!(await isFolder(path))) return path;
   const backups = await backupsIn(path);
-  const advice = "Give the file that you want in place of the folder.";
+  const advice = "Name a backup file instead of the directory.";
   for (const { path: file, manifest } of backups) {
     if (!isPart(file) && manifest instanceof CliError) {
       throw new CliError(manifest.exitCode, manifest.message, advice);
@@ -85,7 +85,7 @@ export async function newestAt(path: string): Promise<string> {
   throw new CliError(EXIT.usage, `'${path}' has backups of several clusters: ${names}`, advice);
 }
 
-/** How many rows a whole backup of the cluster had last time; undefined: there is none beside this file. */
+/** The row count of the cluster's last full backup in this file's directory; undefined if there is none. */
 export async function rowsBefore(clusterId: string, file: string): Promise<number | undefined> {
   const before = wholeIn(await backupsIn(dirname(file)).catch(() => [])).findLast(
     ({ manifest }) =>
@@ -100,7 +100,7 @@ function wholeIn(backups: readonly Listed[]): readonly (Listed & { manifest: Man
   );
 }
 
-/** Where a new backup goes: in a folder it gets a name by its cluster and time. */
+/** The path of a new backup. In a directory, the file is named after the cluster and the time. */
 export async function newPath(path: string, clusterId: string, nowMs: number): Promise<string> {
   if (!(await isFolder(path))) return path;
   const time = new Date(nowMs)
@@ -110,13 +110,13 @@ export async function newPath(path: string, clusterId: string, nowMs: number): P
   return join(path, `${clusterId}-${time}${SUFFIX}`);
 }
 
-/** @throws CliError unless both files stand in one folder: a backup names what it needs without a path */
+/** @throws CliError unless both files are in the same directory: a manifest refers to earlier backups by file name only */
 export function checkNeighbours(earlier: string, later: string): void {
   const folder = dirname(resolve(earlier));
   if (folder === dirname(resolve(later))) return;
   throw new CliError(
     EXIT.usage,
-    `'${basename(later)}' would need '${basename(earlier)}', which is in another folder`,
+    `'${basename(later)}' would need '${basename(earlier)}', which is in another directory`,
     `Write it into '${folder}', and move them together if you move them.`,
   );
 }

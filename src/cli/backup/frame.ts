@@ -1,8 +1,8 @@
 import { plainMember } from "./compression.ts";
 
 /**
- * A backup is one gzip file of JSON lines, so that any tool can read it: a first line that names the format, the rows in
- * blocks, the manifest, and a last line of fixed length that says where the manifest stands.
+ * A backup is gzipped JSON Lines, so that standard tools can read it: a header line that names the format, the rows in
+ * blocks, the manifest, and a fixed-length trailer line with the position of the manifest.
  *
  *   [begin][block][block]…[manifest][end]
  */
@@ -10,10 +10,10 @@ export const BEGIN = plainMember('{"quorate":"backup"}\n');
 
 const END_TEXT_LENGTH = 160;
 export const END_BYTES = plainMember(" ".repeat(END_TEXT_LENGTH)).length;
-/** Before the text of a plain gzip member, and behind it. */
+/** Bytes before and after the text of an uncompressed gzip member. */
 const [HEAD_BYTES, TAIL_BYTES] = [15, 8];
 
-/** Where packed bytes stand, and what they are. */
+/** The position, length and checksum of compressed bytes in the file. */
 export interface Place {
   readonly at: number;
   readonly bytes: number;

@@ -8,14 +8,14 @@ import { fullBackupAt } from "./create.ts";
 import { RowNumbers } from "./row-numbers.ts";
 import type { Block } from "./manifest.ts";
 
-/** A part of a backup that is read at once. */
+/** One block of one backup: the unit of reading and of resuming. */
 interface Part {
   readonly file: BackupFile;
   readonly block: Block;
 }
 
 export interface BackupEntry extends Entry {
-  /** Of the part that it stands in, from 1. */
+  /** The number of its part, from 1. */
   readonly part: number;
 }
 
@@ -24,20 +24,20 @@ interface Selection {
   readonly from?: number;
   /** Only this bucket. */
   readonly bucket?: string;
-  /** Called for each key that is skipped because it was deleted or had expired in the end. */
+  /** Called for each key that is skipped because its final state is deleted or expired. */
   readonly onDelete?: (bucket: string) => void;
 }
 
 /**
- * The rows that a chain of backups comes to: each key once, with what it held last. A key that was deleted in the end has
- * none, so a restore never shows what had been replaced or deleted.
+ * Merges a chain of backups into the latest row of each key. A key whose final state is deleted has no row, so a restore
+ * never exposes a value that had been replaced or deleted.
  */
 export class LatestRows {
   readonly #parts: readonly Part[];
-  /** For each key that has news, by bucket: the number of its last row. Others have only the one of their listing. */
+  /** By bucket: the last row number of each key that appears in a change block. Other keys have only their listing row. */
   readonly #lastOf = new Map<string, RowNumbers>();
 
-  /** @param buckets those that are wanted */
+  /** @param buckets the buckets to include */
   constructor({ files, last }: Pick<Chain, "files" | "last">, buckets: readonly string[]) {
     const begins = new Map(
       last.manifest.buckets
@@ -61,12 +61,12 @@ export class LatestRows {
     return this.#parts.length;
   }
 
-  /** Of packed rows. */
+  /** The compressed size of the rows. */
   get bytes(): number {
     return this.#parts.reduce((sum, { block }) => sum + block.bytes, 0);
   }
 
-  /** Reads all news, to know which rows count. */
+  /** Reads all change blocks to find the last row of each key. */
   async prepare(signal: AbortSignal): Promise<void> {
     let number = 0;
     for (const { file, block } of this.#parts) {
@@ -110,11 +110,11 @@ export class LatestRows {
 
 function fieldsIn(line: string, { path }: BackupFile): Fields {
   const fields = fieldsOf(parseFileJson(line));
-  if (fields === undefined) throw new Damaged(`'${path}' has a row that is no JSON object`);
+  if (fields === undefined) throw new Damaged(`'${path}' has a row that is not a JSON object`);
   return fields;
 }
 
-/** The same key is always written in the same way. */
+/** Identifies a key. A backup always encodes the same key in the same way. */
 function nameOf(fields: Fields): string {
   return JSON.stringify([fields.get("key"), fields.get("key64")]);
 }

@@ -2,10 +2,10 @@ import type { Bucket } from "../../client/client.ts";
 import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
 import type { Place } from "./frame.ts";
 
-/** Rises when an earlier kv could not restore what a later one writes. */
+/** Incremented when an older kv could not restore what a newer one writes. */
 export const FORMAT = 1;
 
-/** What a backup says of itself, at its end. */
+/** The metadata of a backup, stored at its end. */
 export interface Manifest {
   readonly format: number;
   readonly id: string;
@@ -13,9 +13,9 @@ export interface Manifest {
   readonly release: string;
   /** ISO 8601. Everything that was acknowledged before it is in the backup. */
   readonly from: string;
-  /** Nothing that was begun after it is in the backup. */
+  /** No write that began after this time is in the backup. */
   readonly to: string;
-  /** The backups that this one goes on from, the oldest first. They stand in the same folder. */
+  /** The earlier backups that this one depends on, oldest first. They are in the same directory. */
   readonly needs: readonly Needed[];
   readonly buckets: readonly BucketCopy[];
   readonly blocks: readonly Block[];
@@ -30,13 +30,13 @@ export interface BucketCopy {
   readonly properties: Bucket;
   /** False: only what changed since the last of the needed backups. */
   readonly isWhole: boolean;
-  /** Where the next increment goes on; undefined: the bucket cannot be followed. */
+  /** Where the next incremental backup resumes; undefined if the bucket has no change feed. */
   readonly cursor?: string | undefined;
   /** Rows here, deletes included. */
   readonly rows: number;
 }
 
-/** Rows of one bucket that are packed together. */
+/** Rows of one bucket that are compressed together. */
 export interface Block extends Place {
   readonly bucket: string;
   readonly rows: number;
@@ -44,7 +44,7 @@ export interface Block extends Place {
   readonly isNews: boolean;
 }
 
-/** @returns undefined for what no kv has written. Of a later format only `format` and `release` are as they are here. */
+/** @returns undefined if this is not a manifest. In a newer format, only `format` and `release` can be relied on. */
 export function manifestOf(json: unknown): Manifest | undefined {
   const fields = fieldsOf(json);
   const format = fields?.get("format");

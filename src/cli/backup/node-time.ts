@@ -1,10 +1,10 @@
 import type { KvClient } from "../../client/client.ts";
 import { NodeClock } from "../rows/node-clock.ts";
 
-/** Nodes tell whole seconds, and their clocks differ by half a second. */
+/** Nodes report the time in whole seconds, and their clocks can differ by half a second. */
 const MARGIN_MS = 2_000;
 
-/** Tells moments that are earlier, or later, than now by the clocks of all nodes. */
+/** Provides times that are safely before or after now by the clocks of all nodes. */
 export class NodeTime {
   readonly #client: Pick<KvClient, "ready">;
   readonly #endpoints: readonly string[];

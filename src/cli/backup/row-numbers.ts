@@ -1,13 +1,13 @@
 import { createHash } from "node:crypto";
 
-/** Three words of a hash, and the number, from 1; 0: the slot is free. */
+/** A slot is three words of hash and the number plus 1; 0 marks a free slot. */
 const SLOT_WORDS = 4;
 const SLOTS_MIN = 1_024;
 const NUMBER_MAX = 2 ** 32 - 2;
 
 /**
- * A number for each of very many names. A `Map` ends at 16 million of them, and takes four times the memory. Of each name it
- * has a hash of 96 bits, of which no two are alike by chance.
+ * A compact hash table from names to numbers. A `Map` is limited to 16 million entries and takes four times the memory.
+ * Only a 96-bit hash of each name is stored, which makes accidental collisions negligible.
  */
 export class RowNumbers {
   #slots = new Uint32Array(SLOTS_MIN * SLOT_WORDS);
@@ -27,7 +27,7 @@ export class RowNumbers {
     return number === 0 ? undefined : number - 1;
   }
 
-  /** @returns where the name is, or would be */
+  /** @returns the offset of the hash's slot, or of the free slot where it belongs */
   #find(hash: Uint32Array): number {
     const slots = this.#slots;
     const [first = 0, second, third] = hash;

@@ -34,7 +34,7 @@ export async function spool(path: string, shell: Shell): Promise<OpenFile> {
       await handle.appendFile(chunk);
       const expected = BEGIN.subarray(bytes, bytes + chunk.length);
       bytes += chunk.length;
-      // A stream that is no backup may be endless. What was read is enough to refuse it.
+      // A stream that is not a backup may be endless. What was read is enough to reject it.
       if (!expected.equals(chunk.subarray(0, expected.length))) break;
     }
     return { handle, bytes };
@@ -44,7 +44,7 @@ export async function spool(path: string, shell: Shell): Promise<OpenFile> {
     if (error instanceof CliError) throw error;
     const { exitCode, message } = fileError("write", temporary, error);
     const advice =
-      "A backup from a pipe is buffered there. Set TMPDIR to a folder with room for it.";
+      "A backup from a pipe is buffered there. Set TMPDIR to a directory with enough free space.";
     throw new CliError(exitCode, message, advice);
   }
 }

@@ -4,7 +4,7 @@ import type { Chain } from "./chain.ts";
 
 interface VerifyOptions {
   readonly signal: AbortSignal;
-  /** After each block, with its rows and the bytes that were read until then. */
+  /** Called after each block, with its row count and the total bytes read so far. */
   readonly onRead: (read: { readonly rows: number; readonly end: number }) => void;
 }
 
@@ -23,7 +23,7 @@ export async function verifyChain(
   }
 }
 
-/** The same with a bar on a terminal. */
+/** `verifyChain` with a progress bar on a terminal. */
 export async function verifyShown(
   chain: Pick<Chain, "files">,
   { quiet, shell }: { readonly quiet: boolean; readonly shell: Shell },

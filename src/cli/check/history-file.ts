@@ -8,7 +8,7 @@ import { linesOf } from "../rows/lines.ts";
 import { openSource } from "../rows/source.ts";
 import type { Shell } from "../shell.ts";
 
-/** Stands for a line that is too long or not UTF-8. As it is no JSON, the line counts as malformed. */
+/** Replaces a line that is too long or not UTF-8. It is not JSON, so the line counts as malformed. */
 const UNREADABLE = "\0";
 
 /**

@@ -22,8 +22,8 @@ export function addConfigCommands(program: KvCommand, shell: Shell, exits: Exits
     .command("show")
     .summary("print the settings that apply, and where each comes from")
     .description(
-      "Prints the settings that a command with the same flags would use: a flag wins over a variable, a variable " +
-        "over the profile, the profile over the default. Only a profile that --profile names wins over variables.",
+      "Prints the settings that a command with the same flags would use. The order of precedence is flag, environment " +
+        "variable, profile, default. A profile named with --profile takes precedence over variables.",
     )
     .option("--origin", "also print which flag, variable or profile each comes from");
   addBucketOptions(command).examples(

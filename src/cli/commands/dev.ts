@@ -38,14 +38,14 @@ export function addDev(program: KvCommand, shell: Shell, exits: Exits): void {
     .option("--nodes <COUNT>", "nodes of a new cluster (default 3)", nodeCount)
     .option(
       "--coordinators <COUNT>",
-      "nodes without data beside them, which only take requests; another number each time",
+      "additional coordinator-only nodes, which store no data; can differ between runs",
       nodeCount,
       0,
     )
     .option("--port <PORT>", "client port of the first node", portNumber, 7080)
     .option(
       "--data <DIR>",
-      "folder of the cluster: data, logs (n1.log), process ids (n1.pid)",
+      "directory of the cluster: data, logs (n1.log), process ids (n1.pid)",
       "./data",
     )
     .option("--verbose", "print the nodes' logs instead of keeping them in files")
@@ -68,7 +68,10 @@ async function runCluster(
   const nodes = await directory.nodeCount(flags.nodes);
   const { coordinators, port } = flags;
   if (port + PEER_PORT_OFFSET + nodes - 1 > PORT_MAX) {
-    throw new CliError(EXIT.usage, `--port ${port} leaves no room for the peer ports`);
+    throw new CliError(
+      EXIT.usage,
+      `--port ${port} is too high: the peer ports would exceed ${PORT_MAX}`,
+    );
   }
   const planned = planNodes(directory, { coordinators, nodes, port });
   const lock = await DevLock.acquire(directory.lockFile, planned.map(({ url }) => url).join(", "));
@@ -88,7 +91,7 @@ async function runCluster(
         const hasConsole = shell.env[variableOf("console")] !== "off";
         return output.data(welcome(cluster, { identity, directory, hasConsole, mainFile }));
       };
-      // Whoever reads that it is ready may ask for something at once.
+      // Start watching before the greeting: its reader may send a control request immediately.
       const [code] = await Promise.all([watch(cluster, output, shell), greet()]);
       return code;
     } finally {
@@ -114,7 +117,7 @@ function portNumber(text: string): number {
   return value;
 }
 
-/** `-o json`: for a script that waits until it can go on. Its JSON form is stable. */
+/** `-o json`: for a script that waits until the cluster is ready. Its JSON form is stable. */
 async function printCluster(
   { nodes }: DevCluster,
   {
@@ -132,7 +135,7 @@ async function printCluster(
   await output.json({ clusterId, data: directory.path, nodes: rows });
 }
 
-/** Reports what becomes of the nodes; returns at the signal, or when none is left. */
+/** Reports node events. Returns on a signal, or when no node is left. */
 async function watch(cluster: DevCluster, output: Output, shell: Shell): Promise<number> {
   const { signal, mainFile } = shell;
   const interrupted = new Promise<void>((resolve) => {

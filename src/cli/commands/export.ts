@@ -36,7 +36,7 @@ export function addExport(program: KvCommand, shell: Shell, exits: Exits): void 
     .description(DESCRIPTION)
     .requiredOption("--keys <FILE>", "file of the keys to export, - for stdin");
   addReadQuorum(addBucketOptions(addReadingOptions(command)))
-    .option("--concurrency <COUNT>", "keys read at the same time", rowsAtOnce, 64)
+    .option("--concurrency <COUNT>", "keys read concurrently", rowsAtOnce, 64)
     .examples(
       "kv ls -o jsonl > keys.jsonl && kv export copy.jsonl --keys keys.jsonl",
       "kv export copy.jsonl --keys cities.jsonl",
@@ -83,7 +83,7 @@ async function exportTo(
   if (readAs !== undefined) await output.note(readAs);
   await using client = await RowClient.open(flags, { concurrency, signal });
   const sink = await openSink(file, shell);
-  // Rows on the same terminal would tear the bar.
+  // Rows on the same terminal would garble the progress bar.
   const hidden = quiet === true || (file === "-" && shell.stdout.isTTY === true);
   const progress = await Progress.open({ bytes, verb: "export", quiet: hidden }, shell);
   const errors = new RowErrors(output, progress);
@@ -99,7 +99,7 @@ async function exportTo(
       onDone: (entry) => progress.row(entry),
     });
     const { stopped, failed } = tally;
-    // An import can tell a file without rows from one into which nothing was written.
+    // A blank line lets an import distinguish an export of no keys from a file that was never written.
     if (failed === 0 && tally.exported === 0 && file !== "-") await sink.write("\n");
     if (failed === 0) await sink.commit();
     else if (tally.exported > 0) await sink.keepPart();

@@ -46,7 +46,7 @@ export function addGet(program: KvCommand, shell: Shell, exits: Exits): void {
       "kv get greeting",
       "kv get logo > logo.png",
       "kv get greeting -o json          # with its metadata; base64 if the value is not text",
-      "kv get greeting -r all           # ask every replica",
+      "kv get greeting -r all           # read from every replica",
       "kv get cart -b carts -o json     # its siblings, and the context for a put that merges them",
       "kv get --prefix user/ -o jsonl",
     );
@@ -89,20 +89,20 @@ export function addGet(program: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-/** @throws CliError unless either one key or many are asked for, with the options that belong to it */
+/** @throws CliError unless exactly one of KEY and --prefix is given, with options that apply to it */
 function checkChoice(key: string | undefined, { prefix, limit, sibling }: GetFlags): void {
   if (key === undefined && prefix === undefined) {
-    const detail = "missing required argument 'KEY', or --prefix for all keys that begin alike";
+    const detail = "missing required argument 'KEY', or --prefix for all keys with a prefix";
     throw new CliError(EXIT.usage, detail);
   }
   if (key !== undefined && prefix !== undefined) {
     throw new CliError(EXIT.usage, "give a single KEY or --prefix, not both");
   }
   if (limit !== undefined && prefix === undefined) {
-    throw new CliError(EXIT.usage, "--limit goes with --prefix: a single KEY has nothing to limit");
+    throw new CliError(EXIT.usage, "--limit requires --prefix: a single KEY has nothing to limit");
   }
   if (sibling !== undefined && prefix !== undefined) {
-    throw new CliError(EXIT.usage, "--sibling goes with a single KEY, not with --prefix");
+    throw new CliError(EXIT.usage, "--sibling requires a single KEY, not --prefix");
   }
 }
 
@@ -117,7 +117,7 @@ async function printRaw(found: Found, output: Output, { stdout }: Shell): Promis
   if (stdout.isTTY === true && found.value.at(-1) !== LINE_FEED) await output.data("\n");
   if (stdout.isTTY === true && !isPlain(found.value)) {
     await output.note(
-      "what is no text is shown in other characters; a file or a pipe gets the exact bytes",
+      "non-printable bytes are shown escaped or replaced; a file or a pipe gets the exact bytes",
     );
   }
   if (found.contentEncoding !== undefined) {

@@ -33,16 +33,13 @@ export function addImport(program: KvCommand, shell: Shell, exits: Exits): void 
     .summary("store the rows of a file")
     .description(DESCRIPTION);
   addReadingOptions(
-    command.option(
-      "--dry-run",
-      "store nothing; tell how the file was understood, and show some rows",
-    ),
+    command.option("--dry-run", "store nothing; show the detected format and the first rows"),
   ).option(
     "--value-column <NAME>",
     "column, or field of JSON objects, that is the value (default: value)",
   );
   addWriteOptions(addBucketOptions(command))
-    .option("--concurrency <COUNT>", "rows written at the same time", rowsAtOnce, 64)
+    .option("--concurrency <COUNT>", "rows written concurrently", rowsAtOnce, 64)
     .examples(
       "kv import cities.jsonl",
       "kv import orders.jsonl -b orders-copy     # wherever it was exported from",
@@ -63,28 +60,28 @@ const DESCRIPTION = `Stores every row of a file. A row is one line of JSON:
 key64 and value64 are base64 and can hold any bytes. A row may also have a
 bucket, contentType, contentEncoding, and either expiresAt (when the value
 expires) or ttl (in how many seconds). Other values get the time to live of
-their bucket, if that has one. A row whose time is over changes nothing. All
+their bucket, if that has one. A row that has expired changes nothing. All
 siblings of a key are in one row, because they are stored together; null
 stands for a delete:
   {"bucket": "carts", "key": "c", "siblings": [{"value": "a"}, {"value": null}]}
 A row replaces what its key holds, including siblings, so importing a file
 again changes nothing. In a bucket that keeps siblings, values that others
 write meanwhile are kept beside it. A bucket that keeps a single version
-refuses a row with several siblings. There the write is unconditional: it also
+rejects a row with several siblings. There the write is unconditional: it also
 overwrites a value that a client wrote during the import.
 
-Other files are understood too: CSV whose header names the columns key and
-value, lists of JSON objects, and what etcdctl get -w json prints; packed by
-gzip, in UTF-8 or UTF-16. Other encodings need --encoding. What was understood
-is printed, and --dry-run stores nothing.
+Other formats work too: CSV whose header names the columns key and value, JSON
+arrays of objects, and the output of etcdctl get -w json. Files may be gzipped,
+and in UTF-8 or UTF-16. Other encodings need --encoding. The detected format is
+printed, and --dry-run stores nothing.
 
--b wins over the buckets that the rows name: all rows go into that bucket. If
-they come from several buckets, the import stops. KV_BUCKET and a profile only
-count for rows that name no bucket.
+-b overrides the buckets that the rows name: all rows go into that bucket. If
+they come from several buckets, the import stops. KV_BUCKET and a profile apply
+only to rows that name no bucket.
 
 A row that fails is retried under the same write id until --timeout (30 s) has
 passed. If no endpoint can be reached any more, or row after row finds too few
-replicas, the import stops. A row that is refused for good is reported with
+replicas, the import stops. A row that is permanently rejected is reported with
 its line number; the other rows are imported, and the exit code is not 0. Rows
 of one key are stored in the order of the file.`;
 
@@ -124,7 +121,7 @@ async function importFrom(
   });
   progress.close();
   await errors.end();
-  // Not even the first row could be read: the file is another than the user thinks.
+  // Not even the first row could be read, so this is probably the wrong file.
   if (tally.stopped instanceof CliError && isUntouched(tally)) throw tally.stopped;
   await tell(output, tally, { dryRun, rowsPerSecond: progress.rowsPerSecond() });
   return exitCodeAfter(tally);
@@ -142,7 +139,7 @@ async function tell(
 ): Promise<void> {
   const { imported, retried, expired, refused, inDoubt, stopped } = tally;
   if (stopped !== undefined) {
-    const cut = inDoubt > 0 ? `rows under way (${inDoubt}) may or may not be stored, ` : "";
+    const cut = inDoubt > 0 ? `rows in flight (${inDoubt}) may or may not be stored, ` : "";
     await output.warn(
       `stopped before the end: ${errorLine(stopped)}; ${cut}the remaining rows were not tried`,
     );

@@ -28,7 +28,7 @@ export function addLs(program: KvCommand, shell: Shell, exits: Exits): void {
       `Lists the keys of a bucket in byte order, one per line. A key that is not plain text is
 printed as base64url; -o jsonl shows which keys those are, and kv export can read its
 output. A key that exists all the time is listed exactly once. For keys that are written
-or deleted meanwhile, nothing is promised. After an error, the list is incomplete.`,
+or deleted meanwhile, nothing is guaranteed. After an error, the list is incomplete.`,
     )
     .option("--prefix <TEXT>", "list only keys that begin with this text")
     .option("--limit <COUNT>", "list at most this many keys", wholeNumber);
@@ -52,7 +52,7 @@ or deleted meanwhile, nothing is promised. After an error, the list is incomplet
       const isEncoded = self.getOptionValueSource("keyEncoding") === "cli";
       if (isEncoded && argument === undefined && flags.prefix === undefined) {
         await output.warn(
-          "--key-encoding has no effect: it tells how a prefix is written, and there is none",
+          "--key-encoding has no effect: it applies to a prefix, and none is given",
         );
       }
       const prefix = keyOf(argument ?? flags.prefix ?? "", flags.keyEncoding);

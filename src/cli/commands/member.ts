@@ -30,8 +30,8 @@ export function addMemberCommands(program: KvCommand, shell: Shell, exits: Exits
     .command("member")
     .summary("list, add, move and remove the nodes of the cluster")
     .description(
-      "For operators: the members of the cluster. They change while clients keep working. `kv plan make` makes " +
-        "several changes in one.",
+      "For operators: the members of the cluster. Membership changes need no downtime. `kv plan make` combines " +
+        "several changes in one rebalance.",
     )
     .examples("kv member ls", "kv member add n4=10.0.0.4:7180 --wait");
   addList(group, shell, exits);
@@ -44,7 +44,7 @@ function addList(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("ls")
     .summary("list all members")
-    .description("Lists all members, also those that are joining or leaving.")
+    .description("Lists all members, including those that are joining or leaving.")
     .examples("kv member ls", "kv member ls -o jsonl              # one line of JSON per member");
   addTimeout(command);
   command.action(
@@ -65,12 +65,12 @@ function addAdd(group: KvCommand, shell: Shell, exits: Exits): void {
     .summary("add a node that is already running")
     .description(
       "Adds a node. Start it first, with a --peers list that names all members and the node itself. It " +
-        "becomes a member once its share of the keys has been copied to it. If the node is a member that is " +
-        "leaving, it stays.",
+        "becomes a member once its share of the keys has been copied to it. Adding a member that is " +
+        "leaving cancels its removal.",
     )
     .option(
       "--weight <NUMBER>",
-      "its share of the keys, compared with the others' (default 1)",
+      "its share of the keys, relative to the other members (default 1)",
       weight,
     )
     .examples(
@@ -93,11 +93,11 @@ function addSet(group: KvCommand, shell: Shell, exits: Exits): void {
     .argument("<ID>", "the node", nodeId)
     .summary("change the zone or the weight of a node")
     .description(
-      "Changes where a node stands, or how many keys it takes. Replicas of a key lie in as many zones as " +
-        "possible, and weights count within that.",
+      "Changes a node's zone or its share of the keys. The replicas of a key are spread across as many zones as " +
+        "possible; weights apply within that constraint.",
     )
-    .option("--zone <ZONE>", "its zone; none takes it away", zone)
-    .option("--weight <NUMBER>", "its share of the keys, compared with the others'", weight)
+    .option("--zone <ZONE>", "its zone; none removes it", zone)
+    .option("--weight <NUMBER>", "its share of the keys, relative to the other members", weight)
     .examples("kv member set n3 --zone b --weight 2 --dry-run", "kv member set n3 --zone none");
   addChangeOptions(command);
   command.action(
@@ -116,13 +116,16 @@ function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("rm")
     .argument("<ID...>", "the node, or several", nodeIds)
-    .summary("remove nodes")
+    .summary("decommission nodes, or remove dead ones")
     .description(
-      "Removes nodes. The other members copy those of their keys that they lack. Then they have left: they take " +
-        "no requests and can be stopped, and cannot be started from their directories again. If a node is " +
-        "joining, this cancels it. With --dead nobody waits for them.",
+      "Decommissions nodes: the other members first copy their keys. The nodes then accept no requests and " +
+        "can be stopped; they cannot be started from their data directories again. For a node that is " +
+        "joining, this cancels the join. With --dead, the cluster does not wait for the nodes.",
     )
-    .option("--dead", "they are dead for good: copy from the others, and wait for none of them")
+    .option(
+      "--dead",
+      "the nodes are permanently lost: copy from the other replicas without waiting for them",
+    )
     .examples(
       "kv member rm n1 --dry-run",
       "kv member rm n1 --yes --wait",

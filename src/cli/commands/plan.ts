@@ -31,10 +31,10 @@ interface MakeFlags extends PlanFlags {
 export function addPlanCommands(program: KvCommand, shell: Shell, exits: Exits): void {
   const group = program
     .command("plan")
-    .summary("change several nodes and N at once, and follow that")
+    .summary("rebalance: change several nodes and N in one step")
     .description(
-      "For operators: which nodes hold which keys. A plan makes several changes in one, so that each key is " +
-        "copied once. Clients keep working meanwhile.",
+      "For operators: previews, applies and cancels a rebalance. A plan combines several changes, so that each key is " +
+        "copied once. The cluster keeps serving requests meanwhile.",
     )
     .examples("kv plan make --add n4=10.0.0.4:7180 --rm n1 --dry-run", "kv plan show");
   addMake(group, shell, exits);
@@ -45,18 +45,18 @@ export function addPlanCommands(program: KvCommand, shell: Shell, exits: Exits):
 function addMake(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("make")
-    .summary("make several changes in one")
+    .summary("start a rebalance that combines several changes")
     .description(
-      "Shows what each member holds now and afterwards, then begins to change it. What is under way already goes " +
-        "on as a part of it. Each option can be repeated, or take several with commas between.",
+      "Shows what each member stores now and afterwards, then starts the rebalance. A rebalance that is already in " +
+        "progress becomes part of it. Each option can be repeated, or take a comma-separated list.",
     )
-    .option("--add <ID[@ZONE]=HOST:PORT>", "a node that joins; it runs already", peers)
-    .option("--rm <ID>", "a member that leaves", nodeIds)
-    .option("--dead <ID>", "a member that leaves and will never come back", nodeIds)
-    .option("--zone <ID=ZONE>", "a member's zone; none takes it away", zones)
+    .option("--add <ID[@ZONE]=HOST:PORT>", "a running node to add", peers)
+    .option("--rm <ID>", "a member to decommission", nodeIds)
+    .option("--dead <ID>", "a permanently lost member to remove", nodeIds)
+    .option("--zone <ID=ZONE>", "a member's zone; none removes it", zones)
     .option(
       "--weight <ID=NUMBER>",
-      "a member's share of the keys, compared with the others'",
+      "a member's share of the keys, relative to the other members",
       weights,
     )
     .option("--n <BUCKET=N>", "how many replicas a bucket keeps of each key", replicaCounts)
@@ -102,10 +102,10 @@ function givenBy(flags: MakeFlags): PlanGiven {
 function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("show")
-    .summary("show the change that is under way")
+    .summary("show the rebalance in progress")
     .description(
-      "Shows what each member holds now and afterwards, how much is still to be copied, how long that takes, and " +
-        "whom it waits for. Name all nodes in -e: each knows only what it has to copy itself.",
+      "Shows what each member stores now and afterwards, how much is left to copy, the estimated time, and which " +
+        "members the rebalance waits for. Name all nodes in -e: each knows only its own inbound transfers.",
     )
     .examples("kv plan show", "kv plan show -o json");
   addTimeout(command);
@@ -118,7 +118,7 @@ function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
       const statuses = await look(client, endpointsOf(flags), shell.signal);
       const progress = status.plan === null ? null : (progressOf(statuses)?.standing ?? null);
       await showPlan(output, status, { progress });
-      if (status.plan === null) await output.note("nothing is under way");
+      if (status.plan === null) await output.note("no rebalance is in progress");
       else if (progress !== null && !output.forPrograms) {
         await output.data(`\n${output.plain(progress)}\n`);
       }
@@ -130,9 +130,9 @@ function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
 function addCancel(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("cancel")
-    .summary("take back the change that is under way")
+    .summary("cancel the rebalance in progress")
     .description(
-      "Takes back all that is under way, whoever asked for it. Until its end every key is still where it was, so " +
+      "Cancels the whole rebalance, whoever started it. Every key stays on its old replicas until a rebalance ends, so " +
         "nothing is lost.",
     )
     .examples("kv plan cancel");
@@ -146,7 +146,7 @@ function addCancel(group: KvCommand, shell: Shell, exits: Exits): void {
       const status = await sentChange(client.cancelPlan(options), "kv plan show");
       await showPlan(output, status);
       await output.note(
-        plan === null ? "nothing was under way" : `taken back: ${plannedText(plan)}`,
+        plan === null ? "no rebalance was in progress" : `cancelled: ${plannedText(plan)}`,
       );
       return EXIT.ok;
     }),

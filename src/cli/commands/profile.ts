@@ -59,7 +59,7 @@ function addSave(group: KvCommand, { env }: Shell, exits: Exits): void {
           "Give -e, -b, --timeout, -o, --ca, --cert, --key or --token-file.",
         );
       }
-      // The client checks the settings when it is opened: a profile that no command can use helps nobody.
+      // Opening a client validates the settings, so that an unusable profile is not saved.
       await using _client = await openClient(self.optsWithGlobals<GlobalFlags>());
       const texts = new Map([...given].map(([setting, value]) => [setting, String(value)]));
       const file = fileOf(env);
@@ -150,7 +150,7 @@ function fileOf(env: Env): ProfileFile {
   if (file !== undefined) return file;
   throw new CliError(
     EXIT.usage,
-    "there is no folder for profiles",
-    "Set HOME or XDG_CONFIG_HOME to a folder of yours.",
+    "there is no directory for profiles",
+    "Set HOME or XDG_CONFIG_HOME to a directory that you own.",
   );
 }

@@ -15,10 +15,10 @@ export function addServe(program: KvCommand, shell: Shell, exits: Exits): void {
     .command("serve")
     .summary("run one node")
     .description(
-      "Runs one node until SIGTERM, SIGINT or the end of its terminal, then drains and stops it; a second signal " +
-        "ends it at once. " +
+      "Runs one node until SIGTERM, SIGINT or the closing of its terminal, then drains and stops it; a second signal " +
+        "stops it immediately. " +
         'Each option can be set in a JSON file (--config, with keys such as "peerListen"), in a variable ' +
-        "or on the command line. The command line wins over the variable, and the variable over the file.",
+        "or on the command line. The command line overrides the variable, and the variable overrides the file.",
     )
     .option("--config <FILE>", "JSON file of options (KV_CONFIG)");
   addOptionTable(command);
@@ -33,11 +33,11 @@ export function addServe(program: KvCommand, shell: Shell, exits: Exits): void {
         const config = parseServeOptions({ flags: given, env: shell.env, file });
         // Loaded here, so that the other commands start without a storage engine.
         const { startNode } = await import("../../node/main.ts");
-        // Only a parent has such a channel: `kv dev`, or a program that knows nothing of it.
+        // An IPC channel means that a parent started this process: `kv dev`, or an unrelated program.
         const dev = process.channel === undefined ? undefined : new DevParent();
         const node = await startNode(config, dev);
         const { pidFile } = config;
-        // Only now: as long as the start could fail, the file might have belonged to another process.
+        // Written only after a successful start: until then, the file might belong to another process.
         if (pidFile !== undefined) await writePidFile(pidFile, node);
         dev?.serving();
         try {

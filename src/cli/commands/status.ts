@@ -24,12 +24,12 @@ export function addStatus(program: KvCommand, shell: Shell, exits: Exits): void 
     .command("status")
     .summary("check the health of the cluster")
     .description(
-      "Asks every endpoint in -e about itself and the members that it reaches. Prints what is wrong, " +
+      "Queries every endpoint in -e for its state and the members that it reaches. Prints what is wrong, " +
         "which buckets clients cannot read or write, and what to do. " +
-        "A member that is late for less than a minute is told, and is nothing wrong. " +
-        "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint answered.",
+        "A member that has been slow for under a minute is reported, but does not fail the check. " +
+        "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint responded.",
     )
-    .option("--timeout <MS>", "longest wait for an endpoint", wholeNumber, 2_000)
+    .option("--timeout <MS>", "timeout for each endpoint", wholeNumber, 2_000)
     .examples(
       "kv status",
       "kv status || echo wake somebody",

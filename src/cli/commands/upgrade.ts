@@ -23,10 +23,10 @@ interface FinaliseFlags extends GlobalFlags {
 export function addUpgradeCommands(program: KvCommand, shell: Shell, exits: Exits): void {
   const group = program
     .command("upgrade")
-    .summary("follow an upgrade to a new release, and make it final")
+    .summary("monitor and finalise a rolling upgrade")
     .description(
       "For operators: nodes of two releases work in one cluster, so each node is upgraded by a restart. " +
-        "Until the upgrade is final, any of them can go back.",
+        "Until the upgrade is final, any node can roll back.",
     )
     .examples("kv upgrade status", "kv upgrade finalise --yes");
   addStatus(group, shell, exits);
@@ -39,7 +39,7 @@ function addStatus(group: KvCommand, shell: Shell, exits: Exits): void {
     .summary("show which release each node runs")
     .description(
       "Shows which release each member runs and since when, what the upgrade waits for, and when it " +
-        "becomes final by itself.",
+        "becomes final automatically.",
     )
     .examples("kv upgrade status", "kv upgrade status -o json")
     .action(
@@ -54,12 +54,12 @@ function addStatus(group: KvCommand, shell: Shell, exits: Exits): void {
 function addFinalise(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("finalise")
-    .summary("let no node go back to the release before")
+    .summary("finalise the upgrade, which rules out a rollback")
     .description(
       "Makes an upgrade final now, instead of at the time that `kv upgrade status` shows. All members have " +
-        "to be up and run the new release. From then on it writes what earlier releases cannot read.",
+        "to be up and run the new release. From then on they store formats that earlier releases cannot read.",
     )
-    .option("--yes", "confirm that no node will go back")
+    .option("--yes", "confirm that no node will need to roll back")
     .examples("kv upgrade finalise --yes");
   addTimeout(command);
   command.action(
@@ -68,15 +68,15 @@ function addFinalise(group: KvCommand, shell: Shell, exits: Exits): void {
       const { status, endpoint } = await find(flags, shell);
       if (status === undefined || endpoint === undefined) {
         const advice = "Upgrade the nodes first, one after the other.";
-        throw new CliError(EXIT.conflict, "the nodes that answered know of no upgrade", advice);
+        throw new CliError(EXIT.conflict, "the nodes that responded report no upgrade", advice);
       }
       const { release, awaited, final } = status;
       if (awaited !== null) throw new KvError("upgrade-incomplete", awaited);
       if (flags.yes !== true && final !== release) {
-        const what = `this makes the upgrade to ${release} final: no node can go back to ${formerOf(status)}, nor can its data be used with it`;
+        const what = `this makes the upgrade to ${release} final: no node can roll back to ${formerOf(status)}, nor can its data be used with it`;
         throw new CliError(EXIT.usage, what, "To confirm, add --yes.");
       }
-      // The others may run a release that does not know the question.
+      // The other endpoints may run a release that does not have this route.
       await using client = await openClient({ ...flags, endpoints: endpoint });
       const options = { timeoutMs: givenTimeout(self), signal: shell.signal };
       await sentChange(client.finaliseUpgrade(release, options), "kv upgrade status");
@@ -87,7 +87,7 @@ function addFinalise(group: KvCommand, shell: Shell, exits: Exits): void {
 }
 
 interface Found extends Upgrade {
-  /** Of a node that knows of upgrades. */
+  /** The endpoint of a node that reports the upgrade status. */
   readonly endpoint: string | undefined;
 }
 
@@ -98,7 +98,7 @@ async function find(flags: GlobalFlags, shell: Shell): Promise<Found> {
   const found = (await Promise.all(looks)).map(([status]) => status);
   const statuses = found.flatMap((status) => status ?? []);
   if (statuses.length === 0) {
-    throw new CliError(EXIT.unreachable, "no node answered", "`kv status` tells why.");
+    throw new CliError(EXIT.unreachable, "no node responded", "`kv status` shows why.");
   }
   const upgrade = upgradeOf(statuses);
   const at = found.findIndex((status) => status?.upgrade === upgrade.status);
@@ -119,11 +119,11 @@ async function show(output: Output, { members, status }: Upgrade): Promise<void>
 
 function standing(status: Upgrade["status"]): string {
   if (status === undefined) {
-    return `The nodes that answered run ${SILENT_RELEASE} and know of no upgrade.`;
+    return `The nodes that responded run ${SILENT_RELEASE} and report no upgrade.`;
   }
   const { release, final, awaited } = status;
   if (awaited !== null) return `The upgrade to ${release} cannot become final yet: ${awaited}.`;
   return final === release
-    ? `Release ${release} is final: no node can go back to an earlier one.`
+    ? `Release ${release} is final: no node can roll back to an earlier one.`
     : `All members run ${release}. ${rollbackAdvice(status)}`;
 }

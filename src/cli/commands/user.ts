@@ -23,7 +23,7 @@ const TOKEN_BYTES = 32;
 const MODES = { file: 0o644, isShared: true, folder: 0o755 };
 
 const FILE_VARIABLE = "KV_USERS_FILE";
-/** That of `kv serve --users`: a node that is started from the same shell lets in only these users. */
+/** The variable of `kv serve --users`: a node started from the same shell accepts only these users. */
 const NODE_VARIABLE = variableOf("users");
 
 interface FileFlags {
@@ -62,7 +62,7 @@ function addAdd(group: KvCommand, env: Shell["env"], exits: Exits): void {
     .summary("add a user")
     .description(
       "Adds a user and prints its token, which is never shown again. To replace a token, add another user, and " +
-        "remove the old one once nobody uses its token any more.",
+        "remove the old one once no client uses its token.",
     )
     .addOption(
       new Option(
@@ -120,7 +120,7 @@ async function addUser(
   );
   if (flags.users === undefined && env[FILE_VARIABLE] === undefined) {
     await output.note(
-      `${NODE_VARIABLE} also makes each \`kv serve\` of this shell ask for users; ${FILE_VARIABLE} does not`,
+      `${NODE_VARIABLE} also makes each \`kv serve\` in this shell require authentication; ${FILE_VARIABLE} does not`,
     );
   }
   return EXIT.ok;
@@ -145,7 +145,7 @@ function addList(group: KvCommand, env: Shell["env"], exits: Exits): void {
           one.buckets === null ? "all" : one.buckets.join(",") || "none",
           one.proof,
         ]);
-        return output.table(["USER", "ROLE", "BUCKETS", "PROVED BY"], rows);
+        return output.table(["USER", "ROLE", "BUCKETS", "AUTHENTICATION"], rows);
       });
       return EXIT.ok;
     }),
@@ -158,7 +158,7 @@ function addRemove(group: KvCommand, env: Shell["env"], exits: Exits): void {
     .argument("<NAME>", "the user")
     .summary("remove a user")
     .description(
-      "Removes a user. A node refuses its requests as soon as it has read the new file.",
+      "Removes a user. A node rejects the user's requests as soon as it has read the new file.",
     );
   addFile(command).examples("kv user rm shop --users users.json");
   command.action(
@@ -177,7 +177,7 @@ function addRemove(group: KvCommand, env: Shell["env"], exits: Exits): void {
 function addFile(command: Command & KvCommand): KvCommand {
   return command.option(
     "--users <FILE>",
-    `the file of users, or ${FILE_VARIABLE}; ${NODE_VARIABLE} counts as well, but \`kv serve\` reads it too`,
+    `the users file, or ${FILE_VARIABLE}; ${NODE_VARIABLE} also works, but \`kv serve\` reads it too`,
   );
 }
 
@@ -186,7 +186,7 @@ function fileOf({ users }: FileFlags, env: Shell["env"]): string {
   if (file !== "") return file;
   throw new CliError(
     EXIT.usage,
-    "no file of users is given",
+    "no users file is given",
     `Name it with --users or ${FILE_VARIABLE}.`,
   );
 }

@@ -31,13 +31,16 @@ export function addWatch(program: KvCommand, shell: Shell, exits: Exits): void {
       "Prints the value of a key, then its new value whenever it changes, until interrupted. If it changes several " +
         "times in quick succession, only the last value may be printed. -o jsonl prints one object per line, also " +
         "when the key has no value.\n\n" +
-        "Without KEY it does so for a whole bucket, or for all keys that begin with --prefix: one line for each " +
-        "change, deletes and expired values too. The bucket needs the property 'changes'. What -o jsonl prints has a " +
-        "cursor, with which --since goes on later and misses nothing.",
+        "Without KEY it reads the change feed of a bucket, or of the keys that begin with --prefix: one line for each " +
+        "change, including deletes and expiries. The bucket needs the property 'changes'. Each line of -o jsonl has a " +
+        "cursor, from which --since resumes without missing a change.",
     );
   addReadQuorum(addKey(command, "[KEY]"))
     .option("--prefix <TEXT>", "without KEY: only keys that begin with this text")
-    .option("--since <CURSOR>", "without KEY: go on from here; 'now' leaves out what is there")
+    .option(
+      "--since <CURSOR>",
+      "without KEY: resume from this cursor; 'now' skips the existing keys",
+    )
     .option("--no-values", "without KEY: print only which keys have changed")
     .examples(
       "kv watch greeting",
@@ -66,7 +69,7 @@ export function addWatch(program: KvCommand, shell: Shell, exits: Exits): void {
 function checkChoice(key: string | undefined, { r, prefix, since, values }: WatchFlags): void {
   if (key === undefined) {
     if (r === undefined) return;
-    throw new CliError(EXIT.usage, "-r goes with a single KEY");
+    throw new CliError(EXIT.usage, "-r requires a single KEY");
   }
   const idle = [
     ...(prefix === undefined ? [] : ["--prefix"]),
@@ -91,7 +94,7 @@ async function watchKey(
   }
 }
 
-/** Begins the watch anew after a failure, unless it is the first thing that happens, or one that lasts. */
+/** Restarts the watch after a transient failure. A failure before the first reading, or a permanent one, is thrown. */
 async function* lasting(
   watch: () => AsyncIterable<Reading>,
   { output, signal }: { readonly output: Output; readonly signal: AbortSignal },
@@ -100,14 +103,14 @@ async function* lasting(
   for (;;) {
     try {
       for await (const reading of watch()) {
-        // The first reading after a failure is mostly the one before it.
+        // The first reading after a restart usually repeats the last one.
         if (last === undefined || !isSame(reading, last)) yield reading;
         last = reading;
       }
       return;
     } catch (error) {
       if (last === undefined || signal.aborted || !isPassing(error)) throw error;
-      await output.note(`${errorLine(error)}; the watch goes on`);
+      await output.note(`${errorLine(error)}; retrying the watch`);
     }
     await sleep(PAUSE_MS, undefined, { signal });
   }

@@ -62,7 +62,7 @@ complete -F _kv kv
 `;
 }
 
-/** Stands for the names of files. No word of kv has this form. */
+/** Placeholder for file names. No command, option or value of kv has this form. */
 const FILES = "@files";
 
 function wordOf({ values, files }: Word): string {

@@ -1,4 +1,4 @@
-/** What a shell does in each place, as arms of `case`. */
+/** What to complete in each position, as arms of a shell `case`. */
 export interface Cases {
   /** By command and option: the option's value. */
   readonly valuesOf: readonly string[];

@@ -1,9 +1,9 @@
 import type { Argument, Command, Option } from "commander";
 
-/** What a shell may offer in the place of a word. */
+/** The completion candidates for one word. */
 export interface Word {
   readonly values: readonly string[];
-  /** Names of files fit. */
+  /** File names are candidates too. */
   readonly files: boolean;
 }
 
@@ -15,14 +15,14 @@ export interface OptionSpec {
   readonly value: Word | undefined;
 }
 
-/** All that completion knows of a command, whichever shell asks. */
+/** A shell-independent description of a command for completion. */
 export interface CommandSpec {
   /** `kv key inspect` */
   readonly path: string;
   readonly name: string;
   readonly doc: string;
   readonly options: readonly OptionSpec[];
-  /** What fits as any of its arguments. */
+  /** The candidates for any of its arguments. */
   readonly argument: Word;
   readonly commands: readonly CommandSpec[];
 }
@@ -67,8 +67,8 @@ export function allCommands(spec: CommandSpec): readonly CommandSpec[] {
 }
 
 /**
- * All options that take a value, in every command that has them. By these a script finds the command in what was typed:
- * no value can pass for the name of a command. Of the others, commands that take a value have no further commands.
+ * The options that take a value in every command that has them. The scripts skip these values when they look for the
+ * command, so that a value is not mistaken for one. Other options take a value only in commands without subcommands.
  */
 export function valuedOptions(spec: CommandSpec): readonly string[] {
   const options = allCommands(spec).flatMap((command) => command.options);

@@ -7,7 +7,7 @@ interface Offer {
   readonly doc: string;
 }
 
-/** Works sourced from .zshrc and as a file \`_kv\` in a folder of $fpath. */
+/** Works sourced from .zshrc and as a file \`_kv\` in a directory of $fpath. */
 export function zshScript(spec: CommandSpec): string {
   const commands = allCommands(spec);
   const optionsOf = commands.map(({ path, options }) =>

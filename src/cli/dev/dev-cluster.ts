@@ -28,7 +28,7 @@ export class DevCluster {
     return new DevCluster(started);
   }
 
-  /** @throws CliError when a node ends instead, or is not ready in time. */
+  /** Waits until all nodes are ready. @throws CliError if a node exits or is not ready in time. */
   async ready(signal: AbortSignal): Promise<void> {
     await using client = await openClient({
       endpoints: this.nodes.map(({ about }) => about.url).join(","),
@@ -52,8 +52,8 @@ export class DevCluster {
   }
 
   /**
-   * Lets the nodes ask for what their consoles can do with them, and tells what becomes of them.
-   * Resolves when none is left.
+   * Serves the consoles' control requests (kill, pause, resume, start) and reports node events.
+   * Resolves when no node is left.
    */
   watch(tell: (event: DevEvent) => Promise<void>): Promise<void> {
     this.#control = new DevControl(this.nodes, tell);
@@ -62,7 +62,7 @@ export class DevCluster {
 
   /** @returns the ids of those that had to be killed. */
   async stop(): Promise<readonly string[]> {
-    // Otherwise a node might be started behind the last look.
+    // Close first, or a console could start a node after the stop signals have been sent.
     await this.#control?.close();
     const killed = await Promise.all(
       this.nodes.map(async ({ about, process }) =>
@@ -73,7 +73,7 @@ export class DevCluster {
   }
 }
 
-/** It takes requests and reaches every other member, so that the first request does not meet half a cluster. */
+/** Whether the node is ready and reaches every other member, so that the first request finds a complete cluster. */
 async function isReady(
   client: Awaited<ReturnType<typeof openClient>>,
   url: string,

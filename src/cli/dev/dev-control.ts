@@ -10,13 +10,13 @@ import { occupiedOf } from "./occupied.ts";
 import { notifyAll } from "./supervised-node.ts";
 import type { SupervisedNode } from "./supervised-node.ts";
 
-/** So long a node that asks for its own end may take to answer its client. */
+/** How long a node that requests its own kill or pause may take to respond to its client. */
 const ANSWER_TIMEOUT_MS = 1_000;
 
-/** Begins the line that says why a node did not start. Its log has others behind it. */
+/** The prefix of the log line that says why a node did not start. Other lines follow it. */
 const ERROR = "kv: ";
 
-/** What a node is when it is done. */
+/** The state of a node after each action. */
 const GOALS: Readonly<Record<DevAction, DevNodeView["state"]>> = {
   kill: "ended",
   pause: "paused",
@@ -24,20 +24,20 @@ const GOALS: Readonly<Record<DevAction, DevNodeView["state"]>> = {
   start: "running",
 };
 
-/** What has become of a node. */
+/** A change in a node's state. */
 export type DevEvent =
   | { readonly kind: "ended"; readonly node: SupervisedNode; readonly ending: Ending }
-  /** A console has asked for it. */
+  /** Requested through a console. */
   | { readonly kind: DevAction; readonly node: SupervisedNode };
 
-/** Does with the nodes what their consoles ask for, and tells each of them how all are. */
+/** Carries out the consoles' control requests, and sends every node the state of all nodes. */
 export class DevControl {
   readonly #nodes: readonly SupervisedNode[];
   readonly #tell: (event: DevEvent) => Promise<void>;
   readonly #killed = new WeakSet<NodeProcess>();
-  /** Processes that have ended, and that is told. */
+  /** Processes whose exit has been reported. */
   readonly #over = new WeakSet<NodeProcess>();
-  /** One thing is done after the other, so that no node is started twice. */
+  /** Serialises the actions, so that no node is started twice. */
   #turn: Promise<unknown> = Promise.resolve();
   #isClosed = false;
   #answered: (by: NodeProcess, id: number) => void = () => {};
@@ -59,7 +59,7 @@ export class DevControl {
     return noneLeft;
   }
 
-  /** Resolves when nothing is under way any more, and nothing else will be. */
+  /** Rejects further actions, and resolves when those in progress have finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#turn;
@@ -99,13 +99,13 @@ export class DevControl {
     }
   }
 
-  /** @throws Error with the reason why it is not done */
+  /** @throws Error with the reason why the action cannot be carried out */
   async #act(
     from: SupervisedNode,
     { action, expiresAt, id, node }: DevRequest,
   ): Promise<SupervisedNode> {
     if (this.#isClosed) throw new Error("kv dev is stopping");
-    if (Date.now() > expiresAt) throw new Error("it was asked for too long ago");
+    if (Date.now() > expiresAt) throw new Error("the request has expired");
     const target = this.#nodes.find(({ about }) => about.id === node);
     if (target === undefined) throw new Error(`there is no '${node}'`);
     const views = this.#nodes.map(({ view }) => view);
@@ -119,12 +119,12 @@ export class DevControl {
     if (target === from) await this.#agree(from.process, id);
     await this.#change(target, action);
     notifyAll(this.#nodes);
-    // The end of its process is told anyway.
+    // A kill is reported when the process exits.
     if (action !== "kill") this.#tell({ kind: action, node: target }).catch(this.#fail);
     return target;
   }
 
-  /** A node that asks for its own end or pause has to tell its client first. */
+  /** Lets a node that requests its own kill or pause respond to its client first. */
   async #agree(process: NodeProcess, id: number): Promise<void> {
     const answered = new Promise<void>((resolve) => {
       this.#answered = (by, answeredId) => {
@@ -148,14 +148,14 @@ export class DevControl {
   }
 }
 
-/** Why `kv dev` has no say in a node: somebody has started it from a terminal after its process here had ended. */
+/** Why `kv dev` cannot control a node: it was started from a terminal after its supervised process had exited. */
 async function strangerIn({ about, state }: SupervisedNode): Promise<string | undefined> {
   const pid = state === "ended" ? await startedByHand(about) : undefined;
   if (pid === undefined) return undefined;
   return `${about.id} was started from a terminal, as process ${pid}: stop it there`;
 }
 
-/** @throws Error when the node ends instead of taking requests */
+/** Waits until the node serves, at most START_NOTICED_MS. @throws Error if it exits first */
 async function begun(process: NodeProcess): Promise<void> {
   const ended = process.ended.then(async (ending) => {
     const lines = await process.lastLines();

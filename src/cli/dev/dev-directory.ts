@@ -9,13 +9,13 @@ import { fileError } from "../files/file-error.ts";
 
 const NODES_DEFAULT = 3;
 
-/** The cluster of a directory. It is made once and kept, because nodes refuse the directories of another cluster. */
+/** The cluster in a directory. It is created once and kept, because nodes reject another cluster's data directories. */
 export interface DevIdentity {
   readonly clusterId: string;
   readonly nodes: number;
 }
 
-/** The folder of `kv dev`: one cluster, with a folder for each node. */
+/** The directory of `kv dev`: one cluster, with a data directory for each node. */
 export class DevDirectory {
   readonly path: string;
   readonly lockFile: string;
@@ -37,7 +37,7 @@ export class DevDirectory {
     }
   }
 
-  /** How many nodes the existing or new cluster has. `asked`: what the user asked for, undefined if nothing. */
+  /** The node count of the existing or new cluster. `asked` is the value of `--nodes`, if given. */
   async nodeCount(asked: number | undefined): Promise<number> {
     const known = await this.#known();
     if (known === undefined) return asked ?? NODES_DEFAULT;
@@ -45,13 +45,13 @@ export class DevDirectory {
       throw new CliError(
         EXIT.usage,
         `the cluster in ${this.path} has ${known.nodes} nodes, not ${asked}`,
-        "The number of nodes is fixed when the cluster is created. Use another --data, or remove that folder and all its data.",
+        "The number of nodes is fixed when the cluster is created. Use another --data, or remove that directory and all its data.",
       );
     }
     return known.nodes;
   }
 
-  /** The first call makes it, and fixes the number of nodes. */
+  /** Reads the identity, or creates it, which fixes the number of nodes. */
   async identity(nodes: number): Promise<DevIdentity> {
     return (await this.#known()) ?? this.#found(nodes);
   }

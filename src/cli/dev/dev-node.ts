@@ -6,7 +6,7 @@ import type { OptionName } from "../../core/config/config.ts";
 import type { DevDirectory, DevIdentity } from "./dev-directory.ts";
 import { commandOf } from "./process-command.ts";
 
-/** Peer ports stand this far above client ports. */
+/** The distance from a node's client port to its peer port. */
 export const PEER_PORT_OFFSET = 100;
 const HOST = "127.0.0.1";
 
@@ -15,7 +15,7 @@ export interface DevNode {
   readonly id: string;
   readonly url: string;
   readonly listen: Address;
-  /** What only a member has; undefined: the node coordinates only. */
+  /** undefined for a coordinator-only node. */
   readonly member: { readonly peerListen: Address; readonly dataFolder: string } | undefined;
   /** All options of the node, so that `kv serve --config` starts it alone. */
   readonly configFile: string;
@@ -23,7 +23,7 @@ export interface DevNode {
   readonly pidFile: string;
 }
 
-/** The members first; the nodes that coordinate only have the ports behind theirs. */
+/** Lists the members first; the coordinator-only nodes get the following ports. */
 export function planNodes(
   directory: DevDirectory,
   { coordinators, nodes, port }: { coordinators: number; nodes: number; port: number },
@@ -81,7 +81,7 @@ export async function leftoverOf(node: DevNode): Promise<number | undefined> {
   return commandOf(pid)?.includes(node.configFile) === true ? pid : undefined;
 }
 
-/** The process of a node that somebody has started with its file, and may have typed a shorter path than ours. */
+/** The pid of a node started by hand with its config file. Matches the base name, because the typed path may differ. */
 export async function startedByHand(node: DevNode): Promise<number | undefined> {
   const pid = await pidIn(node);
   return commandOf(pid)?.includes(basename(node.configFile)) === true ? pid : undefined;
@@ -92,7 +92,7 @@ async function pidIn({ pidFile }: DevNode): Promise<number> {
   return Number(text.trim());
 }
 
-/** Written at once, so that a node that is still starting is found too. The node writes the same when it is open. */
+/** Written right after the spawn, so that a starting node can be found too. The node writes the same once it has started. */
 export async function writePid({ pidFile }: DevNode, pid: number): Promise<void> {
   await writeFile(pidFile, `${pid}\n`);
 }

@@ -34,13 +34,13 @@ export class DevLock {
       throw fileError("write", draft, error);
     });
     try {
-      // A link appears with its content or not at all, so nobody reads half a lock.
+      // A hard link appears atomically with its content, so no reader sees a partly written lock.
       while (!(await linked(draft, file))) {
         const other = await holderOf(file);
         if (other !== undefined && isAlive(other, file)) {
           throw new KvError(
             "directory-in-use",
-            `kv dev runs here already as process ${other.pid} and serves ${other.serves}; ` +
+            `kv dev is already running here as process ${other.pid} and serves ${other.serves}; ` +
               `stop it (Ctrl-C there, or kill ${other.pid}) or use another --data`,
           );
         }

@@ -1,14 +1,14 @@
 import type { DevAction, DevNodeView } from "../../ports/dev-nodes.ts";
 
-/** So long a start counts as failed if the node ends. Afterwards it goes on without anybody who waits for it. */
+/** A start fails if the node exits within this time. After it, the request succeeds even if the node is still starting. */
 export const START_NOTICED_MS = 10_000;
 
-/** What a node tells `kv dev` over the channel between their processes. */
+/** IPC messages from a node to `kv dev`. */
 export type FromNode =
-  /** It takes requests, and knows what `kv dev` runs. */
+  /** The node accepts requests, and has received the list of nodes. */
   | { readonly kind: "serving" }
   | DevRequest
-  /** The client that had asked for it knows that it will be done. */
+  /** The node has responded to the client that requested the action. */
   | { readonly kind: "answered"; readonly id: number };
 
 export interface DevRequest {
@@ -16,11 +16,11 @@ export interface DevRequest {
   readonly id: number;
   readonly node: string;
   readonly action: DevAction;
-  /** By the clock of this machine. Ctrl-Z stops `kv dev`, and later nobody waits for this any more. */
+  /** Wall-clock time. If Ctrl-Z suspends `kv dev`, it must not carry out stale requests when it resumes. */
   readonly expiresAt: number;
 }
 
-/** What `kv dev` tells each node. */
+/** IPC messages from `kv dev` to a node. */
 export type ToNode =
   | { readonly kind: "nodes"; readonly nodes: readonly DevNodeView[] }
   | { readonly kind: "done"; readonly id: number }
@@ -28,7 +28,7 @@ export type ToNode =
 
 const TO_NODE: readonly unknown[] = ["nodes", "done", "failed"] satisfies ToNode["kind"][];
 
-/** Other programs that start a node may have messages of their own, and mean something else. */
+/** Filters messages, because another parent program may send unrelated ones. */
 export function isToNode(message: unknown): message is ToNode {
   return (
     typeof message === "object" &&

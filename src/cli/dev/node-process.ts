@@ -21,11 +21,11 @@ export interface NodeProcessOptions {
   readonly verbose: boolean;
 }
 
-/** A node in a process of its own. It stops by itself when this process is gone. */
+/** A node in a child process. It stops automatically when this process exits. */
 export class NodeProcess {
   readonly about: DevNode;
   readonly ended: Promise<Ending>;
-  /** It takes requests, also such to `kv dev`. */
+  /** Resolves when the node accepts requests, including control requests for `kv dev`. */
   readonly serving: Promise<void>;
   readonly #child: ChildProcess;
   readonly #logBegin: number;
@@ -58,7 +58,7 @@ export class NodeProcess {
     try {
       const { size } = await log.stat();
       const out = verbose ? 2 : log.fd;
-      // When the channel closes, the child knows that nobody watches it any more.
+      // The IPC channel closes when this process exits, which tells the child to stop.
       const stdio: StdioOptions = ["ignore", out, out, "ipc"];
       // Detached, so that Ctrl-C reaches the nodes once, through this process, and not also from the terminal.
       const child = spawn(
@@ -99,7 +99,7 @@ export class NodeProcess {
   }
 
   tell(message: ToNode): void {
-    // It may end just now: then nobody is left to tell.
+    // The child may be exiting, so send errors are ignored.
     this.#child.send(message, () => undefined);
   }
 
@@ -107,7 +107,7 @@ export class NodeProcess {
   async stop(timeoutMs: number): Promise<boolean> {
     if (!this.#running) return true;
     this.#child.kill("SIGTERM");
-    // One that is paused takes no other signal before.
+    // A paused process handles SIGTERM only after SIGCONT.
     this.#child.kill("SIGCONT");
     const timer = new AbortController();
     const inTime = await Promise.race([
@@ -120,7 +120,7 @@ export class NodeProcess {
     return inTime;
   }
 
-  /** What it logged last, since it was started. */
+  /** The last log lines of this run. */
   async lastLines(): Promise<readonly string[]> {
     const log = await readFile(this.about.logFile).catch(() => Buffer.alloc(0));
     const lines = log.subarray(this.#logBegin).toString("utf8").trimEnd().split("\n");
@@ -151,7 +151,7 @@ const OWN: readonly OptionName[] = [
 ];
 
 /**
- * Without variables that would overrule the node's own file, or that a node without data refuses. Others stay:
+ * The environment without variables that would override the node's config file, or that a coordinator-only node rejects. Others stay:
  * `KV_LOG_LEVEL=debug kv dev` works.
  */
 function environment({ member }: DevNode): Record<string, string | undefined> {
@@ -165,7 +165,7 @@ function endingOf(child: ChildProcess): Promise<Ending> {
   return new Promise((resolve) => {
     child.once("error", (error) => resolve(`could not be started: ${error.message}`));
     child.once("exit", (code, signal) =>
-      resolve(signal === null ? `ended with exit code ${code}` : `was ended by ${signal}`),
+      resolve(signal === null ? `exited with code ${code}` : `was terminated by ${signal}`),
     );
   });
 }

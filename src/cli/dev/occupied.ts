@@ -9,11 +9,11 @@ import { busyAddresses } from "./busy-addresses.ts";
 import { leftoverOf } from "./dev-node.ts";
 import type { DevNode } from "./dev-node.ts";
 
-/** Longer than a node drains. */
+/** Longer than a node takes to drain. */
 export const STOP_TIMEOUT_MS = 15_000;
 const POLL_MS = 100;
 
-/** Waits for the nodes of a crashed run to stop by themselves. Throws if they, or other processes, are in the way. */
+/** Waits for the nodes of a crashed run to stop. Throws if they keep running, or another process uses their ports. */
 export async function refuseOccupied(
   nodes: readonly DevNode[],
   { output, signal }: { output: Output; signal: AbortSignal },
@@ -52,7 +52,7 @@ export async function occupiedOf(nodes: readonly DevNode[]): Promise<string | un
   return `${busy.map(addressText).join(", ")}: ${await holderOf(first)}`;
 }
 
-/** A node that was paused when its `kv dev` crashed does not know of that yet. */
+/** A node that was paused when its `kv dev` crashed must run again to notice that and stop. */
 function resume(pid: number): void {
   try {
     process.kill(pid, "SIGCONT");

@@ -8,11 +8,11 @@ const PATIENCE_MS = 5_000;
 
 type Channel = Pick<NodeJS.Process, "on" | "once" | "send">;
 
-/** `kv dev`, as a node sees it whose process it has started. Other parents say nothing, and then it can do nothing. */
+/** A node's handle on the `kv dev` that started it. Under any other parent it receives no node list and stays inactive. */
 export class DevParent implements DevNodes {
   readonly #channel: Channel;
   #all: readonly DevNodeView[] | undefined;
-  /** By the number of what was asked for. Undefined: it is done. */
+  /** Callbacks of pending requests, by id. They receive undefined on success. */
   readonly #waiting = new Map<number, (failure: KvError | undefined) => void>();
   #count = 0;
   #isServing = false;
@@ -25,7 +25,7 @@ export class DevParent implements DevNodes {
     });
     channel.once("disconnect", () => {
       this.#all = undefined;
-      for (const end of this.#waiting.values()) end(inDoubt("kv dev has ended"));
+      for (const end of this.#waiting.values()) end(inDoubt("kv dev has exited"));
     });
   }
 
@@ -38,7 +38,7 @@ export class DevParent implements DevNodes {
     this.#count += 1;
     const id = this.#count;
     const failure = await new Promise<KvError | undefined>((resolve) => {
-      const silence = "kv dev does not answer: if Ctrl-Z has stopped it, type fg in its terminal";
+      const silence = "kv dev does not respond: if Ctrl-Z has stopped it, type fg in its terminal";
       const timer = setTimeout(() => resolve(inDoubt(silence)), patienceMs);
       this.#waiting.set(id, (answer) => {
         clearTimeout(timer);
@@ -51,7 +51,7 @@ export class DevParent implements DevNodes {
     return () => this.#tell({ kind: "answered", id });
   }
 
-  /** The node takes requests. `kv dev` hears it once its consoles can ask for something, too. */
+  /** Marks the node as serving. `kv dev` is notified once the node list has arrived too, which the console needs. */
   serving(): void {
     this.#isServing = true;
     if (this.#all !== undefined) this.#tell({ kind: "serving" });
@@ -69,7 +69,7 @@ export class DevParent implements DevNodes {
   }
 
   #tell(message: FromNode): void {
-    // When the channel has closed, `disconnect` says so to whoever waits.
+    // Send errors are ignored: if the channel has closed, `disconnect` fails the pending requests.
     this.#channel.send?.(message, undefined, undefined, () => undefined);
   }
 }

@@ -10,7 +10,7 @@ export function commandOf(pid: number): string | undefined {
   if (!Number.isSafeInteger(pid) || pid < 1) return undefined;
   if (process.platform === "linux") {
     try {
-      // Empty for a process that has ended and that nobody has waited for.
+      // Empty for a zombie process.
       const text = readFileSync(`/proc/${pid}/cmdline`, "utf8");
       return text === "" ? undefined : text.replaceAll("\0", " ").trim();
     } catch {

@@ -3,7 +3,7 @@ import type { DevNode } from "./dev-node.ts";
 import { NodeProcess } from "./node-process.ts";
 import type { NodeProcessOptions } from "./node-process.ts";
 
-/** A node of `kv dev`, whose process may end and be followed by another. */
+/** A node of `kv dev`, across restarts of its process. */
 export class SupervisedNode {
   readonly about: DevNode;
   readonly #options: NodeProcessOptions;
@@ -20,7 +20,7 @@ export class SupervisedNode {
     return new SupervisedNode(about, options, await NodeProcess.start(about, options));
   }
 
-  /** The newest. */
+  /** The most recent process. */
   get process(): NodeProcess {
     return this.#process;
   }
@@ -57,7 +57,7 @@ export class SupervisedNode {
   }
 }
 
-/** Tells each node how all are. One that is paused would hear all of it at once later, and hears the newest when it is resumed. */
+/** Sends the state of all nodes to each running node. A paused node would only queue it, and gets the newest on resume. */
 export function notifyAll(nodes: readonly SupervisedNode[]): void {
   const views = nodes.map(({ view }) => view);
   for (const { process, state } of nodes) {

@@ -10,7 +10,7 @@ import type { DevNode } from "./dev-node.ts";
 interface Welcome {
   readonly identity: DevIdentity;
   readonly directory: DevDirectory;
-  /** The nodes serve it. */
+  /** Whether the nodes serve the console. */
   readonly hasConsole: boolean;
   readonly mainFile: string;
 }
@@ -45,7 +45,7 @@ export function welcome(
   ].join("\n");
 }
 
-/** Tells whoever sits at the terminal what has become of a node. */
+/** Prints a node event to the terminal. */
 export async function report(
   event: DevEvent,
   { mainFile, output }: { readonly mainFile: string; readonly output: Output },
@@ -71,7 +71,7 @@ export async function report(
   }
 }
 
-/** As it can be typed in the folder where `kv dev` was started. */
+/** As it can be typed in the directory where `kv dev` was started. */
 function serveCommand({ configFile }: DevNode, mainFile: string): string {
   return `${launcher(mainFile)} serve --config ${shellWord(typedPath(configFile, process.cwd()))}`;
 }

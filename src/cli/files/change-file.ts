@@ -7,17 +7,17 @@ import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "./file-error.ts";
 
-/** Who may read a new file, and who may look into folders that are made for it. */
+/** Permissions for a new file, and for directories created for it. */
 interface Modes {
   readonly file: number;
-  /** Others read the file too: whoever could read the old one can read the new one. */
+  /** Other users read the file too, so its owner and mode are preserved. */
   readonly isShared?: boolean;
   readonly folder: number;
 }
 
 /**
- * Writes the new text to a draft beside the file. The draft takes the file's name when it is complete. Until then it
- * keeps other writers away, so that neither of two changes at the same time is lost.
+ * Replaces a file atomically: writes a draft beside it, then renames the draft. The draft also acts as a lock, so that
+ * neither of two concurrent changes is lost.
  * @param change reads the old text, and returns the new one
  */
 export async function changeFile(

@@ -1,11 +1,11 @@
 import { CliError, EXIT } from "../exit-code.ts";
 
 const REASONS = new Map([
-  ["ENOENT", "there is no such file or folder"],
+  ["ENOENT", "there is no such file or directory"],
   ["EACCES", "permission denied"],
   ["EPERM", "permission denied"],
-  ["EISDIR", "it is a folder"],
-  ["ENOTDIR", "a part of the path is no folder"],
+  ["EISDIR", "it is a directory"],
+  ["ENOTDIR", "a part of the path is not a directory"],
   ["ENOSPC", "the disk is full"],
 ]);
 

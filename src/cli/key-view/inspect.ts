@@ -12,23 +12,23 @@ import type { SettingName } from "../settings/table.ts";
 import type { Exits } from "../exits.ts";
 import type { Shell } from "../shell.ts";
 
-/** Longest wait for a look at a key. If a replica hangs, the look takes all of it. */
+/** The default timeout of an inspection. If a replica hangs, the inspection takes this long. */
 const LOOK_TIMEOUT_MS = 3_000;
 
-/** A key, and one node that is asked about it. */
+/** A key to inspect, and the client with which to query it. */
 export interface Inspection {
   readonly client: KvClient;
   readonly key: Uint8Array;
   readonly options: CallOptions;
-  /** How JSON names it. */
+  /** The key's fields in JSON output. */
   readonly named: { readonly bucket: string } & ReturnType<typeof keyFields>;
-  /** How people read it. */
+  /** The key's name in text output. */
   readonly title: string;
   /** The command that would repair it. */
   readonly repair: string;
 }
 
-/** What all commands that look at a key share: the key's options, and the client while they look. */
+/** The shared part of the `kv key` commands: adds the key options, and opens a client for the action. */
 export function inspectKey(
   command: KvCommand,
   { shell, exits }: { readonly shell: Shell; readonly exits: Exits },
@@ -52,7 +52,7 @@ export function inspectKey(
   );
 }
 
-/** Flags that say which key is meant, in which cluster, and who asks. */
+/** The flags that select the key, the cluster and the credentials. */
 const FLAGS: Readonly<
   Record<Exclude<SettingName, "timeout" | "output"> | "profile" | "keyEncoding", string>
 > = {

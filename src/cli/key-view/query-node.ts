@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
-/** Awaits a node's answer. If the endpoint does not know the question, the error says whom to ask instead. */
+/** Awaits a node's response. If the endpoint does not support the request, the error says which endpoint to use. */
 export async function queryNode<T>(question: Promise<T>): Promise<T> {
   try {
     return await question;
@@ -11,7 +11,7 @@ export async function queryNode<T>(question: Promise<T>): Promise<T> {
     throw new CliError(
       EXIT.usage,
       `this endpoint cannot show where a key is stored: ${error.message}`,
-      "Proxies do not forward this request, and older nodes do not know it: pass the client port of a node with -e.",
+      "Proxies do not forward this request, and older nodes do not support it: pass the client port of a node with -e.",
     );
   }
 }

@@ -1,7 +1,7 @@
 import type { ExplainedRead, KeyExplanation } from "../../client/responses/key-explanation.ts";
 import type { VersionLabels } from "../../health/key/version-labels.ts";
 
-export const READ_HEAD = ["READ", "RETURNS", "WHEN THESE ANSWER", ""];
+export const READ_HEAD = ["READ", "RETURNS", "WHEN THESE RESPOND", ""];
 
 /** What reads would return now: one row for each R and result. */
 export function readRows(
@@ -37,5 +37,5 @@ function returnsText({ outcome, versions }: ExplainedRead, labels: VersionLabels
 }
 
 function fromText({ from }: ExplainedRead): string {
-  return from.length === 0 ? "too few answer" : from.map((set) => set.join("+")).join(", ");
+  return from.length === 0 ? "too few respond" : from.map((set) => set.join("+")).join(", ");
 }

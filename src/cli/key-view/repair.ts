@@ -36,6 +36,6 @@ export async function printRepair(
     await output.data(`\n${versionLines(after, labels).join("\n")}\n`);
   }
   if (changed.length === 0 && after.replicas.every(({ inSync }) => inSync)) {
-    await output.note("the replicas already held the same");
+    await output.note("the replicas were already in sync");
   }
 }

@@ -64,7 +64,7 @@ export function relationText(
   { answer, reason, relation, inSync }: ExplainedReplica,
   mode: string,
 ): string {
-  if (answer !== "ok") return reasonText(reason ?? "gave no answer");
+  if (answer !== "ok") return reasonText(reason ?? "did not respond");
   const lacks = mode === "strong" ? "missed a proposal" : "remembers less";
   return `${relation ?? "?"}${relation === "equal" && !inSync ? `, ${lacks}` : ""}`;
 }

@@ -18,7 +18,7 @@ export function versionLines(explained: KeyExplanation, labels: VersionLabels): 
 
 function whatText(version: ExplainedVersion): string {
   const { tombstone, valueBytes, contentType, contentEncoding, expiresAt } = version;
-  // Once a value among siblings has expired, only its place may be left.
+  // An expired sibling may have had its value dropped, leaving only the version.
   const gone = expiresAt === null ? "deleted" : "value dropped";
   const what = tombstone ? [gone] : ["value", sizeText(valueBytes ?? 0)];
   if (contentType !== null) what.push(contentType);

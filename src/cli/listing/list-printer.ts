@@ -1,12 +1,12 @@
 import type { Output } from "../output/output.ts";
 
 interface Forms<T> {
-  /** For people; without its end of line. */
+  /** The text form, without a line ending. */
   readonly line: (item: T) => string;
   readonly json: (item: T) => object;
 }
 
-/** Prints a list piece by piece, because it may be longer than fits into memory. */
+/** Prints a list incrementally, because it may not fit in memory. */
 export class ListPrinter<T> {
   readonly #output: Output;
   readonly #forms: Forms<T>;

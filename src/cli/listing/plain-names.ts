@@ -1,11 +1,11 @@
 import { base64url, utf8 } from "../../core/encoding/bytes.ts";
 import type { Output } from "../output/output.ts";
 
-/** Names of keys for people, one a line. */
+/** Formats keys for text output, one per line. */
 export class PlainNames {
   #encoded = 0;
 
-  /** Encodes keys with control characters, which would not stay on their line, or do worse to a terminal. */
+  /** Encodes keys with control characters, which could break the line or manipulate a terminal. */
   of(key: string | Uint8Array): string {
     if (typeof key === "string" && !/\p{Control}/u.test(key)) return key;
     this.#encoded += 1;

@@ -4,7 +4,7 @@ import type { Output } from "../output/output.ts";
 
 type Shown = Pick<Found, "kind" | "value"> | Pick<Conflict, "kind" | "siblings">;
 
-/** Values for people, one a line. */
+/** Formats values for text output, one per line. */
 export class PlainValues {
   #encoded = 0;
   #severals = 0;

@@ -30,7 +30,7 @@ export interface WatchChangesModules {
   readonly signal: AbortSignal;
 }
 
-/** Prints each key of a bucket that changes, one a line, until the signal aborts. */
+/** Prints a bucket's change feed, one change per line, until the signal aborts. */
 export async function watchChanges(
   flags: WatchChangesFlags,
   modules: WatchChangesModules,
@@ -65,12 +65,12 @@ export async function watchChanges(
     await names.tell(output);
     await values.tell(output);
     if (!isPrinted && cursor !== undefined && cursor !== since) {
-      await output.note(`to go on from here, add --since ${cursor}`);
+      await output.note(`to resume from here, add --since ${cursor}`);
     }
   }
 }
 
-/** Asks again after a failure, unless it is the first thing that happens, or one that lasts. */
+/** Fetches pages, retrying transient failures. A failure of the first request, or a permanent one, is thrown. */
 function lasting(
   { bucket, timeout: timeoutMs, values }: WatchChangesFlags,
   { client, output, signal }: WatchChangesModules,
@@ -95,7 +95,7 @@ function lasting(
         return page;
       } catch (error) {
         if (!hasBegun || signal.aborted || !isPassing(error)) throw error;
-        if (!isDown) await output.note(`${errorLine(error)}; the watch goes on`);
+        if (!isDown) await output.note(`${errorLine(error)}; retrying the watch`);
         isDown = true;
       }
       await sleep(PAUSE_MS, undefined, { signal });
@@ -108,7 +108,7 @@ function changeJson(change: Followed<Change | ChangedValue>): object {
   return {
     ...keyFields(typeof key === "string" ? utf8(key) : key),
     ...("kind" in change && readingJson(change)),
-    // Only a read of the key tells it.
+    // Only a read of the key returns a causal context.
     context: undefined,
     etag,
     writeId,
@@ -118,7 +118,7 @@ function changeJson(change: Followed<Change | ChangedValue>): object {
   };
 }
 
-/** What a line says behind the key. */
+/** The part of a line after the key. */
 function plain(change: Change | ChangedValue, values: PlainValues): string {
   if (change.deleted) return "\t(deleted)";
   if (change.expired) return "\t(expired)";

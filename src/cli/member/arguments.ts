@@ -6,7 +6,7 @@ import { parseBucketName, parseNodeId, parseZone } from "../../core/ids.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Member } from "../../core/layout/layout.ts";
 
-/** What people type to name members, their places and N. All lists are separated by commas, or by a repeated option. */
+/** Parsers for member ids, zones, weights and N. A list is comma-separated, or given by repeating the option. */
 
 export function peer(text: string): Member {
   const [first, ...others] = sound(() => parsePeers(text));
@@ -39,13 +39,13 @@ export function nodeIds(text: string, before: readonly NodeId[] = []): readonly 
   return [...before, ...text.split(",").map(nodeId)];
 }
 
-/** Whole numbers, because every node has to place the keys alike. */
+/** Weights are integers, so that every node computes the same placement. */
 export function weight(text: string): number {
   if (/^([1-9]\d?|100)$/.test(text)) return Number(text);
   throw new InvalidArgumentError("It must be a whole number from 1 to 100.");
 }
 
-/** `none` takes the zone away. */
+/** `none` removes the zone. */
 export function zone(text: string): string | null {
   return text === "none" ? null : sound(() => parseZone(text));
 }
@@ -83,7 +83,7 @@ function pairs<T>(
   for (const pair of text.split(",")) {
     const at = pair.indexOf("=");
     if (at < 1 || at === pair.length - 1) {
-      throw new InvalidArgumentError(`It must be ${of.looks}, and several with commas between.`);
+      throw new InvalidArgumentError(`It must be ${of.looks}, or a comma-separated list of these.`);
     }
     const name = of.name(pair.slice(0, at));
     if (all.has(name)) throw new InvalidArgumentError(`${name} is given twice.`);

@@ -25,7 +25,7 @@ export interface ChangeFlags extends GlobalFlags {
   readonly wait?: boolean;
 }
 
-/** What an operator asks for. */
+/** A membership change that an operator can request. */
 type Asked = Exclude<MemberChange, { readonly kind: "advance" }>;
 
 interface ChangeMeans {
@@ -45,7 +45,7 @@ export async function changeMembers(
   if (flags.dryRun === true) {
     const newest = newestOf(await look(client, endpoints, signal));
     if (newest === undefined) {
-      throw new CliError(EXIT.unreachable, "no node answered", "`kv status` tells why.");
+      throw new CliError(EXIT.unreachable, "no node responded", "`kv status` shows why.");
     }
     const ask = () => client.makePlan({ ...planOf(asked), dryRun: true }, { signal });
     await showMoves(output, asked, newest, supportsPlans(newest) ? await ask() : undefined);
@@ -65,7 +65,7 @@ export async function changeMembers(
   const ended = steady(await waitForRebalance(client, output, about));
   const isMember = ended.members.some((member) => member.id === id);
   if (isMember !== (asked.kind === "add-member")) {
-    throw new CliError(EXIT.conflict, `${standing(ended, id)}: somebody cancelled the change`);
+    throw new CliError(EXIT.conflict, `${standing(ended, id)}: the change was cancelled`);
   }
   await output.note(standing(ended, id));
   await showMembers(output, ended);
@@ -78,7 +78,7 @@ function make(client: KvClient, asked: Asked, options: RequestOptions): Promise<
   return client.addMember(id, { address: addressText(address), zone, weight }, options);
 }
 
-/** The member list of a node that says that no member joins or leaves. */
+/** The member list from a status in which no rebalance is in progress. */
 function steady({ documentVersion, epoch, members }: ClusterStatus): MemberList {
   const all = members.map(({ id, zone, peerAddress }) => ({ id, zone, peerAddress }));
   return {
@@ -101,7 +101,7 @@ function planOf(asked: Asked): PlanGiven {
     : { join: [givenMember(asked.member)] };
 }
 
-/** @param preview what the nodes say would be under way; undefined: they know no plans */
+/** @param preview the nodes' dry run of the plan; undefined if their release does not support plans */
 async function showMoves(
   output: Output,
   asked: Asked,

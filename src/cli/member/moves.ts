@@ -15,7 +15,7 @@ export interface Move {
   readonly partitions: number;
 }
 
-/** What members would have to copy for a plan, as the nodes tell it. */
+/** What members would have to copy for a plan, as the nodes report it. */
 export function movesIn({ plan }: PlanStatus): readonly Move[] {
   return (plan?.holdings ?? []).flatMap(({ buckets, members, nextN }) =>
     members
@@ -38,7 +38,7 @@ export function movesOf(status: ClusterStatus, change: MemberChange): readonly M
   const document = {
     version,
     layout,
-    // No other property of a bucket counts here.
+    // Only N affects placement.
     buckets: new Map(
       buckets.map(({ name, n }) => [parseBucketName(name), newBucket({ n }, layout.replicasMax)]),
     ),

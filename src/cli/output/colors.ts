@@ -5,7 +5,7 @@ interface Circumstances {
   readonly terminal: boolean;
 }
 
-/** The flag decides first, then the variables that programs agree on, then whether the output is a terminal. */
+/** Precedence: the flag, then NO_COLOR and FORCE_COLOR, then whether the output is a terminal. */
 export function wantsColors({ flag, env, terminal }: Circumstances): boolean {
   if (!flag || (env["NO_COLOR"] ?? "") !== "") return false;
   const forced = env["FORCE_COLOR"];

@@ -1,7 +1,7 @@
 import type { Conflict } from "../../client/responses/reading.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
-/** The error of a command that has room for one value only. */
+/** The error of a command that can print only one value. */
 export function hasSiblings({ siblings }: Conflict): CliError {
   return new CliError(
     EXIT.conflict,

@@ -18,8 +18,8 @@ export interface OutputOptions {
 type Colors = ReturnType<typeof picocolors.createColors>;
 
 /**
- * stdout carries data and nothing else; whatever a human should know goes to stderr. Keys, values and what servers say
- * may hold control characters: a terminal gets them as escapes, a file or a pipe as they are.
+ * stdout carries only data; messages for the user go to stderr. Keys, values and server messages may contain control
+ * characters: these are escaped on a terminal, and passed unchanged to a file or a pipe.
  */
 export class Output {
   readonly format: Format;
@@ -41,17 +41,17 @@ export class Output {
     this.#errorColors = colorsFor(stderr);
   }
 
-  /** Prints a result. A closed pipe is no error: the outcome stands whether or not somebody reads all of it. */
+  /** Prints a result. A closed pipe is not an error: the outcome is the same whether or not the output is read. */
   data(data: string | Uint8Array): Promise<void> {
     return report(this.#shell.stdout, this.#shown(data));
   }
 
-  /** Prints one of many pieces. It rejects when nobody reads them any more, so that no more are made. */
+  /** Prints one piece of a stream. Rejects once the pipe is closed, so that the caller stops producing. */
   piece(data: string | Uint8Array): Promise<void> {
     return write(this.#shell.stdout, this.#shown(data));
   }
 
-  /** What others have written, to be printed beside what is painted. */
+  /** Escapes untrusted text, including colour codes, before it is combined with coloured output. */
   plain(text: string): string {
     return this.#shell.stdout.isTTY === true ? harmless(text) : text;
   }
@@ -103,12 +103,12 @@ export class Output {
     );
   }
 
-  /** What happened, for a human; `-q` silences it. */
+  /** Prints an informational message; `-q` silences it. */
   async note(text: string): Promise<void> {
     if (!this.#quiet) await report(this.#shell.stderr, `kv: ${this.#told(text)}\n`);
   }
 
-  /** What should not be overlooked; `-q` does not silence it. */
+  /** Prints a warning; `-q` does not silence it. */
   warn(text: string): Promise<void> {
     return report(this.#shell.stderr, `kv: ${this.#errorColors.yellow(this.#told(text))}\n`);
   }
@@ -133,7 +133,7 @@ export function errorLine(error: unknown): string {
 
 interface Described {
   readonly line: string;
-  /** What became of a write or a change that is in doubt. `-q` does not silence it, because it is told nowhere else. */
+  /** What to know about a write or change whose outcome is unknown. `-q` does not silence it, because nothing else reports it. */
   readonly again?: readonly string[];
   readonly advice: readonly string[];
 }
@@ -157,9 +157,9 @@ function describe(error: unknown): Described {
   const { writeId } = error.data;
   const inDoubt = error.outcome === "unknown" && retry !== "no";
   const again = inDoubt && writeId !== undefined ? [repetition(writeId)] : [];
-  // A server may send several lines, of which the second could pass for one of kv.
+  // Joins a server's lines, so that a second line cannot be mistaken for a message from kv.
   const line = `${title}: ${error.message.replaceAll(/\s*\n\s*/g, " ")} [${error.code}]`;
-  // Nothing is wrong, so there is nothing to advise. The code's doc is about fields that only the HTTP answer has.
+  // These are normal results and need no advice. Their docs describe fields that only the HTTP response has.
   const isResponse = error.code === "key-not-found" || error.code === "condition-unmet";
   if (isResponse && error.outcome === "not-applied") return { line, advice: [] };
   // The doc describes only the attempt that was refused, for example that nothing was sent. That would mislead

@@ -5,9 +5,9 @@ import process from "node:process";
 const STDOUT = 1;
 
 /**
- * Aborts when the last reader of the pipe behind stdout has gone, as in `kv watch job | grep -m1 ready`. The next write
- * would tell, but a command that waits has nothing to write, and Node.js cannot ask the pipe. GNU tail can. Without it
- * the command ends at its next write.
+ * Aborts when the last reader of the stdout pipe has exited, as in `kv watch job | grep -m1 ready`. The next write would
+ * fail, but a waiting command has nothing to write, and Node.js cannot poll the pipe. GNU tail can. Without it, the
+ * command exits at its next write.
  */
 export function openReadEnd(): AbortSignal & Disposable {
   const gone = new AbortController();

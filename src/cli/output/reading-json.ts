@@ -1,7 +1,7 @@
 import type { Absent, Conflict, Found, Sibling } from "../../client/responses/reading.ts";
 import { valueFields } from "./json-bytes.ts";
 
-/** A change does not tell what only a read of the key does. */
+/** A reading whose `quorum` and `context` are optional, because a change feed entry has neither. */
 type Told<Read> = Omit<Read, "quorum" | "context"> & {
   readonly quorum?: unknown;
   readonly context?: string | undefined;
@@ -35,7 +35,7 @@ function foundJson(found: Told<Found>) {
   };
 }
 
-/** With the context, because a bucket that refuses blind writes takes even the first value of a key only with it. */
+/** Includes the context, because a bucket that rejects blind writes requires it even for a key's first value. */
 function absentJson({ deleted, context }: ToldAbsent) {
   return { value: null, encoding: null, deleted, context };
 }

@@ -6,8 +6,8 @@ import type { Shell } from "../shell.ts";
 const STDOUT = 1;
 
 /**
- * The process's stdout. To a file, Node.js writes each piece once, and does not look how much of it a nearly full disk
- * has taken: the rest would be missing, and the command would seem to have succeeded.
+ * The process's stdout. For a file, Node.js ignores short writes: on a nearly full disk, output would be lost and the
+ * command would seem to succeed. This stream writes the remainder or fails.
  */
 export function openStdout(): Shell["stdout"] {
   return fstatSync(STDOUT).isFile() ? new Writable({ write: writeAll }) : process.stdout;

@@ -26,7 +26,7 @@ export interface PlanMeans {
   readonly shell: Shell;
 }
 
-/** Shows what the plan would do, asks for what has to be confirmed, and makes it. @returns the exit code */
+/** Previews a plan, checks that it is confirmed, and applies it. @returns the exit code */
 export async function makePlan(
   given: PlanGiven,
   { flags, output, shell }: PlanMeans,
@@ -36,7 +36,7 @@ export async function makePlan(
   await using client = await openClient(flags);
   const preview = await planned(() => client.makePlan({ ...given, dryRun: true }, options));
   const isDry = flags.dryRun === true;
-  // Programs get one answer.
+  // JSON output has only one document: the preview or the applied plan.
   if (isDry || !output.forPrograms) await showPlan(output, preview);
   if (isDry) {
     const nothing = preview.plan === null ? "nothing would move, and " : "";
@@ -47,13 +47,13 @@ export async function makePlan(
   const begun = await sentChange(client.makePlan(given, options), "kv plan show");
   if (output.forPrograms) await showPlan(output, begun);
   if (begun.plan === null) {
-    await output.note("the cluster is as you want it, and nothing is under way");
+    await output.note("the cluster is already in that state, and no rebalance is in progress");
     return EXIT.ok;
   }
   return await waitForPlan(client, begun, { flags, output, shell }, deadline);
 }
 
-/** Says that it has begun and, if asked to, waits for its end. @returns the exit code */
+/** Reports that the rebalance has started and, with `--wait`, waits for its end. @returns the exit code */
 export async function waitForPlan(
   client: KvClient,
   begun: PlanStatus,
@@ -61,10 +61,10 @@ export async function waitForPlan(
   deadline: number,
 ): Promise<number> {
   await output.note(
-    "the change has begun, and goes on by itself; `kv plan cancel` takes it back until its end",
+    "the rebalance has started and continues in the background; `kv plan cancel` cancels it until it ends",
   );
   if (flags.wait !== true) {
-    await output.note("`kv plan show` tells how far it is");
+    await output.note("`kv plan show` shows its progress");
     return EXIT.ok;
   }
   const about = {
@@ -76,8 +76,8 @@ export async function waitForPlan(
   };
   const ended = await waitForRebalance(client, output, about);
   if (begun.plan !== null && !isReached(ended, begun.plan)) {
-    const advice = "`kv plan show` and `kv member ls` show what became of it.";
-    throw new CliError(EXIT.conflict, "somebody has cancelled the change, or changed it", advice);
+    const advice = "`kv plan show` and `kv member ls` show the current state.";
+    throw new CliError(EXIT.conflict, "the plan was cancelled or changed in the meantime", advice);
   }
   const left = begun.plan?.leave ?? [];
   const stop = left.length === 0 ? "" : `; ${left.join(", ")} can be stopped`;
@@ -92,14 +92,18 @@ function checkConfirmed(given: PlanGiven, { yes = false }: PlanFlags): void {
   throw new CliError(EXIT.usage, what, `${advice} To confirm, add --yes.`.trimStart());
 }
 
-/** Nodes before release 0.3.0 know no plans. */
+/** Explains the error from nodes before release 0.3.0, which do not support plans. */
 export async function planned<T>(ask: () => Promise<T>): Promise<T> {
   try {
     return await ask();
   } catch (error) {
     if (!hasCode(error, "route-not-found")) throw error;
     const advice =
-      "`kv upgrade status` shows which releases run. `kv member add` and `kv member rm ID` work with all.";
-    throw new CliError(EXIT.conflict, "the node runs a release that knows no plans", advice);
+      "`kv upgrade status` shows which releases run. `kv member add` and `kv member rm ID` work with every release.";
+    throw new CliError(
+      EXIT.conflict,
+      "the node runs a release that does not support plans",
+      advice,
+    );
   }
 }

@@ -6,11 +6,11 @@ import type { PlanFlags } from "./make.ts";
 
 export function addPlanOptions(command: KvCommand): KvCommand {
   return addTimeout(command)
-    .option("--dry-run", "change nothing; show what each member would hold, and have to copy")
-    .option("--yes", "confirm that members leave, and that those in --dead are dead for good")
+    .option("--dry-run", "change nothing; show what each member would store and copy")
+    .option("--yes", "confirm that members leave, and that those in --dead are permanently lost")
     .option(
       "--accept-data-loss",
-      "go on although acknowledged writes may be lost that only dead members had",
+      "proceed even if acknowledged writes that only dead members stored may be lost",
     )
     .option(
       "--wait",

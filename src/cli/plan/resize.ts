@@ -16,7 +16,7 @@ export function dryResize({ name, given }: Resized, means: PlanMeans): Promise<n
   return makePlan({ sizes: sizesOf(name, given) }, means);
 }
 
-/** Before a bucket gets another N, people see what that moves. Nodes that cannot change N refuse the change itself. */
+/** Shows what a change of N will move. Nodes that cannot preview it reject the change itself, so their error is ignored here. */
 export async function previewResize(
   client: KvClient,
   output: Output,

@@ -5,7 +5,7 @@ import { percentOf, unevenNotes } from "../../health/plans/uneven.ts";
 
 const BUCKETS_NAMED = 4;
 
-/** What is under way, or would be: who changes, and what each member holds now and afterwards. */
+/** Prints a current or previewed plan: its changes, and what each member stores now and afterwards. */
 export async function showPlan(
   output: Output,
   status: PlanStatus,
@@ -16,7 +16,7 @@ export async function showPlan(
   await output.list({ ...status, ...about }, lines, () => printPlan(output, plan));
 }
 
-/** @param plan null: nothing is under way */
+/** @param plan null if no rebalance is in progress */
 export async function printPlan(output: Output, plan: Plan | null): Promise<void> {
   if (plan === null) return;
   await output.data(`${output.plain(plannedText(plan))}\n\n`);

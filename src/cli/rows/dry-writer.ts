@@ -3,13 +3,13 @@ import { livingOf } from "./row-writer.ts";
 import type { BucketRow, RowResult } from "./row-writer.ts";
 import { rowText } from "./row.ts";
 
-/** So many rows show whether the file was understood. */
+/** Enough rows to show whether the file was parsed as intended. */
 const SHOWN_MAX = 3;
 
 /** Stores nothing, and shows what the first rows would store. */
 export class DryWriter {
   readonly #show: (text: string) => Promise<void>;
-  /** No node is asked. */
+  /** The local clock, because a dry run contacts no node. */
   readonly #clock = new NodeClock(undefined);
   #shown = 0;
 

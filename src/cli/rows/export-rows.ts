@@ -14,11 +14,11 @@ export interface ExportOptions extends Pick<RowGetOptions, "r" | "timeoutMs"> {
   readonly signal: AbortSignal;
   readonly onRow: (row: Row) => Promise<void>;
   readonly onFailed: (entry: Entry, error: unknown) => Promise<void>;
-  /** After each key, whatever became of it. */
+  /** Called after each key, whatever its outcome. */
   readonly onDone: (entry: Entry) => void;
 }
 
-/** What became of the keys. */
+/** The outcome counts of an export. */
 export class ExportTally {
   exported = 0;
   /** The key has no value: it was deleted, or never written. */

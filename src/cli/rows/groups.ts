@@ -4,7 +4,7 @@ interface Waiting<T, R> {
   readonly reject: (error: unknown) => void;
 }
 
-/** Gathers items that are added at the same time and has them worked on together. */
+/** Batches the items that are added in the same turn of the event loop. */
 export class Groups<T, R> {
   readonly #sizeMax: number;
   readonly #work: (items: readonly T[]) => Promise<readonly R[]>;

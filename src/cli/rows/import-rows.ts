@@ -11,19 +11,19 @@ export interface ImportOptions<E extends Entry = Entry> {
   readonly concurrency: number;
   readonly signal: AbortSignal;
   readonly onRefused: (entry: E, error: unknown) => Promise<void>;
-  /** After each row, whatever became of it. */
+  /** Called after each row, whatever its outcome. */
   readonly onDone: (entry: E) => void;
 }
 
-/** What became of the rows. */
+/** The outcome counts of an import. */
 export class ImportTally {
   imported = 0;
-  /** Their time was over, so they have changed nothing. */
+  /** Rows that had already expired and were not written. */
   expired = 0;
   /** Imported, but not at the first attempt. */
   retried = 0;
   refused = 0;
-  /** Rows that were under way at the signal: they may be stored, now or later. */
+  /** Rows in flight at the signal. Their outcome is unknown: they may be stored, now or later. */
   inDoubt = 0;
   /** Exit codes of the refusals. */
   readonly exitCodes = new Set<number>();
@@ -97,7 +97,7 @@ async function nextOf<E>(entries: AsyncIterator<E>, tally: ImportTally): Promise
   }
 }
 
-/** Waits for the write under the same id before it, if that is still under way. */
+/** Runs the write after any earlier write of the same key has finished. */
 async function inTurn<T>(
   lastOfKey: Map<string, Promise<unknown>>,
   id: string,

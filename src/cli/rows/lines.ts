@@ -5,11 +5,11 @@ const LINE_FEED = 10;
 export interface Line {
   /** From 1, as editors count. */
   readonly number: number;
-  /** Without the line end of Unix; undefined: the line is longer than allowed. */
+  /** Without the line feed; undefined if the line is too long. */
   readonly bytes: Uint8Array | undefined;
 }
 
-/** Splits a stream into its lines without blank ones; reads on only as fast as they are taken. */
+/** Splits a stream into its non-blank lines, with backpressure. */
 export async function* linesOf(
   chunks: AsyncIterable<Uint8Array>,
   lineBytesMax = LINE_BYTES_MAX,

@@ -1,20 +1,20 @@
-/** HTTP tells the time in whole seconds. */
+/** The HTTP Date header has a resolution of one second. */
 const DATE_STEP_MS = 1_000;
 
 /**
- * The time as a node has it. Nodes decide when a value ends, and agree on the time; the clock of the machine on which
- * somebody types may be hours off, and would then drop values that are alive, or bring back others.
+ * The time according to a node. The nodes decide when a value expires, and their clocks agree. The local clock may be
+ * hours off, and would then drop live values or revive expired ones.
  */
 export class NodeClock {
   readonly #aheadMs: number;
 
-  /** @param date of an answer that has just come; undefined: this machine's clock has to do */
+  /** @param date the Date header of a response that has just arrived; undefined: use the local clock */
   constructor(date: string | undefined) {
     const told = Date.parse(date ?? "");
     this.#aheadMs = (Number.isNaN(told) ? Date.now() : told + DATE_STEP_MS) - performance.now();
   }
 
-  /** In milliseconds since 1970; up to a second ahead, so that nothing comes back whose time is over. */
+  /** In milliseconds since 1970. Up to a second ahead, so that no expired value is revived. */
   now(): number {
     return performance.now() + this.#aheadMs;
   }

@@ -7,7 +7,7 @@ export async function* ordered<T, R>(
   const underWay: Promise<R>[] = [];
   for await (const item of items) {
     const promise = work(item);
-    // Marked as handled: its turn to be awaited may come long after it failed.
+    // Prevents an unhandled rejection: the promise may fail long before it is awaited.
     promise.catch(() => undefined);
     underWay.push(promise);
     if (underWay.length < concurrency) continue;

@@ -1,10 +1,10 @@
 import { hasCode } from "../../core/errors.ts";
 import { MixedBuckets } from "./row-buckets.ts";
 
-/** With fewer rows at once, some keys in a row may have their replicas on the nodes that are down. */
+/** The minimum run of failures that counts as an outage. A few consecutive keys may share replicas that are down. */
 const ROWS_MIN = 8;
 
-/** Tells when to leave the other rows: no node answers, or too few do, or they are not what the user thinks. */
+/** Decides when to give up on the remaining rows: no node responds, too few replicas do, or the rows mix buckets. */
 export class Outage {
   readonly #rowsMax: number;
   #rows = 0;
@@ -13,12 +13,12 @@ export class Outage {
     this.#rowsMax = Math.max(concurrency, ROWS_MIN);
   }
 
-  /** A row was done. */
+  /** Records a successful row. */
   done(): void {
     this.#rows = 0;
   }
 
-  /** A row has failed. @returns whether to leave the others untried */
+  /** Records a failed row. @returns whether to give up on the remaining rows */
   failed(error: unknown): boolean {
     if (hasCode(error, "unreachable") || error instanceof MixedBuckets) return true;
     const isAway = hasCode(error, "read-unavailable", "read-timeout", "write-unavailable");

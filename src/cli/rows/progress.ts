@@ -3,12 +3,12 @@ import { canPaint } from "../output/colors.ts";
 import { durationText } from "../../health/progress.ts";
 import type { Shell } from "../shell.ts";
 
-/** Erases the line on which the bar stands, and lets long lines wrap, which the bar forbids. */
+/** Erases the bar's line and re-enables line wrapping, which the bar disables. */
 const LEAVE_BAR = "\r\u001b[K\u001b[?7h";
-/** Saves the cursor below what was printed, because the bar returns there when it ends, and forbids wrapping again. */
+/** Saves the cursor below the printed text, because the bar returns there when it ends, and disables wrapping again. */
 const BACK_TO_BAR = "\u001b7\u001b[?7l";
 
-/** What the first second takes is mostly the beginning. */
+/** No estimate is shown in the first second, which is mostly start-up time. */
 const FIRST_ESTIMATE_MS = 1_000;
 
 /** Shows how much of a file is done, or how many rows are: a bar on a terminal, nothing elsewhere. */
@@ -39,7 +39,7 @@ export class Progress {
     const { default: progress } = await import("cli-progress");
     const bar = new progress.SingleBar({
       stream: shell.stderr,
-      // A narrow terminal cuts the end off: the bar can spare it, the numbers cannot.
+      // A narrow terminal truncates the line, so the bar comes after the numbers.
       format:
         bytes === "rows only"
           ? `${verb}  {rows} rows  {rate} rows/s`
@@ -60,14 +60,14 @@ export class Progress {
     this.#bar?.update(this.#bytes, { rows: this.#rows, rate, left });
   }
 
-  /** As long as all until now has taken, in proportion. Rows come in bursts, so the last few tell nothing. */
+  /** Extrapolates from the average rate since the start. Rows come in bursts, so the recent rate would mislead. */
   #left(): string {
     const [total, takenMs] = [this.#bar?.getTotal() ?? 0, performance.now() - this.#begunMs];
     if (takenMs < FIRST_ESTIMATE_MS || this.#bytes === 0 || this.#bytes > total) return "?";
     return durationText((takenMs * (total - this.#bytes)) / this.#bytes);
   }
 
-  /** Prints a line without tearing the bar. */
+  /** Prints a line without garbling the bar. */
   async print(write: () => Promise<void>): Promise<void> {
     if (this.#bar === undefined) return write();
     this.#shell.stderr.write(LEAVE_BAR);

@@ -1,10 +1,10 @@
 import { parseBucketName } from "../../core/ids.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
-/** The rows are of several buckets, and were to go into one: keys of the same name would replace each other. */
+/** Rows from several buckets would go into one, where keys of the same name would overwrite each other. */
 export class MixedBuckets extends CliError {}
 
-/** Decides which bucket a row is for: the one that somebody typed, else its own, else that of the settings. */
+/** Chooses a row's bucket: `-b` on the command line, else the row's own, else the one from the settings. */
 export class RowBuckets {
   readonly #bucket: string;
   readonly #isTyped: boolean;
@@ -13,7 +13,7 @@ export class RowBuckets {
 
   /**
    * @throws KvError when no bucket can have this name
-   * @param options `isTyped`: -b stands on the command line, and not in a variable or profile for all commands
+   * @param options `isTyped`: -b is on the command line, rather than in a variable or profile
    */
   constructor({ bucket, isTyped }: { readonly bucket: string; readonly isTyped: boolean }) {
     this.#bucket = parseBucketName(bucket);
@@ -29,7 +29,7 @@ export class RowBuckets {
     throw new MixedBuckets(
       EXIT.usage,
       `the row is for bucket '${source}', and the first one for '${this.#source}': -b ${this.#bucket} would mix ` +
-        "them. Without -b, each row goes by its own bucket",
+        "them. Without -b, each row uses its own bucket",
     );
   }
 }

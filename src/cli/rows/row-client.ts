@@ -10,14 +10,14 @@ import type { EndpointFlags } from "../settings/global-flags.ts";
 import { Groups } from "./groups.ts";
 import { NodeClock } from "./node-clock.ts";
 
-/** Long enough to sit out the restart of a node. */
+/** Long enough to outlast the restart of a node. */
 export const ROW_TIMEOUT_MS = 30_000;
 /** Only a row's timeout ends its attempts. The number of rows at once bounds the load, not a retry budget. */
 export const PATIENCE = { attemptsMax: 1_000, retryBurst: Infinity, attemptTimeoutMs: 5_000 };
 const REACH_TIMEOUT_MS = 2_000;
 /** Operations of one batch: as many as a node works on at a time. */
 const BATCH_ITEMS = 16;
-/** Larger values travel alone: while a node turns them into JSON, or back, its other clients wait. */
+/** Larger values are not batched: converting them to or from JSON would block the node's other clients. */
 const BATCHED_BYTES_MAX = 16 * 1024;
 
 /** Every call says how long it may take, retries included. */
@@ -31,19 +31,19 @@ interface Call {
 }
 
 /**
- * Reads and writes the keys of rows, and waits out short failures. Calls that are made at the same time travel in
- * batches, because most of what a small request costs is the request itself. A batch may take half of the time of its
- * calls; what fails in it is tried again alone.
+ * Reads and writes the keys of rows, retrying through short outages. Concurrent calls are batched, because the cost of a
+ * small request is mostly per-request overhead. A batch may use half of its calls' timeout; an operation that fails in a
+ * batch is retried on its own.
  */
 export class RowClient implements AsyncDisposable {
   readonly #client: KvClient;
   /** Ends all calls. */
   readonly #signal: AbortSignal;
   readonly #batches = new Groups(BATCH_ITEMS, (calls: readonly Call[]) => this.#send(calls));
-  /** False: a proxy in front, such as HAProxy, lets no batch pass. */
+  /** False once a proxy, such as HAProxy, has rejected the batch route. */
   #batchesPass = true;
   readonly #clock: NodeClock;
-  /** Size of the last value that was read: the next one's is probably much alike. */
+  /** The size of the last value read, as an estimate for the next one. */
   #bytesRead = 0;
 
   private constructor(
@@ -56,7 +56,7 @@ export class RowClient implements AsyncDisposable {
   }
 
   /**
-   * First checks that some endpoint answers: otherwise a mistyped one would be noticed only after the whole timeout of
+   * First checks that some endpoint responds: otherwise a mistyped one would be noticed only after the whole timeout of
    * a row.
    *
    * @param options `concurrency`: how many calls are made at the same time, at most
@@ -75,7 +75,7 @@ export class RowClient implements AsyncDisposable {
         if ((await answer).ready) return answer;
         throw new Error("not ready");
       });
-      // A node whose clock is wrong is not ready. If none is, the rows will tell why.
+      // Prefer a ready node, because a node whose clock is wrong is not ready. If none is, the rows' errors will say why.
       const first = await Promise.any(ready).catch(() => Promise.any(asked));
       return new RowClient(client, { clock: new NodeClock(first.date), signal });
     } catch (error) {
@@ -133,7 +133,7 @@ export class RowClient implements AsyncDisposable {
     return { timeoutMs: Math.max(1, deadline - performance.now()), signal: this.#signal };
   }
 
-  /** @returns undefined when the operation was not sent, and is to go alone */
+  /** @returns undefined if the operation was not batched and must be sent on its own */
   async #inBatch(call: Call, bytes: number): Promise<BatchResult | undefined> {
     const goesAlone = !this.#batchesPass || bytes > BATCHED_BYTES_MAX;
     return goesAlone ? undefined : this.#batches.add(call);

@@ -3,10 +3,10 @@ import type { Output } from "../output/output.ts";
 import type { Progress } from "./progress.ts";
 import type { Entry } from "./reading/entry.ts";
 
-/** What is wrong with more rows than this is mostly the same. */
+/** Errors beyond this many usually repeat the same cause. */
 const TOLD_MAX = 10;
 
-/** Tells what is wrong with the first rows, and of the others how many they are. */
+/** Prints the first row errors, and a count of the rest. */
 export class RowErrors {
   readonly #output: Output;
   readonly #progress: Progress;

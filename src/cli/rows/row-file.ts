@@ -13,19 +13,19 @@ import { tableRows } from "./reading/table.ts";
 import { compressionOf, decompressed } from "./reading/decompress.ts";
 import { openSource } from "./source.ts";
 
-/** A file of rows, in any format that people have them in. */
+/** A file of rows, in any supported format. */
 export interface RowFile extends AsyncDisposable {
   /** undefined: it is a stream, whose length is not known. */
   readonly bytes: number | undefined;
   readonly entries: AsyncGenerator<Entry>;
-  /** How it was understood; undefined: as kv writes it. */
+  /** The detected format, in words; undefined for kv's own format. */
   readonly readAs: string | undefined;
   readonly isEmpty: boolean;
 }
 
 interface Options {
   readonly choice: Choice;
-  /** Only the keys count: the file may have anything beside them. */
+  /** Only the keys are needed, so other columns are ignored. */
   readonly keysOnly: boolean;
   readonly shell: Shell;
   readonly onNote: (text: string) => void;
@@ -38,7 +38,7 @@ interface Options {
 export async function openRowFile(file: string, options: Options): Promise<RowFile> {
   const { choice, keysOnly, shell, onNote } = options;
   if (choice.encoding !== undefined && !(await isEncoding(choice.encoding))) {
-    throw new CliError(EXIT.usage, `'${choice.encoding}' is no encoding that kv knows`);
+    throw new CliError(EXIT.usage, `'${choice.encoding}' is not a supported encoding`);
   }
   const source = await openSource(file, shell);
   try {
@@ -57,7 +57,7 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
       onNote,
       onAnsi(where) {
         if (!isAnsi)
-          onNote(`${where} is not UTF-8, and was read as windows-1252; --encoding says otherwise`);
+          onNote(`${where} is not UTF-8, and was read as windows-1252; --encoding overrides this`);
         isAnsi = true;
       },
       pick: pickOf(options),
@@ -118,7 +118,7 @@ function nameOfFormat(format: Format, { delimiter, columns }: Choice): string | 
   }[format.kind];
 }
 
-/** JSON objects have other names for the key and value if somebody says so. */
+/** Applies `--key-column` and `--value-column` to JSON objects. */
 function pickOf({ choice: { keyColumn, valueColumn }, keysOnly }: Options): Reading["pick"] {
   if (keyColumn === undefined && valueColumn === undefined) return undefined;
   return (fields, text) => {

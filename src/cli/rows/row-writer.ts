@@ -18,16 +18,16 @@ export type BucketRow = Row & { readonly bucket: string };
 
 export interface RowResult {
   readonly retried: boolean;
-  /** Nothing was written, because the time of the row is over. */
+  /** Nothing was written, because the row has expired. */
   readonly expired: boolean;
 }
 
-/** What is left to store of a row. */
+/** The unexpired contents of a row. */
 export function livingOf({ contents }: Row, nowMs: number): readonly Content[] {
   const living = contents.filter(
     ({ expiresAt }) => expiresAt === undefined || Date.parse(expiresAt) > nowMs,
   );
-  // Deletes that stood beside expired values would take away what was written since.
+  // If only tombstones remain beside expired values, writing them would delete newer data.
   const isOver = living.length < contents.length && living.every(({ value }) => value === null);
   return isOver ? [] : living;
 }
@@ -100,13 +100,13 @@ export class RowWriter {
     return this.#client.put(key, value, { bucket, w, durability, writeId, ...content, ...sent });
   }
 
-  /** At least one: the value was alive when its row was begun. */
+  /** At least 1, because the value had not expired when its row was started. */
   #secondsUntil(expiresAt: string): number {
     return Math.max(1, Math.ceil((Date.parse(expiresAt) - this.#client.now()) / 1000));
   }
 }
 
-/** The error of one sibling, with what became of those before it. */
+/** Adds to a sibling's error how many earlier siblings were stored. */
 function cutShort(error: unknown, before: string): unknown {
   if (!(error instanceof KvError)) return error;
   const { code, message, data, outcome } = error;

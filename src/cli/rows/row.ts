@@ -21,7 +21,7 @@ export interface Content {
   readonly contentEncoding: string | undefined;
   /** ISO 8601; undefined: the value does not expire, unless `ttlSeconds` or its bucket says otherwise. */
   readonly expiresAt?: string | undefined;
-  /** From the import on. */
+  /** Counted from the time of the import. */
   readonly ttlSeconds?: number | undefined;
 }
 
@@ -114,7 +114,7 @@ function siblingOf(item: unknown): Content {
   return contentOf(fields);
 }
 
-/** Refuses unknown fields: to ignore one would be to ignore what the user wants. */
+/** Rejects unknown fields, because ignoring one would ignore the user's intent. */
 function checkFields(fields: Fields, known: readonly string[], where = ""): void {
   for (const name of fields.keys()) {
     if (!known.includes(name)) throw malformed(`there is no field '${name}' ${where}`.trimEnd());
@@ -150,7 +150,7 @@ function endOf(fields: Fields): Pick<Content, "expiresAt" | "ttlSeconds"> {
   const ttl = fields.get("ttl");
   if (ttl === undefined) return { expiresAt };
   if (expiresAt !== undefined) throw malformed("'expiresAt' and 'ttl' are both given");
-  // A table has texts only.
+  // CSV cells are always strings.
   const ttlSeconds =
     typeof ttl === "string" || typeof ttl === "number" ? wholeNumberOf(`${ttl}`) : undefined;
   if (ttlSeconds === undefined) throw malformed("'ttl' is not a whole number of seconds from 1");

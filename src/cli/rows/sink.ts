@@ -11,11 +11,11 @@ import { harmless } from "../output/terminal-text.ts";
 
 /** Where rows go. */
 export interface Sink {
-  /** Rows are gathered, and written together: then a row need not wait for those before it. */
+  /** Buffers text, so that each row need not wait for a write. */
   write(text: string): Promise<void>;
-  /** Writes bytes at once. */
+  /** Writes bytes without buffering. */
   append(bytes: Uint8Array): Promise<void>;
-  /** Gives the file its name, which it does not have before: a reader never finds half of it. */
+  /** Renames the file to its final name, so that a reader never finds a partial file there. */
   commit(): Promise<void>;
   /** The file that holds the rows until they are committed; undefined: they are written straight to their target. */
   readonly part: string | undefined;
@@ -24,13 +24,13 @@ export interface Sink {
   discard(): Promise<void>;
 }
 
-/** Of a file that is being written. */
+/** The suffix of a file that is being written. */
 export const PART_SUFFIX = ".part";
 /** In characters. */
 const GATHERED_MAX = 64 * 1024;
 
 interface SinkOptions {
-  /** Refuses a file that exists, and one that somebody else is writing. Only its owner can read it. */
+  /** Refuses a file that exists or that another process is writing. The new file is readable only by its owner. */
   readonly isNew?: boolean;
 }
 
@@ -41,7 +41,7 @@ export async function openSink(
   { isNew = false }: SinkOptions = {},
 ): Promise<Sink> {
   if (file === "-") {
-    // People want to see each row at once.
+    // On a terminal, show each row immediately.
     const isTerminal = stdout.isTTY === true;
     const gatheredMax = isTerminal ? 0 : GATHERED_MAX;
     const rows = gather((text) => write(stdout, isTerminal ? harmless(text) : text), gatheredMax);
@@ -97,7 +97,7 @@ export async function openSink(
 function takenError(file: string): CliError {
   return new CliError(
     EXIT.usage,
-    `'${file}' exists already, and is not replaced: give another name`,
+    `'${file}' already exists, and is not replaced: give another name`,
   );
 }
 

@@ -26,7 +26,7 @@ export async function openSource(file: string, { stdin, signal }: Shell): Promis
     if (isFolder) {
       throw (
         (await foreignFolder(file)) ??
-        Object.assign(new Error("it is a folder"), { code: "EISDIR" })
+        Object.assign(new Error("it is a directory"), { code: "EISDIR" })
       );
     }
     const handle = await open(file);

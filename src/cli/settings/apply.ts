@@ -6,7 +6,7 @@ import { chosenProfile } from "./profile-file.ts";
 import { SETTING_NAMES } from "./table.ts";
 import type { SettingName } from "./table.ts";
 
-/** Commands that ask no node, and those that can repair the file of profiles, do without a profile. */
+/** Commands that load no profile: they contact no node, or are needed to repair the profiles file. */
 const WITHOUT_PROFILE = new Set([
   "serve",
   "dev",
@@ -30,7 +30,7 @@ export async function applySettings(command: Command, env: Env): Promise<void> {
   }
 }
 
-/** What the settings are for this command line, and the profile that counts. */
+/** The effective settings for this command line, and the profile in use. */
 export async function settingsOf(
   command: Command,
   env: Env,
@@ -57,7 +57,7 @@ export function givenTimeout(command: Command): number | undefined {
   return typeof timeout === "number" ? timeout : undefined;
 }
 
-/** Whether the bucket stands on the command line: what somebody types wins over what a file says. */
+/** Whether the bucket was given on the command line, where it overrides the buckets named in a file. */
 export function isBucketTyped(command: Command): boolean {
   return givenFlags(command).has("bucket");
 }

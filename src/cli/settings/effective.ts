@@ -24,8 +24,8 @@ export interface Effective {
 }
 
 /**
- * Flag over variable over profile over default. But a profile that a flag names wins over variables: who names it must
- * not end up at the cluster that a variable was set to long ago. An empty variable counts as none. Pure.
+ * Precedence: flag, variable, profile, default. A profile named with `--profile` overrides variables, so that a forgotten
+ * variable cannot redirect the command to another cluster. An empty variable counts as unset. Pure.
  */
 export function effectiveSettings({
   flags,

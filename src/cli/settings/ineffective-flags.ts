@@ -4,17 +4,17 @@ import { endpointsOf } from "./global-flags.ts";
 import type { GlobalFlags } from "./global-flags.ts";
 import { chainOf } from "./apply.ts";
 
-/** How a node is reached, and who asks. */
+/** Flags for reaching a node and authenticating to it. */
 const CONNECTION = ["endpoints", "ca", "cert", "key", "tokenFile", "profile"];
-/** Without https these prove nothing to anybody. */
+/** Flags that have no effect without https. */
 const FOR_TLS = ["ca", "cert", "key"];
-/** Whoever gives these to a node believes that it encrypts, or asks who somebody is. */
+/** A user who passes these to `kv serve` would wrongly believe that the node encrypts or authenticates. */
 const FOR_SAFETY = [...FOR_TLS, "tokenFile"];
 const WITHOUT_NODES = new Set(["serve", "dev", "version", "user", "check", "completion"]);
 const OF_FILES = ["backup ls", "backup verify"];
 
 /**
- * Tells of flags that somebody typed and that change nothing here.
+ * Returns a warning about flags on the command line that have no effect on this command.
  * @returns undefined when each has an effect
  * @throws CliError for `kv serve`: the node would run without the safety that they seem to give it
  */
@@ -31,7 +31,7 @@ export function ineffectiveFlags(command: Command): string | undefined {
     const idle = typed(CONNECTION);
     if (idle === "") return undefined;
     const isMistaken = name === "serve" && typed(FOR_SAFETY) !== "";
-    if (!isMistaken) return `${idle} has no effect on \`kv ${path}\`, which asks no node`;
+    if (!isMistaken) return `${idle} has no effect on \`kv ${path}\`, which contacts no node`;
     throw new CliError(
       EXIT.usage,
       `${typed(FOR_SAFETY)} has no effect on \`kv ${path}\``,

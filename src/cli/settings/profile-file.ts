@@ -8,7 +8,7 @@ import type { Env, Profile } from "./effective.ts";
 import { parseProfiles, profilesText } from "./profiles.ts";
 import type { Profiles } from "./profiles.ts";
 
-/** The file describes systems that are nobody else's business. */
+/** Private to its owner, because the file describes the user's systems. */
 const MODES = { file: 0o600, folder: 0o700 };
 
 /** The file of a user's profiles. A damaged one is never overwritten, so nothing in it is lost. */
@@ -19,7 +19,7 @@ export class ProfileFile {
     this.path = path;
   }
 
-  /** @returns undefined where the user has no home folder. */
+  /** @returns undefined where the user has no home directory. */
   static of(env: Env): ProfileFile | undefined {
     const home = env["HOME"] ?? "";
     const config = env["XDG_CONFIG_HOME"] ?? "";
@@ -50,7 +50,7 @@ export class ProfileFile {
 /** This name stands for no profile: the file is not even read. */
 export const NO_PROFILE = "none";
 
-/** Flag over variable over the one that `kv profile use` has set. */
+/** Precedence: `--profile`, KV_PROFILE, then the default from `kv profile use`. */
 export async function chosenProfile(
   given: string | undefined,
   env: Env,

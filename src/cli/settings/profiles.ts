@@ -3,9 +3,9 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { SETTING_NAMES, SETTINGS } from "./table.ts";
 import type { SettingName } from "./table.ts";
 
-/** What the file of profiles holds. */
+/** The content of the profiles file. */
 export interface Profiles {
-  /** The profile that counts unless another one is chosen. */
+  /** The default profile. */
   readonly current: string | undefined;
   readonly profiles: ReadonlyMap<string, ReadonlyMap<SettingName, string>>;
 }
@@ -22,12 +22,12 @@ export function profilesText({ current, profiles }: Profiles): string {
   return `${JSON.stringify(content, null, 2)}\n`;
 }
 
-/** Refuses what it does not know, because a later save would lose it. */
+/** Rejects unknown fields, because a later save would lose them. */
 export function parseProfiles(text: string, file: string): Profiles {
   const damaged = (why: string) =>
     new CliError(
       EXIT.usage,
-      `the file of profiles is damaged: ${why} (${file})`,
+      `the profiles file is damaged: ${why} (${file})`,
       "Correct it or move it away; kv does not overwrite it. `--profile none` works without it.",
     );
   const { version, current, profiles, ...others } = objectOf(jsonOf(text, damaged), damaged);

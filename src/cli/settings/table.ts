@@ -7,9 +7,9 @@ export interface SettingSpec {
   readonly flag: string;
   readonly variable: string;
   readonly default: string | undefined;
-  /** What counts when there is no default and nobody sets it; undefined: nothing. */
+  /** Shown when the setting has neither a value nor a default. */
   readonly unset?: string;
-  /** undefined for a text that no command would take. */
+  /** Returns undefined for invalid text. */
   readonly parse: (text: string) => string | number | undefined;
   /** What {@link parse} takes, to end the sentence "it must be …". */
   readonly form: string;
@@ -24,7 +24,7 @@ export const SETTINGS = {
     default: ENDPOINTS_DEFAULT,
     parse: (text) => (listOf(text).length > 0 ? text : undefined),
     form: "a list of URLs, separated by commas",
-    doc: "nodes to ask",
+    doc: "nodes to connect to",
   },
   ca: {
     flag: "--ca",
@@ -32,7 +32,7 @@ export const SETTINGS = {
     default: undefined,
     parse: fileOf,
     form: "the name of a file",
-    doc: "certificate of the authority that signs the certificates of https:// endpoints (PEM)",
+    doc: "CA certificate for verifying https:// endpoints (PEM)",
   },
   cert: {
     flag: "--cert",
@@ -40,7 +40,7 @@ export const SETTINGS = {
     default: undefined,
     parse: fileOf,
     form: "the name of a file",
-    doc: "your own certificate, if the endpoints ask for one (PEM)",
+    doc: "client certificate, if the endpoints require one (PEM)",
   },
   key: {
     flag: "--key",
@@ -56,7 +56,7 @@ export const SETTINGS = {
     default: undefined,
     parse: fileOf,
     form: "the name of a file",
-    doc: "file that holds your token, if the endpoints ask for one",
+    doc: "file that holds your token, if the endpoints require one",
   },
   bucket: {
     flag: "--bucket",
@@ -73,7 +73,7 @@ export const SETTINGS = {
     unset: "depends on the command",
     parse: wholeNumberOf,
     form: "a whole number of milliseconds from 1",
-    doc: "longest time for all attempts together",
+    doc: "total timeout, including retries",
   },
   output: {
     flag: "--output",
@@ -93,7 +93,7 @@ export function docOf(name: SettingName): string {
   return `${SETTINGS[name].doc}, or ${SETTINGS[name].variable}`;
 }
 
-/** Makes the path absolute, because a profile counts in every folder. */
+/** Makes the path absolute, because a profile applies in every working directory. */
 export function fileOf(text: string): string | undefined {
   return text === "" ? undefined : resolve(text);
 }

@@ -5,14 +5,14 @@ import type { ErrorCode } from "../../core/errors.ts";
 import { errorLine } from "../output/output.ts";
 import type { EndpointReport } from "../../health/report.ts";
 
-/** Never rejects: an endpoint that does not answer is a finding. */
+/** Queries an endpoint's readiness and status. A failure becomes part of the report; only an abort rejects. */
 export async function examine(
   client: KvClient,
   endpoint: string,
   options: RequestOptions,
 ): Promise<EndpointReport> {
   try {
-    // Both at once, so that a slow node costs the time of one question only.
+    // Concurrently, so that a slow node costs only one timeout.
     const [{ ready, detail }, status] = await Promise.all([
       client.ready(endpoint, options),
       client.cluster(endpoint, options),
@@ -43,7 +43,7 @@ function causeOf(error: unknown, endpoint: string): string {
     : errorLine(error);
 }
 
-/** Whether a proxy or another server answered. Every node knows the questions that were asked. */
+/** Whether a proxy or another server responded. Every node supports both routes. */
 function isForeign(error: unknown): boolean {
   return error instanceof KvError && FOREIGN.has(error.code);
 }

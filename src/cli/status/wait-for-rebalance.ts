@@ -11,20 +11,20 @@ import { newestOf, progressOf, progressText } from "../../health/progress.ts";
 const LOOK_EVERY_MS = 1_000;
 /** Longest wait for one endpoint. */
 const LOOK_MS_MAX = 2_000;
-const CONTINUES = "The change continues by itself; `kv status` shows the progress.";
+const CONTINUES = "The change continues in the background; `kv status` shows the progress.";
 
 interface FollowOptions {
   readonly endpoints: readonly string[];
-  /** Version of the cluster document with the change. */
+  /** The version of the cluster configuration that contains the change. */
   readonly since: number;
   /** On the clock of `performance.now()`. */
   readonly deadline: number;
   readonly signal: AbortSignal;
-  /** People have seen what the change is to achieve. */
+  /** Omits the plan's goal from progress notes, because it has already been printed. */
   readonly isBrief?: boolean;
 }
 
-/** Waits until no member joins or leaves any more, and notes each step. @returns what is known then. */
+/** Waits until the rebalance has ended, printing its progress. @returns the final status. */
 export async function waitForRebalance(
   client: KvClient,
   output: Output,
@@ -41,7 +41,7 @@ export async function waitForRebalance(
       if (newest !== undefined && newest.documentVersion >= since && progress === undefined) {
         return newest;
       }
-      const news = progress ?? "no endpoint that answers knows of the change";
+      const news = progress ?? "no responding endpoint has received the change";
       if (news !== noted) await output.note(news);
       noted = news;
       if (performance.now() + LOOK_EVERY_MS > deadline) {
@@ -54,7 +54,7 @@ export async function waitForRebalance(
   }
 }
 
-/** What the endpoints that answer say. */
+/** The statuses of the endpoints that respond. */
 export async function look(
   client: KvClient,
   endpoints: readonly string[],

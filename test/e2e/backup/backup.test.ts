@@ -98,7 +98,7 @@ async function restoreInTwo(cluster: Cluster, file: string): Promise<void> {
   first.child.kill("SIGINT");
   const { exitCode, stdout, stderr } = await first.ended;
   expect(exitCode).toBe(130);
-  const again = /goes on with (--existing keep --from (\d+))/.exec(stderr);
+  const again = /repeat the command with (--existing keep --from (\d+))/.exec(stderr);
   expect(Number(again?.[2])).toBeGreaterThan(1);
   const rest = await run(cluster, "backup", "restore", file, ...(again?.[1]?.split(" ") ?? []));
   const [before = 0, after = 0] = [stdout.toString(), rest].map((text) =>

@@ -71,7 +71,7 @@ test.skipIf(!needsCommit(EARLIER))(
     const restored = await kv(["backup", "restore", file, "-e", former.urls.join()]);
     expect(restored).toMatchObject({
       exitCode: 0,
-      stderr: expect.stringContaining("bucket 'carts' does not remember changes here"),
+      stderr: expect.stringContaining("bucket 'carts' has no change feed in this cluster"),
     });
     await using copy = new KvClient({ endpoints: former.urls });
     expect(await copy.get("k", { bucket: "carts" })).toMatchObject({ kind: "value" });

@@ -124,7 +124,7 @@ test.each([
 test("the last node that runs stays: no page could bring the others back", async () => {
   expect(await ask("n1", "kill", "n3")).toEqual(DONE);
   expect(await ask("n1", "pause", "n2")).toEqual(DONE);
-  const detail = expect.stringContaining("n1 is the last node that runs") as string;
+  const detail = expect.stringContaining("n1 is the last running node") as string;
   for (const action of ["kill", "pause"] as const) {
     expect(await ask("n1", action, "n1")).toMatchObject({ status: 409, detail });
   }
@@ -169,7 +169,7 @@ test("a node that does not start says why", async () => {
   const { status, detail } = await ask("n1", "start", "n3");
   expect([status, detail]).toEqual([
     409,
-    expect.stringMatching(/^n3 ended with exit code 2\. .*n3\.json.*\]$/),
+    expect.stringMatching(/^n3 exited with code 2\. .*n3\.json.*\]$/),
   ]);
   await writeFile(config, sound);
   expect(await ask("n1", "start", "n3")).toEqual(DONE);

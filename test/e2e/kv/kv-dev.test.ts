@@ -48,7 +48,7 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
   test("a second one on the same folder is refused and harms nothing", async () => {
     const second = await dev.start().ended;
     expect(second.exitCode).toBe(1);
-    expect(second.stderr).toContain(`kv dev runs here already as process`);
+    expect(second.stderr).toContain(`kv dev is already running here as process`);
     expect(second.stderr).toContain(dev.url(0));
     expect(await dev.areServing()).toEqual([true, true, true]);
   });
@@ -107,7 +107,7 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
 
   test("a killed node is reported, the others serve, and the printed command starts it again", async () => {
     process.kill(await dev.pidOf("n2"), "SIGKILL");
-    const [, command = ""] = await dev.kv.shows(/n2 was ended by SIGKILL[^]*terminal: (.*)/);
+    const [, command = ""] = await dev.kv.shows(/n2 was terminated by SIGKILL[^]*terminal: (.*)/);
     expect(await dev.isServing(0)).toBe(true);
     expect(await kv(["put", "k", "v", "-e", dev.url(0)])).toMatchObject({ exitCode: 0 });
     expect(existsSync(join(dev.home, "data", "n2.pid"))).toBe(false);

@@ -91,8 +91,8 @@ describe("kv bucket restore", () => {
 
   test.each([
     ["", "buckets.jsonl is empty"],
-    ['{"name":"a","mode":"lww"}\n{"key":"k"}\n', "buckets.jsonl:2 is no bucket"],
-    ["BUCKET  MODE\n", "buckets.jsonl:1 is no bucket"],
+    ['{"name":"a","mode":"lww"}\n{"key":"k"}\n', "buckets.jsonl:2 does not describe a bucket"],
+    ["BUCKET  MODE\n", "buckets.jsonl:1 does not describe a bucket"],
   ])("changes nothing if the file is something else: %j", async (text, why) => {
     const { asked, exitCode, stderr } = await restore(text);
     expect([exitCode, asked]).toEqual([2, []]);

@@ -201,7 +201,7 @@ describe("what is printed can be pasted", () => {
 
 test.for([
   [["--port", "70000"], "At most 65535"],
-  [["--port", "65500"], "leaves no room for the peer ports"],
+  [["--port", "65500"], "is too high: the peer ports"],
   [["--nodes", "51"], "At most 50"],
   [["--nodes", "0"], "whole number from 1"],
 ] as const)("kv dev %j is a usage error", async ([flags, message]) => {

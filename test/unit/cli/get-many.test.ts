@@ -84,8 +84,8 @@ describe("kv get --prefix", () => {
   test.each([
     [[], "missing required argument 'KEY'"],
     [["a", "--prefix", "b"], "not both"],
-    [["a", "--limit", "3"], "--limit goes with --prefix"],
-    [["--prefix", "a", "--sibling", "v1"], "--sibling goes with a single KEY"],
+    [["a", "--limit", "3"], "--limit requires --prefix"],
+    [["--prefix", "a", "--sibling", "v1"], "--sibling requires a single KEY"],
   ])("with %j asks no node and names the mistake", async (argv, message) => {
     await using node = await FakeNode.open(() => page([], null));
     const ran = await kv(["get", ...argv, "-e", node.url]);

@@ -141,11 +141,11 @@ describe("kv key inspect", () => {
       "B  older: deleted, written 2026-11-25T04:00:00.000Z +0",
       "   dot bb-old, write id w1",
       "",
-      "READ  RETURNS                 WHEN THESE ANSWER",
+      "READ  RETURNS                 WHEN THESE RESPOND",
       "R=1   A                       n1",
       "      404, B is a delete      n2",
-      "R=2   A                       n1+n2              writes back",
-      "R=3   error read-unavailable  too few answer",
+      "R=2   A                       n1+n2               writes back",
+      "R=3   error read-unavailable  too few respond",
       "",
       "! n3 was not queried: there is no connection to it (connect ECONNREFUSED)",
       "  Start n3, or check the network; `kv status` shows which nodes cannot reach each other.",
@@ -373,7 +373,7 @@ describe("kv key repair", () => {
   test("alike already: nothing is read, and it says so", async () => {
     await using node = await FakeNode.open(explains(explanation(ALIKE)));
     const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect(ran).toMatchObject({ exitCode: 0, stderr: "kv: the replicas already held the same\n" });
+    expect(ran).toMatchObject({ exitCode: 0, stderr: "kv: the replicas were already in sync\n" });
     expect(rOf(node)).toEqual([]);
   });
 

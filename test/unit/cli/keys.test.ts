@@ -44,7 +44,7 @@ describe("kv watch", () => {
     );
     const ran = await kv(["watch", "k", "-e", node.url]);
     expect(ran.stdout.toString()).toBe("a\nb\n");
-    expect(ran.stderr).toMatch(/^kv: .*\[overloaded\]; the watch goes on\nkv: .*\[internal\]/);
+    expect(ran.stderr).toMatch(/^kv: .*\[overloaded\]; retrying the watch\nkv: .*\[internal\]/);
   });
 
   test("ends with an interrupt, and then with 130", async () => {
@@ -342,7 +342,7 @@ describe("what goes wrong before or around a request", () => {
     [["import", "-", "--concurrency", "10001"], "At most 10000"],
     [["export", "-", "--keys", "-", "--concurrency", "10001"], "At most 10000"],
     [["put", "k", "@/no/such/file"], "cannot read '/no/such/file': there is no such file"],
-    [["put", "k", "@/tmp"], "cannot read '/tmp': it is a folder"],
+    [["put", "k", "@/tmp"], "cannot read '/tmp': it is a directory"],
   ] as const)("kv %j is a usage error", async ([argv, message]) => {
     const ran = await kv(argv);
     expect(ran.exitCode).toBe(2);

@@ -102,7 +102,7 @@ describe("kv member add", () => {
     const ran = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
     expect(ran.stderr.split("\n")).toEqual([
       "kv: the cluster has accepted the change: n4 is joining",
-      "kv: no endpoint that answers knows of the change",
+      "kv: no responding endpoint has received the change",
       "kv: n4 joins: at least 57 partitions are still to be copied",
       "kv: n4 is a member",
       "",
@@ -118,7 +118,7 @@ describe("kv member add", () => {
     const argv = ["member", "add", "n4=h:1", "--wait", "--timeout", "900", "-e", node.url];
     const ran = await kv(argv);
     expect(ran.exitCode).toBe(6);
-    expect(ran.stderr).toContain("The change continues by itself");
+    expect(ran.stderr).toContain("The change continues in the background");
   });
 
   test("--wait tells when somebody took the change back", async () => {
@@ -127,7 +127,7 @@ describe("kv member add", () => {
     const ran = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
     expect([ran.exitCode, ran.stderr]).toEqual([
       4,
-      expect.stringContaining("cancelled the change"),
+      expect.stringContaining("the change was cancelled"),
     ]);
   });
 });

@@ -195,7 +195,7 @@ describe("kv profile", () => {
     expect(await readdir(join(home, ".config", "kv"))).toEqual(["profiles.json"]);
     const nowhere = await kv(["profile", "save", "a", "-b", "x"]);
     expect(nowhere.exitCode).toBe(2);
-    expect(nowhere.stderr).toContain("there is no folder for profiles");
+    expect(nowhere.stderr).toContain("there is no directory for profiles");
   });
 
   test("a link to a file elsewhere is followed, not replaced", async () => {
@@ -248,7 +248,7 @@ describe("a damaged file of profiles", () => {
     for (const argv of commands) {
       const ran = await kv(argv, { env });
       expect(ran.exitCode).toBe(2);
-      expect(ran.stderr).toContain("the file of profiles is damaged: ");
+      expect(ran.stderr).toContain("the profiles file is damaged: ");
       expect(ran.stderr).toContain(why);
       expect(ran.stderr).toContain(file);
     }

@@ -159,7 +159,7 @@ describe("kv upgrade", () => {
     const endpoints = `${former.url},${node.url}`;
     const asked = await kv(["upgrade", "finalise", "-e", endpoints]);
     expect(asked.exitCode).toBe(2);
-    expect(asked.stderr).toContain("no node can go back to the previous release");
+    expect(asked.stderr).toContain("no node can roll back to the previous release");
     expect(asked.stderr).toContain("--yes");
     const done = await kv(["upgrade", "finalise", "--yes", "-e", endpoints]);
     expect([done.exitCode, done.stderr]).toEqual([0, "kv: the upgrade to 0.2.0 is final\n"]);
@@ -182,7 +182,7 @@ describe("kv upgrade", () => {
         "n2      0.1.0    -",
         "n3      unknown  -",
         "",
-        "The nodes that answered run 0.1.0 and know of no upgrade.",
+        "The nodes that responded run 0.1.0 and report no upgrade.",
         "",
       ],
     ]);

@@ -10,7 +10,7 @@ beforeEach(() => {
 });
 
 const SAYS =
-  /KV_USERS also makes each `kv serve` of this shell ask for users; KV_USERS_FILE does not/;
+  /KV_USERS also makes each `kv serve` in this shell require authentication; KV_USERS_FILE does not/;
 
 test("kv user add takes its file from KV_USERS_FILE, or from KV_USERS and says what else that does", async () => {
   const add = (env: Readonly<Record<string, string>>) =>

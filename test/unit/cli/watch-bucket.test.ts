@@ -23,7 +23,7 @@ describe("kv watch without KEY", () => {
     const asked = ["watch", "-b", "news", "--prefix", "x/", "--since", "c0", "-e", node.url];
     const { stdout, stderr, exitCode } = await kv(asked);
     expect(stdout.toString()).toBe("a\ttext\n_w\t/w==\nb\t(deleted)\nYxtbMzFt\t(expired)\n");
-    expect(stderr).toMatch(/base64url.*: 2\n.*: 1\nkv: to go on from here, add --since c1\n/);
+    expect(stderr).toMatch(/base64url.*: 2\n.*: 1\nkv: to resume from here, add --since c1\n/);
     expect(exitCode).toBe(7);
     const [first] = node.requests;
     expect([first?.path, first?.query.get("prefix"), first?.query.get("since")]).toEqual([
@@ -38,7 +38,7 @@ describe("kv watch without KEY", () => {
     const asked = ["watch", "-b", "news", "--since", "now", "-o", "jsonl", "-e", node.url];
     const { stdout, stderr } = await kv(asked);
     expect(stdout.toString()).toBe("");
-    expect(stderr).toContain("to go on from here, add --since c1\n");
+    expect(stderr).toContain("to resume from here, add --since c1\n");
   });
 
   test("does not repeat a cursor that was refused", async () => {
@@ -48,7 +48,7 @@ describe("kv watch without KEY", () => {
     );
     const { stderr } = await kv(["watch", "-b", "news", "--since", "c0", "-e", node.url]);
     expect(stderr).toContain("[cursor-too-old]");
-    expect(stderr).not.toContain("to go on");
+    expect(stderr).not.toContain("to resume");
   });
 
   test("-o jsonl has the fields of a single key, and a cursor behind which nothing is missed", async () => {
@@ -78,7 +78,7 @@ describe("kv watch without KEY", () => {
     await using node = await FakeNode.open(first, away, away, again, isOver);
     const { stdout, stderr } = await kv(["watch", "-e", node.url]);
     expect(stdout.toString()).toBe("a\t1\nb\t1\n");
-    expect(stderr.match(/the watch goes on/g)).toHaveLength(1);
+    expect(stderr.match(/retrying the watch/g)).toHaveLength(1);
     expect(node.requests.map(({ query }) => query.get("since"))).toEqual([
       null,
       "c1",

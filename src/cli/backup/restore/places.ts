@@ -1,8 +1,8 @@
-/** Knows from which part on a restore has to go on after it was interrupted. */
+/** Tracks the part at which an interrupted restore must resume. */
 export class Places {
   readonly #underWay = new Map<number, number>();
   readonly #failed = new Set<number>();
-  /** The last part of which a row was taken. */
+  /** The last part from which a row was taken. */
   #last: number;
 
   constructor(from: number) {

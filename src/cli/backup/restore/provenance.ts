@@ -2,9 +2,9 @@ import { createHash, randomUUID } from "node:crypto";
 import type { KeyValue, Reading } from "../../../client/client.ts";
 
 /**
- * Tells restored values from those that clients wrote. Every write of a restore has a write id that names the bucket it
- * came from, and the nodes store that id with the value. Timestamps cannot tell: a restored value is stamped with the
- * time of the restore.
+ * Distinguishes restored values from those that clients wrote. Every write of a restore has a write id that names the
+ * source bucket, and the nodes store that id with the value. Timestamps would not work: a restored value gets the
+ * timestamp of the restore.
  */
 export class Provenance {
   readonly #prefix: string;

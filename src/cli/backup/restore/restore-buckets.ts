@@ -18,17 +18,17 @@ export interface BucketPlan {
   readonly name: string;
   readonly state: BucketState;
   readonly provenance: Provenance;
-  /** The properties that it gets before its keys; undefined: it stays as it is. */
+  /** The properties to set before its keys are written; undefined: leave them unchanged. */
   readonly before: BucketGiven | undefined;
   /** The TTL that it gets only after its keys, because values that never expire would otherwise inherit it. */
   readonly deferredTtlSeconds: number | undefined;
   /** Each key has fewer copies than it had in the cluster of the backup. */
   readonly hasFewerCopies: boolean;
-  /** It has a time to live now, which its values get unless they are given one. */
+  /** The bucket has a TTL, which values without their own expiry would inherit. */
   readonly expires: boolean;
   /** With this R a read sees every acknowledged write. undefined: the bucket's own R. */
   readonly readQuorum: number | undefined;
-  /** Says which properties differ from the backup's and stay so. */
+  /** Lists the properties that differ from the backup's and are left unchanged. */
   readonly warning?: string | undefined;
 }
 
@@ -49,7 +49,7 @@ interface Limits {
 }
 
 /**
- * Asks the cluster, and changes nothing. The plan depends only on the backup and on what the cluster holds, so it is the
+ * Queries the cluster and changes nothing. The plan depends only on the backup and on what the cluster holds, so it is the
  * same whether an earlier restore was interrupted or killed, and whatever `--from` says.
  *
  * @throws CliError for a bucket of another mode
@@ -71,7 +71,7 @@ export async function planBuckets(
     if (present !== undefined && present.mode !== properties.mode) {
       throw new CliError(
         EXIT.conflict,
-        `bucket '${name}' has mode ${present.mode}, and in the backup ${properties.mode}: nothing was restored`,
+        `bucket '${name}' has mode ${present.mode}, but ${properties.mode} in the backup: nothing was restored`,
         "--only NAME --as OTHER restores it under another name.",
       );
     }
@@ -95,7 +95,7 @@ export async function planBuckets(
 function removedError(name: string): CliError {
   return new CliError(
     EXIT.conflict,
-    `bucket '${name}' was removed, and its name is not free before its keys have left all disks`,
+    `bucket '${name}' was removed, and its name cannot be reused until its keys are purged from all disks`,
     "Try again in an hour or two, or restore it under another name: --only NAME --as OTHER.",
   );
 }
@@ -129,7 +129,7 @@ function changeOfEmpty(backedUp: Bucket, { present, members, deferredTtlSeconds 
   const before = {
     ...properties,
     n,
-    // Quorums of another n would mean something else: the bucket gets those that are usual.
+    // R and W make sense only with their own N. With a different N the bucket gets the defaults.
     ...(n === properties.n && { r, w }),
     ...(deferredTtlSeconds !== undefined && { ttlSeconds: null }),
     ...(changes === "on" && { changes, deletesKeptSeconds }),
@@ -183,12 +183,12 @@ export async function prepareBuckets(
     try {
       await client.putBucket(name, before, options);
     } catch (error) {
-      // Nodes of an earlier release, or of an upgrade that is not final.
+      // The nodes run an older release, or the upgrade is not finalised: retry without the change feed.
       const { changes, deletesKeptSeconds: _kept, ...others } = before;
       if (changes === undefined) throw error;
       if (!hasCode(error, "upgrade-incomplete", "bucket-property-invalid")) throw error;
       await client.putBucket(name, others, options);
-      await onWarning(`bucket '${name}' does not remember changes here: ${error.message}`);
+      await onWarning(`bucket '${name}' has no change feed in this cluster: ${error.message}`);
     }
   }
 }
@@ -205,7 +205,7 @@ export async function finishBuckets(
   }
 }
 
-/** Whether no client has written to the bucket. It stops at the first value that one has. */
+/** Whether every value in the bucket came from a restore. Stops at the first that a client wrote. */
 async function hasOnlyRestoredKeys(
   client: Client,
   { bucket, provenance }: { readonly bucket: string; readonly provenance: Provenance },

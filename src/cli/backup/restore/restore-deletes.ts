@@ -91,7 +91,7 @@ async function deleteIfRestored(
   if (found.kind === "absent") return "absent";
   if (!plan.provenance.isRestored(found)) return "notDeleted";
   if (dryRun) return "deleted";
-  // Both guards spare a value that a client writes after the read. An lww bucket has neither.
+  // Both guards protect a value that a client writes after the read. An lww bucket has neither.
   const isStrong = plan.copy.properties.mode === "strong";
   const guard = isStrong ? { ifMatch: etagOf(found) } : { context: found.context };
   try {

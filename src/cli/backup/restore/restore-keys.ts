@@ -28,7 +28,7 @@ interface Job {
   readonly rows: LatestRows;
   readonly plans: readonly BucketPlan[];
   readonly flags: KeysFlags;
-  /** The backup that was chosen from a folder; undefined: the user named the file. */
+  /** The backup that was chosen from a directory; undefined: the user named the file. */
   readonly file: string | undefined;
 }
 
@@ -43,7 +43,7 @@ export async function restoreKeys(job: Job, modules: Modules): Promise<number> {
   const { rows, plans, flags } = job;
   const { output, shell } = modules;
   const { signal } = shell;
-  // A bucket that was empty a moment ago may have writers too, and nobody has asked to overwrite their values.
+  // Defaults to keep: a bucket that was just empty may have writers too, and the user did not ask to overwrite them.
   const { existing = "keep", concurrency, from, as } = flags;
   await announceLwwLimit(job, output);
   await using client = await RowClient.open(flags, { concurrency, signal });
@@ -159,9 +159,9 @@ function resumeAdvice(
 ): string {
   const why =
     stopped === undefined ? `keys that could not be written: ${refused}` : errorLine(stopped);
-  // The folder may have a newer backup by then, whose parts are numbered differently.
-  const pinned = file === undefined ? "" : `, and with '${file}' in place of the folder`;
-  return `the restore is not complete: ${why}; the same command goes on with --existing ${existing} --from ${next}${pinned}`;
+  // The directory may have a newer backup by then, whose parts are numbered differently.
+  const pinned = file === undefined ? "" : `, and with '${file}' instead of the directory`;
+  return `the restore is not complete: ${why}; to resume, repeat the command with --existing ${existing} --from ${next}${pinned}`;
 }
 
 function hasKeys({ state }: BucketPlan): boolean {

@@ -18,7 +18,7 @@ interface RestoreOptions {
   readonly concurrency: number;
   /** The first part to be restored. */
   readonly from: number;
-  /** The only bucket that the rows go into, whatever they name. */
+  /** If set, all rows go into this bucket, whichever bucket they name. */
   readonly as: string | undefined;
   readonly plans: readonly BucketPlan[];
 }
@@ -27,7 +27,7 @@ interface Restored {
   readonly tally: ImportTally;
   /** Keys that had a value already, and were left as they are. */
   readonly kept: number;
-  /** The part to go on with. */
+  /** The part at which to resume. */
   readonly next: number;
   /** Keys that the backup records as deleted or expired, by their bucket in the backup. Nothing is written for them. */
   readonly skippedDeletes: ReadonlyMap<string, number>;
@@ -40,7 +40,7 @@ interface RestoreModules {
   readonly signal: AbortSignal;
 }
 
-/** Writes the rows as an import does, and remembers how far it has come. */
+/** Writes the rows as an import does, and tracks where to resume. */
 export async function restoreRows(
   rows: LatestRows,
   { existing, concurrency, from, as, plans }: RestoreOptions,

@@ -8,7 +8,7 @@ import { livingOf, RowWriter } from "../../rows/row-writer.ts";
 import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 
-/** What becomes of a key that has a value already. */
+/** What to do with a key that already has a value. */
 export type Existing = "replace" | "keep";
 
 /** Writes the rows of a backup into one bucket. */
@@ -67,7 +67,7 @@ export class RestoreWriter {
   }
 }
 
-/** A value that never expired gets the longest time that there is, and not that of its bucket. */
+/** Gives values without an expiry the maximum TTL, so that they do not inherit the bucket's. */
 function lasting(row: BucketRow): BucketRow {
   const contents = row.contents.map((content) =>
     content.value === null || content.expiresAt !== undefined

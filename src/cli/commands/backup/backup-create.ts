@@ -20,14 +20,14 @@ import { endpointsOf } from "../../settings/global-flags.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
-/** From here on a restore reads so many files that a whole backup is due. */
+/** From this chain length on, kv recommends a full backup. */
 const LONG_CHAIN = 30;
 const CHAIN_MAX = 1_000;
 const REACH_TIMEOUT_MS = 5_000;
 
 const EARLIER_NODES = [
-  "the nodes run a release before 0.4.0, of which this kv can take no backup",
-  "Upgrade them first. Until then kv ls and kv export copy a bucket.",
+  "the nodes run a release before 0.4.0, which this kv cannot back up",
+  "Upgrade them first. Until then, copy each bucket with kv ls and kv export.",
 ] as const;
 
 interface CreateFlags extends GlobalFlags {
@@ -37,10 +37,13 @@ interface CreateFlags extends GlobalFlags {
 export function addBackupCreate(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("create")
-    .argument("<FILE>", "file to write, or a folder in which it gets a name")
-    .summary("copy all buckets into a file, while clients go on")
+    .argument("<FILE>", "file to write, or a directory in which to create it")
+    .summary("back up all buckets to a file, without downtime")
     .description(DESCRIPTION)
-    .option("--since <FILE>", "only what has changed since this backup, or the newest of a folder")
+    .option(
+      "--since <FILE>",
+      "incremental: only the changes since this backup, or since the newest in a directory",
+    )
     .examples(
       "kv backup create /backups",
       "kv backup create /backups --since /backups     # only what has changed since the last one",
@@ -52,19 +55,19 @@ export function addBackupCreate(group: KvCommand, shell: Shell, exits: Exits): v
   );
 }
 
-const DESCRIPTION = `Writes all buckets, their properties and their keys into one packed file. Prints
-the name of the file, which it gets when it is complete. An existing file is
-never replaced.
+const DESCRIPTION = `Writes all buckets, with their properties and keys, to one compressed file, and
+prints its name. The file appears under that name only when it is complete. An
+existing file is never replaced.
 
-A backup names two moments. Whatever was acknowledged before the first is in it,
-and nothing that was begun after the second. In buckets with changes=on the
-first moment is close to the end of the copy, in others it is the beginning.
+A backup reports two times. It contains every write acknowledged before the
+first, and no write begun after the second. For buckets with changes=on the
+first time is close to the end of the backup; for others it is the start.
 
-With --since the buckets with changes=on are copied only as far as they have
-changed, deletes included, and the others whole. Such a backup needs the earlier
-ones, which have to stay in the same folder. Their checksums are verified first:
-if one is damaged, nothing is written and the exit code is 9. Each increment
-makes that check and a restore slower, so take a full backup now and then.`;
+With --since the backup is incremental: it has only the changes, deletes
+included, of buckets with changes=on, and full copies of the others. It depends
+on the earlier backups, which must stay in the same directory. Their checksums
+are verified first: if one is damaged, nothing is written and the exit code is
+9. Each increment slows that check and a restore, so take full backups regularly.`;
 
 async function create(
   path: string,
@@ -75,12 +78,15 @@ async function create(
   const endpoints = endpointsOf(flags);
   const toStdout = path === "-";
   if (toStdout && shell.stdout.isTTY === true) {
-    throw new CliError(EXIT.usage, "a backup is no text for a terminal: name a file");
+    throw new CliError(
+      EXIT.usage,
+      "a backup is binary and cannot be written to a terminal: name a file",
+    );
   }
   await using client = await openClient(flags, PATIENCE);
   const { clusterId, bucketsShown } = await clusterOf(client, endpoints, signal);
   if (bucketsShown === "own") {
-    await output.warn("this user sees only some buckets, and the backup has no others");
+    await output.warn("this user can access only some buckets, and the backup contains only those");
   }
   const file = toStdout ? path : await newPath(path, clusterId, Date.now());
   await using earlier = await earlierOf(flags.since, { clusterId, file });
@@ -108,7 +114,7 @@ async function create(
   } catch (error) {
     await sink.discard();
     if (signal.aborted) throw signal.reason;
-    // Their listings have no values.
+    // Nodes before 0.4.0 cannot list values.
     if (hasCode(error, "parameter-invalid")) throw new CliError(EXIT.usage, ...EARLIER_NODES);
     throw error;
   } finally {
@@ -127,14 +133,14 @@ async function tell(
   if (output.forPrograms && !toStdout) return output.json({ file, bytes, rows, from, to, files });
   if (!toStdout) await output.data(`${file}\n`);
   await output.note(
-    `rows ${rows}, ${sizeText(bytes)}, ${rowsPerSecond} rows/s; has all that was acknowledged before ${from}, and ` +
+    `rows ${rows}, ${sizeText(bytes)}, ${rowsPerSecond} rows/s; contains every write acknowledged before ${from}, and ` +
       `nothing begun after ${to}`,
   );
   if (files > 1) await output.note(`a restore reads ${files} files${advice(files)}`);
 }
 
 function advice(files: number): string {
-  return files < LONG_CHAIN ? "" : ", which is slow: take a whole backup, without --since";
+  return files < LONG_CHAIN ? "" : ", which is slow: take a full backup, without --since";
 }
 
 async function earlierOf(
@@ -150,11 +156,11 @@ async function earlierOf(
     manifest.clusterId !== clusterId
       ? `'${path}' is a backup of cluster '${manifest.clusterId}', not of '${clusterId}'`
       : chain.files.length >= CHAIN_MAX
-        ? `'${path}' is the last of ${CHAIN_MAX} backups that need each other`
+        ? `'${path}' ends a chain of ${CHAIN_MAX} backups, which is the limit`
         : undefined;
   if (problem === undefined) return chain;
   await chain[Symbol.asyncDispose]();
-  throw new CliError(EXIT.usage, problem, "Take a whole backup, without --since.");
+  throw new CliError(EXIT.usage, problem, "Take a full backup, without --since.");
 }
 
 /** An increment is only as good as the files that it needs. */

@@ -13,10 +13,10 @@ import { basename } from "node:path";
 export function addBackupList(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("ls")
-    .argument("[DIR]", "where the backups are", ".")
-    .summary("list the backups in a folder")
+    .argument("[DIR]", "directory of the backups", ".")
+    .summary("list the backups in a directory")
     .description(
-      "Lists the backups in a folder, the oldest first, and which of them cannot be restored. It reads each " +
+      "Lists the backups in a directory, oldest first, and shows which of them cannot be restored. It reads each " +
         "file once and verifies its checksums, unless --no-verify is given.",
     )
     .option("--no-verify", "read only the manifests: fast, but damaged rows are not noticed")
@@ -62,6 +62,7 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
     rows: manifest.buckets.reduce((sum, bucket) => sum + bucket.rows, 0),
     files: manifest.needs.length + 1,
     needs: manifest.needs.map((needed) => needed.file),
-    problem: missing && `it needs '${missing.file}', which is missing, damaged or another one`,
+    problem:
+      missing && `it needs '${missing.file}', which is missing, damaged or a different backup`,
   };
 }

@@ -28,11 +28,11 @@ interface RestoreFlags extends KeysFlags {
 export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("restore")
-    .argument("<FILE>", "a backup, a folder for its newest one, or - for stdin")
-    .summary("bring the buckets and keys of a backup into a cluster")
+    .argument("<FILE>", "a backup, a directory (its newest backup), or - for stdin")
+    .summary("restore the buckets and keys of a backup into a cluster")
     .description(DESCRIPTION)
     .addOption(
-      new Option("--existing <WHAT>", "what becomes of keys that have a value already").choices([
+      new Option("--existing <WHAT>", "what to do with keys that already have a value").choices([
         "replace",
         "keep",
       ]),
@@ -40,9 +40,9 @@ export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): 
     .option("--apply-deletes", "delete previously restored keys that the backup no longer has")
     .option("--only <BUCKET>", "restore only this bucket")
     .option("--as <NAME>", "with --only: restore it under this name")
-    .option("--from <PART>", "go on with this part, after an interruption", wholeNumber, 1)
-    .option("--concurrency <COUNT>", "keys written at the same time", rowsAtOnce, 64)
-    .option("--dry-run", "change nothing; tell what would be restored")
+    .option("--from <PART>", "resume an interrupted restore at this part", wholeNumber, 1)
+    .option("--concurrency <COUNT>", "keys written concurrently", rowsAtOnce, 64)
+    .option("--dry-run", "change nothing; show what would be restored")
     .examples(
       "kv backup restore /backups --dry-run",
       "kv backup restore /backups",
@@ -57,9 +57,9 @@ export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): 
 }
 
 const DESCRIPTION = `Restores a backup into any cluster: the same one, or another with more or fewer
-nodes. First it reads all files that it needs, and changes nothing if one is
-missing or damaged. Each key gets what it held last, with its siblings and what
-is left of its time to live. Keys that were deleted before the backup are not
+nodes. It first verifies all files that it needs, and changes nothing if one is
+missing or damaged. Each key gets its latest value, with its siblings and its
+remaining time to live. Keys that were deleted before the backup are not
 written.
 
 Buckets that are missing are created, and empty ones get the backup's
@@ -79,7 +79,7 @@ two are one atomic step. In a siblings bucket a concurrent client write survives
 as a sibling. An lww bucket has no conditional writes: a client write between
 the check and the write is lost, so stop its writers first.
 
-After an interruption the message names the part with which --from goes on.`;
+After an interruption, the message gives the --from value with which to resume.`;
 
 interface Means {
   readonly output: Output;
@@ -90,7 +90,7 @@ async function restore(path: string, flags: RestoreFlags, means: Means): Promise
   const { output, shell } = means;
   const { signal } = shell;
   if (flags.as !== undefined && flags.only === undefined) {
-    throw new CliError(EXIT.usage, "--as goes with --only: it names a single bucket anew");
+    throw new CliError(EXIT.usage, "--as requires --only: it renames a single bucket");
   }
   await using chain = await Chain.named(path, shell);
   const copies = wantedOf(chain, flags.only);
@@ -148,7 +148,7 @@ function checkFrom(plans: readonly BucketPlan[], rows: LatestRows, { from }: Res
   );
 }
 
-/** @throws CliError unless it is clear what becomes of the keys that are there */
+/** @throws CliError if a bucket already has keys and `--existing` is not given */
 function checkExisting(plans: readonly BucketPlan[], { existing, from }: RestoreFlags): void {
   const full = plans.filter(({ state }) => state === "has keys").map(({ name }) => `'${name}'`);
   if (full.length === 0 || existing !== undefined) return;
@@ -156,7 +156,7 @@ function checkExisting(plans: readonly BucketPlan[], { existing, from }: Restore
   throw new CliError(
     EXIT.conflict,
     `there are keys already in ${full.join(", ")}${again}`,
-    "Say what becomes of those that are in the backup too: --existing replace, or --existing keep.",
+    "Choose what to do with keys that are also in the backup: --existing replace, or --existing keep.",
   );
 }
 
@@ -199,5 +199,5 @@ async function reportPlans({ plans, rows, deletes }: Preview, output: Output): P
 const STATES = {
   new: "missing: it would be created",
   empty: "empty: it would get its properties and keys",
-  "has keys": "has keys: --existing says what becomes of them",
+  "has keys": "has keys: --existing decides whether they are replaced",
 } as const;

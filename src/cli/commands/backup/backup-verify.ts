@@ -10,10 +10,10 @@ import type { Shell } from "../../shell.ts";
 export function addBackupVerify(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("verify")
-    .argument("<FILE>", "a backup, a folder for its newest one, or - for stdin")
-    .summary("read a backup and all that it needs, and compare checksums")
+    .argument("<FILE>", "a backup, a directory (its newest backup), or - for stdin")
+    .summary("verify the checksums of a backup and of those it depends on")
     .description(
-      "Reads a backup and the earlier ones that it needs, and compares each part with its checksum. It asks no node. " +
+      "Reads a backup and the earlier ones that it depends on, and verifies the checksum of each part. It contacts no node. " +
         "A backup from a pipe must be a full one, and is buffered in TMPDIR. " +
         "Exit code 9: something is missing or damaged, and the backup cannot be restored.",
     )
@@ -31,7 +31,7 @@ export function addBackupVerify(group: KvCommand, shell: Shell, exits: Exits): v
         await output.json({ file: last.path, from, to, files: files.map((file) => file.path) });
       } else {
         const read = files.length === 1 ? "" : `, with the ${files.length - 1} that it needs`;
-        await output.data(`${path === "-" ? "stdin" : last.path} is as it was written${read}\n`);
+        await output.data(`${path === "-" ? "stdin" : last.path} is intact${read}\n`);
       }
       return EXIT.ok;
     }),

@@ -9,9 +9,9 @@ import { addBackupVerify } from "./backup-verify.ts";
 export function addBackupCommands(program: KvCommand, shell: Shell, exits: Exits): void {
   const group = program
     .command("backup")
-    .summary("copy a cluster into files, and bring it back")
+    .summary("back up and restore a cluster")
     .description(
-      "For operators: copies of all buckets in files, whole ones and increments, and clusters that are made of them.",
+      "For operators: creates, lists, verifies and restores full and incremental backups of all buckets.",
     )
     .examples("kv backup create /backups", "kv backup ls /backups");
   addBackupCreate(group, shell, exits);

@@ -28,15 +28,12 @@ interface NamedBucket {
 export function addBucketRestore(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("restore <FILE>")
-    .summary("create buckets from a list of them")
+    .summary("create buckets from a saved list")
     .description(
-      "Creates the buckets of a file that `kv bucket ls -o jsonl` has written, with their properties. Those that exist " +
-        "get the properties of the file.",
+      "Creates the buckets listed in a file written by `kv bucket ls -o jsonl`, with their properties. Existing buckets " +
+        "get the properties from the file.",
     )
-    .option(
-      "--no-ttl",
-      "without their times to live, which values would get that are imported next",
-    )
+    .option("--no-ttl", "omit the buckets' TTLs, so that values imported next do not inherit them")
     .examples("kv bucket restore buckets.jsonl");
   addTimeout(command);
   command.action(
@@ -58,7 +55,7 @@ export function addBucketRestore(group: KvCommand, shell: Shell, exits: Exits): 
   );
 }
 
-/** The node says what is wrong, but not with which of the buckets. */
+/** Adds the bucket's name to an error, because the node's message does not include it. */
 async function named<T>(bucket: string, asked: Promise<T>): Promise<T> {
   try {
     return await asked;
@@ -81,7 +78,7 @@ async function readBuckets(file: string): Promise<readonly NamedBucket[]> {
       if (bucket !== undefined) return bucket;
       throw new CliError(
         EXIT.usage,
-        `${file}:${number} is no bucket`,
+        `${file}:${number} does not describe a bucket`,
         "`kv bucket ls -o jsonl` writes such a file.",
       );
     });
@@ -92,7 +89,7 @@ async function readBuckets(file: string): Promise<readonly NamedBucket[]> {
 function bucketOf(line: string): NamedBucket | undefined {
   try {
     const { name, ...given } = Object.fromEntries(fieldsOf(parseFileJson(line)) ?? []);
-    // The nodes judge the properties.
+    // The nodes validate the properties.
     return typeof name === "string" ? { name, given: given as BucketGiven } : undefined;
   } catch {
     return undefined;

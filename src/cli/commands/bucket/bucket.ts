@@ -50,8 +50,8 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell, exits: E
       isNew
         ? "Creates a bucket. Properties that are not given get their built-in defaults, not those of the " +
             "bucket 'default'. mode cannot be changed later."
-        : "Changes the given properties. mode cannot be changed. Another n takes effect once every key has as many " +
-            "copies; r and w follow it unless they are given.",
+        : "Changes the given properties. mode cannot be changed. A new n takes effect once every key has that many " +
+            "copies; r and w are adjusted to it unless they are given.",
     );
   for (const name of NAMES) {
     const { doc, fixed, choices, modes } = PROPERTIES[name];
@@ -63,19 +63,16 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell, exits: E
     // Accepted even where it cannot change: the nodes say why, while "unknown option" would not.
     const option = new Option(`--${dashed(name)} <VALUE>`, `${doc}${where}`);
     option.hideHelp(!isNew && fixed === true && name !== "n");
-    // For completion and help only: `choices()` would refuse values that the nodes are to judge.
+    // For completion and help only: `choices()` would reject values that the nodes should validate.
     if (choices !== undefined) option.argChoices = [...choices];
     command.addOption(option);
   }
   if (!isNew) {
     command
-      .option(
-        "--dry-run",
-        "with --n: change nothing; show what each member would hold, and have to copy",
-      )
+      .option("--dry-run", "with --n: change nothing; show what each member would store and copy")
       .option(
         "--wait",
-        "with --n: wait until every key has as many copies, or until --timeout has passed",
+        "with --n: wait until every key has that many copies, or until --timeout has passed",
       );
   }
   addTimeout(command).examples(...(isNew ? CREATE_EXAMPLES : SET_EXAMPLES));
@@ -87,7 +84,11 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell, exits: E
         throw new CliError(EXIT.usage, "nothing to change", "`--help` lists the properties.");
       }
       if (given.n === undefined && (flags.dryRun === true || flags.wait === true)) {
-        throw new CliError(EXIT.usage, "--dry-run and --wait are for another n", "Add --n.");
+        throw new CliError(
+          EXIT.usage,
+          "--dry-run and --wait apply only to a change of n",
+          "Add --n.",
+        );
       }
       if (flags.dryRun === true) return dryResize({ name, given }, { flags, output, shell });
       const deadline = performance.now() + (flags.timeout ?? Infinity);
@@ -153,9 +154,9 @@ function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
 function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("rm <NAME>")
-    .summary("remove a bucket and all its keys, for good")
+    .summary("permanently remove a bucket and all its keys")
     .description(
-      "Removes a bucket and all its keys, for good. The name can be used again when the keys have left " +
+      "Permanently removes a bucket and all its keys. The name can be reused once the keys are purged from " +
         "all disks, an hour or two later.",
     )
     .option("--yes", "confirm: this cannot be undone")
@@ -167,7 +168,7 @@ function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
       if (flags.yes !== true) {
         throw new CliError(
           EXIT.usage,
-          `this removes '${name}' and all its keys for good`,
+          `this permanently removes '${name}' and all its keys`,
           "To confirm, add --yes.",
         );
       }
@@ -181,7 +182,7 @@ function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-/** Nodes judge the values; here they only get their JSON type. */
+/** Converts the flags to their JSON types. The nodes validate the values. */
 function givenBy(flags: BucketFlags): BucketGiven {
   const given = NAMES.flatMap((name): [string, unknown][] => {
     const text = flags[name];
@@ -205,14 +206,14 @@ function row(bucket: Bucket): readonly string[] {
   const chosen = Object.entries({ r, w, durability, readRepair }).map(([property, value]) =>
     hasProperty(mode, property as Name) ? String(value) : "-",
   );
-  // Nodes of 0.3 do not tell it.
+  // Nodes of release 0.3 do not report this property.
   const { changes = "off" } = bucket as Partial<Bucket>;
   return [name, mode, `${n}`, ...chosen, ttl, `${valueBytesMax} B`, changes];
 }
 
 async function show(output: Output, bucket: Bucket): Promise<void> {
   if (output.forPrograms) return output.json(bucket);
-  // What the node does not tell is a property that its release does not have.
+  // A node omits the properties that its release does not have.
   const shown = NAMES.filter((name) => name in bucket && hasProperty(bucket.mode, name));
   await output.table(
     ["PROPERTY", "VALUE", ""],
@@ -231,7 +232,7 @@ const SET_EXAMPLES = [
   "kv bucket set sessions --ttl-seconds none  # what is written from now on does not expire",
 ];
 
-/** As text; that of a cluster with enough members. */
+/** The default as text, for a cluster with enough members. */
 function defaultOf(name: Name): string {
   if (name === "r" || name === "w") return "a majority of n";
   const value = PROPERTIES[name].default({ members: Infinity, n: 0 });

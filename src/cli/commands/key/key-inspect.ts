@@ -13,7 +13,7 @@ export function addKeyInspect(group: KvCommand, shell: Shell, exits: Exits): voi
     .command("inspect")
     .summary("print what each replica holds, and what reads would return")
     .description(
-      "Asks every replica of a key, without a quorum. Prints what each holds now, how that compares with " +
+      "Queries every replica of a key, without a quorum. Prints what each holds now, how that compares with " +
         "the newest, and what reads would return. `*` marks the replicas that hold the newest; REMEMBERS " +
         "counts the recent writes whose retries the replica would recognise. Nothing is written. It works " +
         "even if replicas are down.",

@@ -12,10 +12,10 @@ import type { Shell } from "../../shell.ts";
 export function addKeyLocate(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("locate")
-    .summary("print which nodes keep a key, and which of them can be reached")
+    .summary("print which nodes store a key, and which of them can be reached")
     .description(
       "Prints the partition of a key and its replicas in order of preference, as one node sees them. " +
-        "No replica is asked, and the key need not exist.",
+        "No replica is queried, and the key need not exist.",
     )
     .examples("kv key locate greeting", "kv key locate greeting -o json");
   inspectKey(command, { shell, exits }, async (output, { client, key, options, named, title }) => {

@@ -15,17 +15,17 @@ import type { KvCommand } from "../../kv-command.ts";
 import type { Exits } from "../../exits.ts";
 import type { Shell } from "../../shell.ts";
 
-/** How often, and at what interval, the command looks whether a repair in the background has ended. */
+/** How many times, and at what interval, the command polls for the end of a background repair. */
 const LOOKS_MAX = 20;
 const LOOK_EVERY_MS = 100;
 
 export function addKeyRepair(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
     .command("repair")
-    .summary("repair a key: make its replicas hold the same")
+    .summary("repair a key: bring its replicas in sync")
     .description(
-      "Reads the key from every replica that answers, writes the newest to those that lack it, and prints " +
-        "what changed. Exit code 9: replicas still differ, or some did not answer.",
+      "Reads the key from every replica that responds, writes the newest version to the stale ones, and prints " +
+        "what changed. Exit code 9: replicas still differ, or some did not respond.",
     )
     .examples("kv key repair greeting", "kv key repair greeting -o json");
   inspectKey(command, { shell, exits }, async (output, look) => {
@@ -53,11 +53,11 @@ async function repairKey(
   const repair = repairOf(before);
   if (repair.kind === "impossible") {
     const why = before.replicas.map(
-      ({ node, reason }) => `${node} ${reasonText(reason ?? "gave no answer")}`,
+      ({ node, reason }) => `${node} ${reasonText(reason ?? "did not respond")}`,
     );
     throw new CliError(
       EXIT.unavailable,
-      `no replica of the key answers (${why.join(", ")}): there is nothing to repair it from`,
+      `no replica of the key responds (${why.join(", ")}): there is nothing to repair it from`,
       "`kv key inspect` shows what is wrong with each of them.",
     );
   }

@@ -14,7 +14,7 @@ interface Wanted extends Pick<Choice, "keyColumn" | "valueColumn"> {
   readonly keysOnly: boolean;
 }
 
-/** @throws CliError unless it is clear which column is the key, and what becomes of the others */
+/** @throws CliError if it is ambiguous which column is the key, or what to do with the others */
 export function columnsOf(names: readonly string[], wanted: Wanted): Columns {
   const { keyColumn, valueColumn, keysOnly } = wanted;
   const double = names.find((name, at) => name !== "" && names.indexOf(name) !== at);
@@ -58,7 +58,7 @@ export function fieldsIn(columns: Columns, cells: readonly unknown[], text: () =
   return new Map([...columns.fields].map(([field, at]) => [field, textOfCell(cells[at])]));
 }
 
-/** A number that JavaScript has rounded would be another key. */
+/** Converts only safe integers to text: a rounded number would be a different key. */
 function textOfCell(cell: unknown): unknown {
   return Number.isSafeInteger(cell) ? String(cell) : cell;
 }
@@ -83,7 +83,7 @@ function listed(names: readonly string[]): string {
 }
 
 const KEY_ADVICE =
-  "--key-column NAME says which one is the key. If the file has no header, --columns key,value names its columns.";
+  "--key-column NAME selects the key column. If the file has no header, --columns key,value names its columns.";
 const VALUE_ADVICE =
   "--value-column NAME stores one column; --key-column NAME alone stores each row as a JSON object.";
 

@@ -8,7 +8,7 @@ interface Packing {
   readonly name: string;
   /** The first bytes of such a file. */
   readonly magic: Buffer;
-  /** undefined: this Node.js cannot unpack it. */
+  /** undefined if this version of Node.js cannot decompress it. */
   readonly open: (() => Duplex) | undefined;
 }
 
@@ -20,7 +20,7 @@ const PACKINGS: readonly Packing[] = [
 ];
 const MAGIC_BYTES_MAX = 4;
 
-/** @returns how the stream is packed; undefined: not at all, or in a way that this Node.js cannot unpack */
+/** @returns the stream's compression; undefined if it has none, or one that this version of Node.js cannot decompress */
 export async function compressionOf(peeked: Peeked): Promise<Packing | undefined> {
   const begin = await peeked.look((head, isAll) =>
     head.length >= MAGIC_BYTES_MAX || isAll ? head : undefined,
@@ -36,13 +36,13 @@ export async function* decompressed(
   chunks: AsyncIterable<Uint8Array>,
   { name, open }: Packing,
 ): AsyncGenerator<Uint8Array> {
-  if (open === undefined) throw new Error(`${name} cannot be unpacked`);
+  if (open === undefined) throw new Error(`${name} cannot be decompressed`);
   try {
     yield* through(chunks, open());
   } catch (error) {
     if (!(error instanceof Error && "errno" in error && "code" in error)) throw error;
     if (!/^(?:Z_|ZSTD_)/.test(String(error.code))) throw error;
-    throw new CliError(EXIT.usage, `the ${name} data is damaged or cut off (${error.message})`);
+    throw new CliError(EXIT.usage, `the ${name} data is damaged or truncated (${error.message})`);
   }
 }
 

@@ -2,7 +2,7 @@ import { utf8Text } from "../../../core/encoding/bytes.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Peeked } from "./peeked.ts";
 
-/** How a file from Windows is mostly written, if not in Unicode. */
+/** The usual encoding of non-Unicode files from Windows. */
 export const ANSI = "windows-1252";
 const MARK = [0xef, 0xbb, 0xbf];
 const MARKS: readonly (readonly [string, readonly number[]])[] = [
@@ -11,13 +11,13 @@ const MARKS: readonly (readonly [string, readonly number[]])[] = [
   ["utf-8", MARK],
 ];
 
-/** @returns the encoding that the file itself tells; undefined: none */
+/** Detects the encoding by a byte order mark, or UTF-16 by its zero bytes. @returns "" if there is no sign of one */
 export function markedEncoding(peeked: Peeked): Promise<string | undefined> {
   return peeked.look((head, isAll) => {
     if (head.length < 3 && !isAll) return undefined;
     const marked = MARKS.find(([, mark]) => mark.every((byte, at) => head[at] === byte));
     if (marked !== undefined) return marked[0];
-    // No text has zeros. In UTF-16 every ASCII character has one.
+    // Text has no zero bytes, except in UTF-16, where every ASCII character has one.
     if (head[0] !== 0 && head[1] === 0 && head[2] !== 0) return "utf-16le";
     return head[0] === 0 && head[1] !== 0 && head[2] === 0 ? "utf-16be" : "";
   });
@@ -37,20 +37,20 @@ async function* withoutMark(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<U
   }
 }
 
-/** The stream in UTF-8, without a byte order mark. @throws CliError where it has bytes that mean nothing */
+/** Converts the stream to UTF-8 without a byte order mark. @throws CliError on bytes that are invalid in the encoding */
 export async function* inUtf8(
   chunks: AsyncIterable<Uint8Array>,
   encoding: string,
 ): AsyncGenerator<Uint8Array> {
-  // Where it is damaged, the rows tell on which line.
+  // UTF-8 is validated per row, so that an error can name the line.
   if (isUtf8(encoding)) return yield* withoutMark(chunks);
   const { default: iconv } = await import("iconv-lite");
   const decoder = iconv.getDecoder(encoding, { stripBOM: true });
-  // Half of a character beyond U+FFFF, whose other half comes with the next chunk.
+  // A high surrogate whose low surrogate comes with the next chunk.
   let half = "";
   const encoded = (text: string): Uint8Array => {
     if (!text.includes("\uFFFD") && !/\p{Surrogate}/u.test(text)) return Buffer.from(text);
-    throw new CliError(EXIT.usage, `the file has bytes that mean nothing in ${encoding}`);
+    throw new CliError(EXIT.usage, `the file has bytes that are invalid in ${encoding}`);
   };
   for await (const chunk of chunks) {
     const text = half + decoder.write(Buffer.from(chunk));
@@ -73,8 +73,8 @@ export async function isEncoding(name: string): Promise<boolean> {
 const SHARED = new Set([0xc4, 0xd6, 0xdc, 0xe4, 0xf6, 0xfc, 0xdf, 0xc9, 0xe9, 0xd3, 0xf3]);
 
 /**
- * Text in UTF-8, or of a code page if it does not matter which one it is: a wrong guess would store other letters than
- * the user has.
+ * Decodes UTF-8, or a Windows code page if the bytes mean the same in all Latin ones. A wrong guess of the code page
+ * would store the wrong letters.
  */
 export function textOfAny(bytes: Uint8Array): { text: string; isAnsi: boolean } | undefined {
   const text = utf8Text(bytes);

@@ -4,13 +4,13 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { shellWord } from "../../output/quoting.ts";
 import type { Peeked } from "./peeked.ts";
 
-/** Prints every text of a Redis database as a row, with what is left of its time to live. */
+/** Prints every string of a Redis database as a row, with its remaining TTL. */
 const REDIS_SCRIPT =
   'local c,t="0",{} repeat local r=redis.call("SCAN",c,"COUNT",1000) c=r[1] for _,k in ipairs(r[2]) do ' +
   'if redis.call("TYPE",k).ok=="string" then local e=redis.call("TTL",k) ' +
   't[#t+1]=cjson.encode({key=k,value=redis.call("GET",k),ttl=e>0 and e or nil}) end end until c=="0" return t';
 
-/** @param copy puts the data into the folder `redis`; `load`: the options by which a server finds it there */
+/** @param copy puts the data into the directory `redis`; `load`: the options by which a server finds it there */
 function redisAdvice({ copy, load }: { readonly copy: string; readonly load: string }): string {
   return [
     "Start a Redis with a copy of it, and let that write its strings (no hashes, lists or sets) as rows:",
@@ -32,10 +32,11 @@ const begins =
   (...magics: readonly string[]) =>
   (head: string): boolean =>
     magics.some((magic) => head.startsWith(magic));
-const unpack = (command: string) => (file: string) => `Unpack it: ${command} ${file} | kv import -`;
+const unpack = (command: string) => (file: string) =>
+  `Extract it: ${command} ${file} | kv import -`;
 const SHEET_ADVICE = "Save it as CSV (in Excel: CSV UTF-8), with the columns key and value.";
 
-/** Files that people have, and that are no rows yet. The first bytes tell. */
+/** Common file types that must be converted before an import, recognised by their first bytes. */
 const KINDS: readonly Kind[] = [
   {
     name: "a snapshot of a Redis database (RDB)",
@@ -80,9 +81,13 @@ const KINDS: readonly Kind[] = [
     isIt: begins("PK\u0003\u0004", "PK\u0005\u0006"),
     advice: unpack("unzip -p"),
   },
-  { name: "packed by zstd", isIt: begins("\u0028\u00B5\u002F\u00FD"), advice: unpack("zstdcat") },
-  { name: "packed by xz", isIt: begins("\u00FD7zXZ"), advice: unpack("xzcat") },
-  { name: "packed by bzip2", isIt: begins("BZh"), advice: unpack("bzcat") },
+  {
+    name: "compressed with zstd",
+    isIt: begins("\u0028\u00B5\u002F\u00FD"),
+    advice: unpack("zstdcat"),
+  },
+  { name: "compressed with xz", isIt: begins("\u00FD7zXZ"), advice: unpack("xzcat") },
+  { name: "compressed with bzip2", isIt: begins("BZh"), advice: unpack("bzcat") },
   {
     name: "a tar archive",
     isIt: (head) => head.startsWith("ustar", 257),
@@ -102,7 +107,7 @@ const KINDS: readonly Kind[] = [
   },
 ];
 
-/** @throws CliError that names the kind of the file and tells how to get rows out of it */
+/** @throws CliError that names the file type and says how to convert it to rows */
 export async function refuseForeign(peeked: Peeked, file: string): Promise<void> {
   const head = await peeked.look((bytes, isAll) =>
     bytes.length >= MAGIC_BYTES || isAll || bytes.includes("\n")
@@ -119,14 +124,14 @@ export async function refuseForeign(peeked: Peeked, file: string): Promise<void>
   );
 }
 
-/** The magic of tar archives stands farthest behind. */
+/** Enough to include the magic number of a tar archive, which has the largest offset. */
 const MAGIC_BYTES = 262;
 
 export function nameOf(file: string): string {
   return file === "-" ? "stdin" : `'${file}'`;
 }
 
-/** @returns undefined unless the folder is a database of another program */
+/** @returns undefined unless the directory is a database of another program */
 export async function foreignFolder(folder: string): Promise<CliError | undefined> {
   const names = await readdir(folder);
   const typed = shellWord(folder);

@@ -9,7 +9,7 @@ export type Format =
 
 const ETCD = /^\s*\{\s*(?:"header"\s*:\s*\{[^{}]*\}\s*,\s*)?"kvs"\s*:\s*\[/;
 
-/** Tells by the first lines how the rows are written. */
+/** Detects the format from the first lines. */
 export async function formatOf(peeked: Peeked): Promise<Format> {
   const found = await peeked.look((head, isAll) => formatIn(head.toString("latin1"), isAll));
   return found ?? { kind: "lines" };
@@ -26,13 +26,13 @@ function formatIn(head: string, isAll: boolean): Format | undefined {
   const etcd = ETCD.exec(head)?.[0].length;
   if (etcd !== undefined) return { kind: "etcd", before: etcd };
   if (isJson(first)) return { kind: "lines" };
-  // The next line of an object that goes on never begins with another object.
+  // The second line of a multi-line object never begins with another object.
   const next = others.find((line) => line.trim() !== "");
   if (next === undefined) return isAll ? { kind: "lines" } : undefined;
   return { kind: next.startsWith("{") ? "lines" : "objects" };
 }
 
-/** Programs may print something else before the first row: then it is refused, and the rows are not. */
+/** A program may print other text before the first JSON row. Then only that text is rejected, not the rows. */
 function tableOrLines(
   first: string,
   others: readonly string[],

@@ -8,7 +8,7 @@ import type { Entry, Fields } from "./entry.ts";
 import { jsonObjectsOf } from "./json-values.ts";
 import type { Reading } from "./reading.ts";
 
-/** One JSON object on each line, as kv writes it. A line that is damaged costs only itself. */
+/** Reads JSON Lines, as kv writes them. A damaged line does not affect the others. */
 export async function* jsonLines(reading: Reading): AsyncGenerator<Entry> {
   for await (const { number, bytes } of linesOf(reading.chunks)) {
     const where = `line ${number}`;
@@ -21,7 +21,7 @@ export async function* jsonLines(reading: Reading): AsyncGenerator<Entry> {
 export async function* jsonObjects(reading: Reading, before: number): AsyncGenerator<Entry> {
   const onTail = (text: string): void => {
     if (text !== "")
-      throw new CliError(EXIT.usage, "there is something behind the end of the list");
+      throw new CliError(EXIT.usage, "there is extra text after the end of the list");
   };
   const options = { before, bytesMax: LINE_BYTES_MAX, onTail };
   for await (const { bytes, row, line } of jsonObjectsOf(reading.chunks, options)) {

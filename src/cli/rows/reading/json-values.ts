@@ -23,7 +23,7 @@ interface Options {
   readonly onTail: (text: string) => void;
 }
 
-/** Finds the objects of a list, or those that follow each other, without ever holding more than one. */
+/** Streams the objects of a JSON array, or concatenated objects, keeping only one in memory. */
 export async function* jsonObjectsOf(
   chunks: AsyncIterable<Uint8Array>,
   { before, bytesMax, onTail }: Options,
@@ -80,12 +80,12 @@ export async function* jsonObjectsOf(
   }
   if (depth > 0 || (isList && !hasEnded)) {
     const where = depth > 0 ? `in row ${row + 1}, which begins on line ${begunAt}` : "in the list";
-    throw new CliError(EXIT.usage, `the file ends ${where}: it is cut off, or not JSON`);
+    throw new CliError(EXIT.usage, `the file ends ${where}: it is truncated, or not JSON`);
   }
   onTail(tail.trim());
 }
 
 function noObject(row: number, line: number): CliError {
-  const detail = `row ${row}, on line ${line}, is no JSON object`;
+  const detail = `row ${row}, on line ${line}, is not a JSON object`;
   return new CliError(EXIT.usage, `${detail} such as {"key": "a", "value": "text"}`);
 }

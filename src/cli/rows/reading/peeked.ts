@@ -1,7 +1,7 @@
-/** As much of a stream is looked at, at most, before it is read. */
+/** The maximum look-ahead. */
 const HEAD_BYTES_MAX = 64 * 1024;
 
-/** A stream whose begin can be looked at before it is read. */
+/** A stream whose first bytes can be inspected without consuming them. */
 export class Peeked implements AsyncIterable<Uint8Array> {
   readonly #chunks: AsyncIterator<Uint8Array>;
   #head: Buffer = Buffer.alloc(0);
@@ -12,10 +12,10 @@ export class Peeked implements AsyncIterable<Uint8Array> {
   }
 
   /**
-   * Reads on until the begin is enough for an answer. No more than that: whoever types rows, or sends them one by one,
-   * wants each to be stored at once.
+   * Reads ahead until `look` returns a result, and no further: rows that are typed or piped one by one should be stored
+   * immediately.
    *
-   * @param look returns undefined if it has to see more; the last time, `isAll` tells that there is no more to see
+   * @param look returns undefined if it needs more bytes; `isAll` is true on the last call
    */
   async look<T>(look: (head: Buffer, isAll: boolean) => T | undefined): Promise<T | undefined> {
     for (;;) {

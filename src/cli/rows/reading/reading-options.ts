@@ -3,7 +3,7 @@ import type { KvCommand } from "../../kv-command.ts";
 import type { Choice } from "./reading.ts";
 import { listOf } from "../../settings/table.ts";
 
-/** For whoever knows better than the file how it is to be read. */
+/** Options that override the format detection. */
 export function addReadingOptions(command: KvCommand): KvCommand {
   return command
     .option(
@@ -11,11 +11,11 @@ export function addReadingOptions(command: KvCommand): KvCommand {
       "column, or field of JSON objects, that is the key (default: key)",
     )
     .option("--columns <NAME,…>", "names of the columns, for a table without a header", columns)
-    .option("--delimiter <CHARACTER>", "what stands between columns, or tab", delimiter)
-    .option("--encoding <NAME>", "how the text is written, such as windows-1252");
+    .option("--delimiter <CHARACTER>", "the column separator: one character, or tab", delimiter)
+    .option("--encoding <NAME>", "the text encoding, such as windows-1252");
 }
 
-/** Only what is about the file: the flags have more. */
+/** Picks the format options from the flags. */
 export function choiceOf(flags: Choice): Choice {
   const { encoding, delimiter: between, columns: names, keyColumn, valueColumn } = flags;
   return { encoding, delimiter: between, columns: names, keyColumn, valueColumn };

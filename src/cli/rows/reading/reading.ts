@@ -1,8 +1,8 @@
 import type { Fields } from "./entry.ts";
 
-/** What somebody says about the format of a file; the rest is told by the file. */
+/** The format options that the user gave. The rest is detected from the file. */
 export interface Choice {
-  /** undefined: told by the file, else UTF-8. */
+  /** undefined: detected from the file, else UTF-8. */
   readonly encoding?: string | undefined;
   readonly delimiter?: string | undefined;
   /** Names of the columns, for a table without a header. */
@@ -17,7 +17,7 @@ export interface Reading {
   readonly chunks: AsyncIterable<Uint8Array>;
   /** Bytes of the file that were read by now. */
   readonly read: () => number;
-  /** The chunks are UTF-8 for certain, or nothing. */
+  /** The encoding is known, so the chunks must be UTF-8 and no code page is guessed. */
   readonly isDeclared: boolean;
   /** Gets the name of each row that is not UTF-8, and was read as text from Windows. */
   readonly onAnsi: (where: string) => void;

@@ -16,14 +16,14 @@ interface TableOptions extends Pick<Choice, "columns" | "keyColumn" | "valueColu
   readonly keysOnly: boolean;
 }
 
-/** The delimiter that is found most often in the header, where no text has one that means nothing. */
+/** The most frequent delimiter in the header, ignoring quoted text. */
 export function delimiterOf(header: string): string {
   const bare = header.replaceAll(/"[^"]*"/g, "");
   const counts = DELIMITERS.map((delimiter) => bare.split(delimiter).length);
   return DELIMITERS[counts.indexOf(Math.max(...counts))] ?? ",";
 }
 
-/** The rows of a CSV file, whose first row names the columns unless somebody has named them. */
+/** The rows of a CSV file, whose first row names the columns unless `--columns` does. */
 export async function* tableRows(reading: Reading, options: TableOptions): AsyncGenerator<Entry> {
   const { delimiter } = options;
   const { parse } = await import("csv-parse");
@@ -35,7 +35,7 @@ export async function* tableRows(reading: Reading, options: TableOptions): Async
     max_record_size: LINE_BYTES_MAX,
     record_delimiter: ["\r\n", "\n", "\r"],
     relax_column_count: true,
-    // Quotes within a text without quotes stand for themselves.
+    // A quote inside an unquoted field is an error.
     relax_quotes: false,
     skip_empty_lines: true,
   });
@@ -49,7 +49,7 @@ export async function* tableRows(reading: Reading, options: TableOptions): Async
       while (cells.at(-1) === "" && cells.length > (names?.length ?? 0)) cells.pop();
       if (cells.every((cell) => cell.trim() === "")) continue;
       if (names === undefined || columns === undefined) {
-        // Excel may tell the delimiter in a line of its own.
+        // Excel may declare the delimiter on a line of its own.
         if (/^sep=$/i.test(cells.join(""))) continue;
         names = cells.map((cell) => cell.trim());
         columns = columnsOf(names, options);
@@ -86,7 +86,7 @@ function rowOf(
   for (const [name, cell] of fields) {
     const other = fields.get(name.endsWith("64") ? name.slice(0, -2) : `${name}64`) ?? "";
     const isContent = /^(?:key|value)/.test(name);
-    // An empty cell is an empty value, but no time and no bucket.
+    // An empty cell is an empty key or value; in any other column it means that the field is absent.
     if (cell === undefined || (cell === "" && (!isContent || other !== ""))) fields.delete(name);
   }
   return fields;
@@ -98,14 +98,14 @@ function textOf(cell: Buffer, where: string, reading: Reading): string {
     if (read.isAnsi) reading.onAnsi(where);
     return read.text;
   }
-  // Half of the rows would be stored, and the others not: nobody wants that.
+  // Stop the import: skipping only the non-ASCII rows would store an arbitrary part of the file.
   throw new CliError(
     EXIT.usage,
-    `${where} is not UTF-8: say how the file is written, mostly --encoding ${ANSI} if it is from Windows`,
+    `${where} is not UTF-8: specify the encoding, usually --encoding ${ANSI} for a file from Windows`,
   );
 }
 
-/** The parser counts a line end of Windows within quotes twice. */
+/** Corrects line numbers: the parser counts a CRLF within quotes twice. */
 class LineCounter {
   #double = 0;
 
@@ -128,12 +128,12 @@ const QUOTE_ERRORS = new Set([
   "CSV_MAX_RECORD_SIZE",
 ]);
 
-/** The parser's own message quotes bytes. Behind a quote that is not closed, nothing can be trusted. */
+/** Rewords quoting errors, whose messages include raw bytes. They are fatal: nothing after an unclosed quote can be trusted. */
 function quoteError(error: unknown): CliError | undefined {
   if (!(error instanceof Error && "code" in error && QUOTE_ERRORS.has(String(error.code)))) return;
   const line = "lines" in error ? ` at line ${String(error.lines)}` : "";
   return new CliError(
     EXIT.usage,
-    `a quote is not closed, or stands within a text without quotes${line}; a quote within a quoted text is doubled`,
+    `a quote is not closed, or appears in an unquoted field${line}; a quote within a quoted field must be doubled`,
   );
 }

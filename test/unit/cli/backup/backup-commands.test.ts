@@ -50,7 +50,7 @@ describe("kv backup create", () => {
     const inFolder = await create(folder, "--since", folder);
     expect(inFolder.stderr).toContain("there is no backup of cluster 'own' in");
     const before = await readFile(others);
-    expect((await create(others)).stderr).toContain("exists already, and is not replaced");
+    expect((await create(others)).stderr).toContain("already exists, and is not replaced");
     expect([await readFile(others), await readdir(folder)]).toEqual([before, ["others"]]);
   });
 });
@@ -89,15 +89,15 @@ describe("kv backup verify", () => {
     const first = await backUpTo(join(folder, "first"), [bucket]);
     const second = await backUpTo(join(folder, "second"), [bucket], { since: first });
     const bytes = await readFile(first);
-    expect(await piped(bytes)).toEqual([0, "stdin is as it was written\n"]);
-    expect(await piped(bytes.subarray(0, -1))).toEqual([9, expect.stringContaining("cut short")]);
+    expect(await piped(bytes)).toEqual([0, "stdin is intact\n"]);
+    expect(await piped(bytes.subarray(0, -1))).toEqual([9, expect.stringContaining("truncated")]);
     expect(await piped(await readFile(second))).toEqual([
       2,
-      expect.stringContaining("in one folder with 'first'"),
+      expect.stringContaining("in the same directory as 'first'"),
     ]);
     const endless = new PassThrough();
     endless.write("something else");
-    expect(await piped(endless)).toEqual([2, expect.stringContaining("is no backup")]);
+    expect(await piped(endless)).toEqual([2, expect.stringContaining("is not a backup")]);
   });
 
   test("reads a named pipe, and skips one in a folder", async () => {
@@ -105,18 +105,18 @@ describe("kv backup verify", () => {
     const pipe = join(folder, "pipe");
     execFileSync("mkfifo", [pipe]);
     const [verified] = await Promise.all([verify(pipe), writeFile(pipe, await readFile(first))]);
-    expect(verified).toEqual([0, `${pipe} is as it was written\n`]);
-    expect(await verify(folder)).toEqual([0, `${first} is as it was written\n`]);
+    expect(verified).toEqual([0, `${pipe} is intact\n`]);
+    expect(await verify(folder)).toEqual([0, `${first} is intact\n`]);
   });
 
   test("tells a foreign file from a damaged backup", async () => {
     const foreign = join(folder, "foreign");
     await writeFile(foreign, '{"key":"a","value":"1"}\n');
-    expect(await verify(foreign)).toEqual([2, expect.stringContaining("is no backup")]);
+    expect(await verify(foreign)).toEqual([2, expect.stringContaining("is not a backup")]);
     const path = await backUpTo(join(folder, "one"), [bucket]);
-    expect(await verify(path)).toEqual([0, `${path} is as it was written\n`]);
+    expect(await verify(path)).toEqual([0, `${path} is intact\n`]);
     await writeFile(path, (await readFile(path)).subarray(0, -1));
-    expect(await verify(path)).toEqual([9, expect.stringContaining("is cut short or damaged")]);
+    expect(await verify(path)).toEqual([9, expect.stringContaining("is truncated or damaged")]);
   });
 
   test("shows on a terminal how far it is", async () => {
@@ -132,10 +132,10 @@ describe("kv backup verify", () => {
     await backUpTo(join(folder, "b"), [bucket], { atMs: 1_000 });
     // Another kv is writing it.
     await writeFile(join(folder, "c.part"), (await readFile(newest)).subarray(0, 60));
-    expect(await verify(folder)).toEqual([0, `${newest} is as it was written\n`]);
+    expect(await verify(folder)).toEqual([0, `${newest} is intact\n`]);
     const damaged = join(folder, "d");
     await writeFile(damaged, (await readFile(newest)).subarray(0, -1));
-    expect(await verify(folder)).toEqual([9, expect.stringContaining(`'${damaged}' is cut short`)]);
+    expect(await verify(folder)).toEqual([9, expect.stringContaining(`'${damaged}' is truncated`)]);
     await rm(damaged);
     await backUpTo(damaged, [bucket], { clusterId: "other" });
     expect(await verify(folder)).toEqual([
@@ -162,7 +162,7 @@ describe("kv backup ls", () => {
         rows: 0,
         files: 3,
         needs: ["first", "second"],
-        problem: "it needs 'second', which is missing, damaged or another one",
+        problem: "it needs 'second', which is missing, damaged or a different backup",
       },
     ]);
   });

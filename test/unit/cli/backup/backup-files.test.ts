@@ -185,9 +185,9 @@ describe("a damaged backup", () => {
       const flipped = Buffer.from(bytes);
       flipped[at] = (flipped[at] ?? 0) ^ (1 << (at % 8));
       await writeFile(hurt, flipped);
-      await expect(checked(hurt), `bit at ${at}`).rejects.toThrow(/damaged|no backup/);
+      await expect(checked(hurt), `bit at ${at}`).rejects.toThrow(/damaged|not a backup/);
       await writeFile(hurt, bytes.subarray(0, at));
-      await expect(checked(hurt), `cut at ${at}`).rejects.toThrow(/damaged|no backup/);
+      await expect(checked(hurt), `cut at ${at}`).rejects.toThrow(/damaged|not a backup/);
     }
   });
 
@@ -198,6 +198,6 @@ describe("a damaged backup", () => {
     const about = { format: FORMAT + 1, release: "9.0.0" } as Manifest;
     await new BackupWriter(sink).finish(about);
     await sink.commit();
-    await expect(Chain.open(path)).rejects.toThrow("later kv (9.0.0)");
+    await expect(Chain.open(path)).rejects.toThrow("newer kv (9.0.0)");
   });
 });

@@ -50,7 +50,7 @@ describe("kv plan make", () => {
     expect(lines(ran)[2]).toMatch(
       /^N +BUCKETS +MEMBER +ZONE +WEIGHT +PARTITIONS +AFTERWARDS +TO COPY$/,
     );
-    expect(ran.stderr).toContain("`kv plan cancel` takes it back");
+    expect(ran.stderr).toContain("`kv plan cancel` cancels it");
   });
 
   test("--dry-run changes nothing, and tells programs in JSON (5 members, n5 leaves)", async () => {
@@ -104,27 +104,27 @@ describe("kv plan make", () => {
     await eventually(() => expect(cluster.asked).not.toEqual([]));
     expect((await kv(["plan", "cancel", "-e", cluster.url])).exitCode).toBe(0);
     const ran = await waiting;
-    expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("has cancelled")]);
+    expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("was cancelled")]);
   });
 
   test("nodes of an earlier release know no plans: exit code 4, and what works there", async () => {
     await using node = await FakeNode.open(() => problem("route-not-found"));
     const ran = await kv(["plan", "make", "--rm", "n1", "-e", node.url]);
-    expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("knows no plans")]);
+    expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("does not support plans")]);
   });
 });
 
 test("kv plan show tells what is under way, and kv plan cancel takes it back", async () => {
   await using cluster = await openDecided(FIVE);
   const env = { KV_ENDPOINTS: cluster.url };
-  expect((await kv(["plan", "show"], { env })).stderr).toBe("kv: nothing is under way\n");
+  expect((await kv(["plan", "show"], { env })).stderr).toBe("kv: no rebalance is in progress\n");
   expect((await kv(["member", "set", "n1", "--zone", "c"], { env })).exitCode).toBe(0);
   const shown = await kv(["plan", "show"], { env });
   expect(lines(shown)[0]).toBe("n1 gets zone c");
   expect(lines(shown).at(-2)).toMatch(/^this begins|^this is about to begin/);
   const cancelled = await kv(["plan", "cancel"], { env });
-  expect([cancelled.exitCode, cancelled.stderr]).toEqual([0, "kv: taken back: n1 gets zone c\n"]);
-  expect((await kv(["plan", "cancel"], { env })).stderr).toBe("kv: nothing was under way\n");
+  expect([cancelled.exitCode, cancelled.stderr]).toEqual([0, "kv: cancelled: n1 gets zone c\n"]);
+  expect((await kv(["plan", "cancel"], { env })).stderr).toBe("kv: no rebalance was in progress\n");
 });
 
 describe("kv member rm --dead", () => {
@@ -163,7 +163,7 @@ describe("kv bucket set --n", () => {
       [{ kind: "put", name: "default", given: { n: 5 } }],
     ]);
     expect(lines(ran)[0]).toBe("bucket 'default' gets N=5");
-    expect(ran.stderr).toContain("the change has begun");
+    expect(ran.stderr).toContain("the rebalance has started");
   });
 
   test("--dry-run changes nothing; without --n it says nothing to anybody", async () => {

@@ -265,7 +265,7 @@ describe("kv import", () => {
     expect(ran.exitCode).toBe(130);
     expect(ran.stdout.toString()).toMatch(/^imported 4, retried 0, refused 0, /);
     expect(ran.stderr).toContain(
-      "stopped before the end: interrupted (SIGINT); rows under way (1) may or may not be stored",
+      "stopped before the end: interrupted (SIGINT); rows in flight (1) may or may not be stored",
     );
   });
 
@@ -308,7 +308,7 @@ describe("kv import", () => {
     expect(ran.stderr).toContain("cannot read '/no/such.jsonl'");
     const onFolder = await kv(["import", folder]);
     expect(onFolder.exitCode).toBe(2);
-    expect(onFolder.stderr).toContain("it is a folder");
+    expect(onFolder.stderr).toContain("it is a directory");
     await writeFile(join(folder, "CURRENT"), "MANIFEST-000001");
     await writeFile(join(folder, "MANIFEST-000001"), "");
     expect((await kv(["import", folder])).stderr).toContain("is a LevelDB database");

@@ -139,8 +139,8 @@ describe("an encoding", () => {
 
   test("that does not fit ends the reading", async () => {
     const { ended } = await read(Buffer.from([0x6b, 0x81]), { encoding: "windows-1252" });
-    expect(ended).toBe("the file has bytes that mean nothing in windows-1252");
-    expect((await read("a", { encoding: "utf-9" })).ended).toContain("no encoding that kv knows");
+    expect(ended).toBe("the file has bytes that are invalid in windows-1252");
+    expect((await read("a", { encoding: "utf-9" })).ended).toContain("not a supported encoding");
   });
 });
 
@@ -215,12 +215,12 @@ describe("JSON that is damaged", () => {
     expect(cut.rows).toEqual(["a=1"]);
     expect(cut.ended).toContain("the file ends in row 2, which begins on line 1");
     expect((await read('[{"key":"a","value":"1"}')).ended).toContain("the file ends in the list");
-    expect((await read('["a"]')).ended).toContain("row 1, on line 1, is no JSON object");
-    expect((await read('[{"key":"a","value":"1"}] x')).ended).toContain("behind the end");
+    expect((await read('["a"]')).ended).toContain("row 1, on line 1, is not a JSON object");
+    expect((await read('[{"key":"a","value":"1"}] x')).ended).toContain("after the end");
   });
 
   test("gzip data that is cut off ends the reading", async () => {
-    expect((await read(gzipSync(LINES).subarray(0, -9))).ended).toContain("damaged or cut off");
+    expect((await read(gzipSync(LINES).subarray(0, -9))).ended).toContain("damaged or truncated");
   });
 });
 
@@ -248,7 +248,7 @@ describe("a file of another program is named, with the way to get its rows", () 
     [`${"\0".repeat(16)}\xed\xda\x0c\xed`, "a snapshot of etcd", "etcdctl get"],
     ["PK\x03\x04\x14\0\x06\0[Content_Types].xml", "an Excel workbook", "CSV"],
     ["PK\x03\x04\x14\0\0\0rows.jsonl", "a zip archive", "unzip -p"],
-    ["\xfd7zXZ\0", "packed by xz", "xzcat"],
+    ["\xfd7zXZ\0", "compressed with xz", "xzcat"],
     ["\x7fELF\x02\x01\x01\0\0\0\0", "a binary file", "kv put KEY @FILE"],
     ["SQLite format 3\0", "an SQLite database", "sqlite3 -csv"],
     [`rows.jsonl${"\0".repeat(247)}ustar\0`, "a tar archive", "tar -xOf"],
