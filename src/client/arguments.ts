@@ -5,13 +5,16 @@ interface Kind {
 }
 
 const isNumber = (value: unknown): boolean => typeof value === "number" && !Number.isNaN(value);
-const isWord = (value: unknown): boolean => typeof value === "string" || isNumber(value);
+const isStringOrNumber = (value: unknown): boolean => typeof value === "string" || isNumber(value);
 
 /** These options are sent as text, so strings and numbers are interchangeable. */
-const TEXT: Kind = { takes: "a string", fits: isWord };
+const TEXT: Kind = { takes: "a string", fits: isStringOrNumber };
 /** For options where `null` means absent, as in the result of `headers.get("content-type")`. */
-const TEXT_OR_NONE: Kind = { takes: "a string", fits: (value) => value === null || isWord(value) };
-const COUNT: Kind = { takes: "a number", fits: isWord };
+const TEXT_OR_NONE: Kind = {
+  takes: "a string",
+  fits: (value) => value === null || isStringOrNumber(value),
+};
+const COUNT: Kind = { takes: "a number", fits: isStringOrNumber };
 const FLAG: Kind = {
   takes: "true or false",
   fits: (value) => value === null || typeof value === "boolean",
@@ -82,7 +85,8 @@ export function checkNames(given: unknown, known: readonly string[]): void {
 
 /** @throws TypeError */
 export function checkWord(what: string, value: unknown): void {
-  if (!isWord(value)) throw new TypeError(`${what} must be a string, not ${shown(value)}`);
+  if (!isStringOrNumber(value))
+    throw new TypeError(`${what} must be a string, not ${shown(value)}`);
 }
 
 /** Describes an invalid argument for an error message. */

@@ -79,7 +79,7 @@ interface BatchBodies {
 }
 
 /** A result as the node sends it, without the number of attempts, which only the client knows. */
-type AnsweredResult = Reading | ({ readonly kind: "written" } & Omit<Written, "attempts">) | Failed;
+type ReceivedResult = Reading | ({ readonly kind: "written" } & Omit<Written, "attempts">) | Failed;
 
 /**
  * Validates the operations and gives every write a write id.
@@ -109,8 +109,8 @@ export function batchBodies(
 }
 
 /** Checked locally: a node rejects an oversized body before reading all of it, and that response can get lost. */
-function tooLarge(bound: string): KvError {
-  return new KvError("batch-too-large", `the batch has more than ${bound}`);
+function tooLarge(limit: string): KvError {
+  return new KvError("batch-too-large", `the batch has more than ${limit}`);
 }
 
 /** The fields of an operation that are not options. */
@@ -150,19 +150,19 @@ function itemOf(operation: BatchOperation<Value>, mintWriteId: () => string): It
 
 /** @param count how many operations the batch has */
 export function interpretBatch(
-  answer: HttpResponse,
+  response: HttpResponse,
   count: number,
-): { readonly value: readonly AnsweredResult[] } | Refusal {
+): { readonly value: readonly ReceivedResult[] } | Refusal {
   const found: unknown =
-    answer.status === 207 ? jsonObject(answer.body)?.get("results") : undefined;
-  if (!Array.isArray(found) || found.length !== count) return refusalOf(answer);
+    response.status === 207 ? jsonObject(response.body)?.get("results") : undefined;
+  if (!Array.isArray(found) || found.length !== count) return refusalOf(response);
   const results = found.map(resultOf);
   const value = results.filter((result) => result !== undefined);
-  return value.length === count ? { value } : refusalOf(answer);
+  return value.length === count ? { value } : refusalOf(response);
 }
 
 /** @returns undefined if the item is not a valid result. */
-function resultOf(item: unknown): AnsweredResult | undefined {
+function resultOf(item: unknown): ReceivedResult | undefined {
   const fields = fieldsOf(item);
   const status = fields?.get("status");
   if (fields === undefined || typeof status !== "number") return undefined;

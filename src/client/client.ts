@@ -4,9 +4,9 @@ import type { WriteId } from "../core/ids.ts";
 import { refusalOf } from "./responses/response.ts";
 import type { HttpResponse } from "./responses/response.ts";
 import { perform } from "./sending/attempts.ts";
-import type { Call, Means, Performed } from "./sending/attempts.ts";
+import type { Call, CallContext, Performed } from "./sending/attempts.ts";
 import { checkOptions } from "./arguments.ts";
-import { COURSE } from "./calls/call-options.ts";
+import { SHARED_START } from "./calls/call-options.ts";
 import type {
   RequestOptions,
   CallOptions,
@@ -57,7 +57,12 @@ import type {
   Sibling,
   SiblingContent,
 } from "./responses/reading.ts";
-import { addMemberCall, LIST_MEMBERS, removeMemberCall } from "./calls/member-calls.ts";
+import {
+  addMemberCall,
+  finaliseUpgradeCall,
+  LIST_MEMBERS,
+  removeMemberCall,
+} from "./calls/member-calls.ts";
 import type { Member, MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
 import { CANCEL_PLAN, makePlanCall, SHOW_PLAN } from "./calls/plan-calls.ts";
 import type { Plan, PlanGiven, PlanStatus } from "./calls/plan-calls.ts";
@@ -69,7 +74,6 @@ import { listTargetOf, targetOf } from "./calls/target.ts";
 import { subscribe } from "./updating/subscribe.ts";
 import type { Followed } from "./updating/subscribe.ts";
 import { update } from "./updating/update.ts";
-import { finaliseUpgradeCall } from "./calls/upgrade-calls.ts";
 import { RETURNED_MS, ShownVersions, WATCH_MIN_MS, WATCH_MS, watchCall } from "./updating/watch.ts";
 import { deleteCall, putCall } from "./calls/write-call.ts";
 
@@ -111,9 +115,9 @@ type WithValues = { readonly values: true };
  * Keys are strings or bytes. They are sent as base64url, so no proxy or URL library can rewrite them.
  */
 export class KvClient implements AsyncDisposable {
-  readonly #means: Means;
+  readonly #callContext: CallContext;
   readonly #updates: KeyUpdates;
-  readonly #underWay = new Set<Promise<unknown>>();
+  readonly #inFlight = new Set<Promise<unknown>>();
   /** Aborted by `close`, which ends the watches and rejects further calls. */
   readonly #closing = new AbortController();
 
@@ -126,7 +130,7 @@ export class KvClient implements AsyncDisposable {
     const credentials = { ca, cert, key, token };
     this.#updates = new KeyUpdates(limits, allModules);
     const endpoints = new EndpointSet({ urls, limits, credentials }, allModules);
-    this.#means = {
+    this.#callContext = {
       limits,
       modules: allModules,
       endpoints,
@@ -157,7 +161,7 @@ export class KvClient implements AsyncDisposable {
     const shown = new ShownVersions();
     for (;;) {
       if (shown.add(reading)) {
-        await this.#means.modules.sleep(RETURNED_MS, signal);
+        await this.#callContext.modules.sleep(RETURNED_MS, signal);
         signal.throwIfAborted();
       }
       yield reading;
@@ -193,8 +197,8 @@ export class KvClient implements AsyncDisposable {
   async put(key: string | Uint8Array, value: Value, options: PutOptions = {}): Promise<Written> {
     checkOptions(options);
     // Only streams are awaited, so that other calls are queued in the order in which they were made.
-    const whole = isStream(value) ? await streamBytes(value) : value;
-    return this.#write(putCall(key, whole, { options, ...this.#identity(options) }));
+    const buffered = isStream(value) ? await streamBytes(value) : value;
+    return this.#write(putCall(key, buffered, { options, ...this.#identity(options) }));
   }
 
   /** Deletes a key by writing a tombstone. Also succeeds if the key is absent. */
@@ -217,11 +221,11 @@ export class KvClient implements AsyncDisposable {
     options: UpdateOptions = {},
   ): Promise<Written | undefined> {
     checkOptions(options, ["writeId", "repeats", "context", "ifMatch", "ifAbsent"]);
-    const { limits, modules } = this.#means;
+    const { limits, modules } = this.#callContext;
     const timeoutMs = options.timeoutMs ?? limits.timeoutMs;
     const { bucket, signal } = options;
-    return this.#updates.inTurn(targetOf(key, bucket, {}), { timeoutMs, signal }, (pace) =>
-      update(key, merge, { options: { ...options, timeoutMs }, calls: this, modules, pace }),
+    return this.#updates.inTurn(targetOf(key, bucket, {}), { timeoutMs, signal }, (backoff) =>
+      update(key, merge, { options: { ...options, timeoutMs }, calls: this, modules, backoff }),
     );
   }
 
@@ -237,7 +241,7 @@ export class KvClient implements AsyncDisposable {
     options: RequestOptions = {},
   ): Promise<readonly BatchResult[]> {
     checkOptions(options);
-    const { bodyOf, bytes } = batchBodies(operations, this.#means.modules.mintWriteId);
+    const { bodyOf, bytes } = batchBodies(operations, this.#callContext.modules.mintWriteId);
     const writes = operations.some(({ op }) => op !== "get");
     const { value, attempts } = await this.#perform({
       method: "POST",
@@ -246,9 +250,9 @@ export class KvClient implements AsyncDisposable {
       ...(writes ? { body: undefined, batchBody: bodyOf, bytes } : { body: bodyOf(1) }),
       writeId: undefined,
       repeats: operations.some((operation) => operation.op !== "get" && operation.repeats === true),
-      timeoutMs: options.timeoutMs ?? this.#means.limits.timeoutMs,
+      timeoutMs: options.timeoutMs ?? this.#callContext.limits.timeoutMs,
       signal: options.signal,
-      interpret: (answer) => interpretBatch(answer, operations.length),
+      interpret: (response) => interpretBatch(response, operations.length),
     });
     return value.map((result) => (result.kind === "written" ? { ...result, attempts } : result));
   }
@@ -274,9 +278,9 @@ export class KvClient implements AsyncDisposable {
   listPage(options?: ListOptions): Promise<ListPage>;
   async listPage(options: ListOptions = {}): Promise<ListPage> {
     const { bucket, prefix, pageLimit, cursor, r, values } = options;
-    const asked = { prefix, limit: pageLimit, cursor, r };
-    if (values !== true) return this.#read(listTargetOf(bucket, asked), options, interpretList);
-    const target = listTargetOf(bucket, { ...asked, values: "" });
+    const query = { prefix, limit: pageLimit, cursor, r };
+    if (values !== true) return this.#read(listTargetOf(bucket, query), options, interpretList);
+    const target = listTargetOf(bucket, { ...query, values: "" });
     return this.#read(target, options, interpretValues);
   }
 
@@ -298,8 +302,10 @@ export class KvClient implements AsyncDisposable {
     bucket: string,
     options: ChangesOptions = {},
   ): AsyncGenerator<Followed<Change>, never, undefined> {
-    const lasting = { timeoutMs: Infinity, signal: this.#untilClosed(options.signal) };
-    return subscribe(options, (asked) => this.#idempotent(changesCall(bucket, asked), lasting));
+    const indefinitely = { timeoutMs: Infinity, signal: this.#untilClosed(options.signal) };
+    return subscribe(options, (query) =>
+      this.#idempotent(changesCall(bucket, query), indefinitely),
+    );
   }
 
   /** Returns one page of the bucket's change feed, starting at `since`. */
@@ -310,7 +316,7 @@ export class KvClient implements AsyncDisposable {
   changesPage(bucket: string, options?: ChangesPageOptions): Promise<ChangesPage>;
   async changesPage(bucket: string, options: ChangesPageOptions = {}): Promise<ChangesPage> {
     const call = changesCall(bucket, options);
-    const { waitMs = 0, timeoutMs = this.#means.limits.timeoutMs } = options;
+    const { waitMs = 0, timeoutMs = this.#callContext.limits.timeoutMs } = options;
     const signal = waitMs > 0 ? this.#untilClosed(options.signal) : options.signal;
     return this.#idempotent(call, { timeoutMs: timeoutMs + waitMs, signal });
   }
@@ -399,23 +405,23 @@ export class KvClient implements AsyncDisposable {
 
   /** Returns the cluster status as the node at this endpoint sees it. Not retried. */
   cluster(endpoint: string, options: RequestOptions = {}): Promise<ClusterStatus> {
-    return this.#ask(endpoint, "/v1/cluster", options, (answer) => {
-      const status = answer.status === 200 ? clusterStatusOf(answer.body) : undefined;
-      if (status === undefined) throw refusalOf(answer).error;
+    return this.#requestOnce(endpoint, "/v1/cluster", options, (response) => {
+      const status = response.status === 200 ? clusterStatusOf(response.body) : undefined;
+      if (status === undefined) throw refusalOf(response).error;
       return status;
     });
   }
 
   /** Checks whether the node at this endpoint is ready for requests. Not retried. */
   ready(endpoint: string, options: RequestOptions = {}): Promise<Readiness> {
-    return this.#ask(endpoint, "/readyz", options, interpretReady);
+    return this.#requestOnce(endpoint, "/readyz", options, interpretReady);
   }
 
   /** Rejects further calls, ends the watches, waits for the calls in flight, then closes the connections. */
   async close(): Promise<void> {
     this.#closing.abort(new KvError("unreachable", "the client is closed"));
-    await Promise.allSettled(this.#underWay);
-    await this.#means.endpoints.close();
+    await Promise.allSettled(this.#inFlight);
+    await this.#callContext.endpoints.close();
   }
 
   /** `await using client = new KvClient(…)` */
@@ -445,14 +451,20 @@ export class KvClient implements AsyncDisposable {
   ): Promise<T> {
     checkOptions(options);
     const { signal, session } = options;
-    const timeoutMs = options.timeoutMs ?? this.#means.limits.timeoutMs;
-    const about = { writeId: undefined, timeoutMs, signal, session, course: options[COURSE] };
+    const timeoutMs = options.timeoutMs ?? this.#callContext.limits.timeoutMs;
+    const about = {
+      writeId: undefined,
+      timeoutMs,
+      signal,
+      session,
+      sharedStart: options[SHARED_START],
+    };
     const { value } = await this.#perform({ ...call, ...about });
     return value;
   }
 
   #identity(options: DeleteOptions): { readonly writeId: WriteId; readonly timeoutMs: number } {
-    const { limits, modules } = this.#means;
+    const { limits, modules } = this.#callContext;
     return {
       writeId: parseWriteId(options.writeId ?? modules.mintWriteId()),
       timeoutMs: options.timeoutMs ?? limits.timeoutMs,
@@ -465,21 +477,21 @@ export class KvClient implements AsyncDisposable {
   }
 
   #perform<T>(call: Call<T>): Promise<Performed<T>> {
-    const work = (): Promise<Performed<T>> => perform(call, this.#means);
+    const work = (): Promise<Performed<T>> => perform(call, this.#callContext);
     const { session } = call;
     return this.#tracked(session === undefined ? work : () => session.inTurn(work, call.signal));
   }
 
-  async #ask<T>(
+  async #requestOnce<T>(
     url: string,
     path: string,
     options: RequestOptions,
-    read: (answer: HttpResponse) => T,
+    read: (response: HttpResponse) => T,
   ): Promise<T> {
     checkOptions(options);
-    const { timeoutMs = this.#means.limits.timeoutMs, signal } = options;
+    const { timeoutMs = this.#callContext.limits.timeoutMs, signal } = options;
     signal?.throwIfAborted();
-    const endpoint = this.#means.endpoints.named(url);
+    const endpoint = this.#callContext.endpoints.named(url);
     const request = { method: "GET", path, headers: {}, body: undefined } as const;
     // Uses the watch pool, so that a health check does not queue behind other calls.
     const { headers, watchPool: pool } = endpoint;
@@ -487,18 +499,18 @@ export class KvClient implements AsyncDisposable {
       exchange({ pool, headers }, request, { timeoutMs, signal }),
     );
     signal?.throwIfAborted();
-    if (exchanged.kind === "answered") return read(exchanged.answer);
+    if (exchanged.kind === "responded") return read(exchanged.response);
     throw connectionError(url, exchanged.cause);
   }
 
   async #tracked<T>(work: () => Promise<T>): Promise<T> {
     this.#closing.signal.throwIfAborted();
     const promise = work();
-    this.#underWay.add(promise);
+    this.#inFlight.add(promise);
     try {
       return await promise;
     } finally {
-      this.#underWay.delete(promise);
+      this.#inFlight.delete(promise);
     }
   }
 }

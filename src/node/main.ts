@@ -106,7 +106,9 @@ export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<
     throw error;
   });
   node.reports.open(() => ownReport(view, traffic.recent));
-  for (const followed of [certificates, users, traffic]) followed?.follow();
+  certificates?.watch();
+  users?.watch();
+  traffic.start();
   telemetry.log.info({ listen: api.address, users: config.users }, "node is ready");
   const stop = async (): Promise<void> => {
     draining = true;

@@ -16,7 +16,7 @@ describe.skipIf(!needs("openssl"))("a server that takes connections with and wit
     headersTimeout = 60_000,
   ): Promise<{ server: Server; port: number; ca: string }> {
     const [certificates] = await certified("IP:127.0.0.1");
-    const server = certificates.createServer({ headersTimeout, plainToo: true });
+    const server = certificates.createServer({ headersTimeout, allowPlaintext: true });
     server.on("request", (request, response) => {
       response.setHeader("tls", String(request.socket instanceof TLSSocket));
       request.pipe(response);

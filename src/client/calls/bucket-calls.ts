@@ -40,7 +40,7 @@ export const LIST_BUCKETS: ConfigCall<BucketList> = {
   target: "/v1/buckets",
   headers: {},
   body: undefined,
-  interpret: (answer) => interpretObject(answer, "buckets"),
+  interpret: (response) => interpretObject(response, "buckets"),
 };
 
 export function showBucketCall(name: string): ConfigCall<Bucket> {
@@ -49,7 +49,7 @@ export function showBucketCall(name: string): ConfigCall<Bucket> {
     target: bucketTarget(name),
     headers: {},
     body: undefined,
-    interpret: (answer) => interpretObject(answer, "mode"),
+    interpret: (response) => interpretObject(response, "mode"),
   };
 }
 
@@ -70,7 +70,7 @@ export function putBucketCall(
       ...(expect === "present" && { "if-match": "*" }),
     },
     body: utf8(JSON.stringify(given)),
-    interpret: (answer) => interpretObject(answer, "mode"),
+    interpret: (response) => interpretObject(response, "mode"),
   };
 }
 
@@ -80,7 +80,7 @@ export function removeBucketCall(name: string): ConfigCall<undefined> {
     target: bucketTarget(name),
     headers: {},
     body: undefined,
-    interpret: (answer) => (answer.status === 204 ? { value: undefined } : refusalOf(answer)),
+    interpret: (response) => (response.status === 204 ? { value: undefined } : refusalOf(response)),
   };
 }
 

@@ -1,5 +1,5 @@
 import type { Durability } from "../../core/buckets/bucket.ts";
-import type { Course } from "../sending/attempts.ts";
+import type { SharedStart } from "../sending/attempts.ts";
 import type { Value } from "./content.ts";
 import type { SiblingContent } from "../responses/reading.ts";
 import type { Session } from "../session.ts";
@@ -8,12 +8,12 @@ import type { Session } from "../session.ts";
 export type QuorumChoice = number | "one" | "quorum" | "all";
 
 /** Internal option through which the reads and writes of one `update` share a deadline. */
-export const COURSE = Symbol("course");
+export const SHARED_START = Symbol("course");
 
 /** Options of every call. */
 export interface RequestOptions {
   /** @internal */
-  readonly [COURSE]?: Course | undefined;
+  readonly [SHARED_START]?: SharedStart | undefined;
   readonly timeoutMs?: number | undefined;
   /** Aborts the call, which rejects with the signal's reason. A write that is in flight may still be applied. */
   readonly signal?: AbortSignal | undefined;
@@ -124,9 +124,9 @@ export type Merge<V extends Value = string | Uint8Array> = (
   siblings: readonly SiblingContent[],
 ) => Merged<V> | Promise<Merged<V>>;
 
-type Untold = "writeId" | "repeats" | "context" | "ifMatch" | "ifAbsent";
+type SetByUpdate = "writeId" | "repeats" | "context" | "ifMatch" | "ifAbsent";
 
-export interface UpdateOptions extends Omit<PutOptions, Untold> {
+export interface UpdateOptions extends Omit<PutOptions, SetByUpdate> {
   readonly r?: QuorumChoice | undefined;
   /** Maximum number of read-merge-write rounds. Default 100. */
   readonly roundsMax?: number | undefined;

@@ -62,9 +62,9 @@ export function changesCall(
     target: targetOf(bucket, options),
     headers: {},
     body: undefined,
-    isPatient: waitMs !== undefined,
+    isLongPoll: waitMs !== undefined,
     waitMs,
-    interpret: (answer) => interpretPage(answer, values === true ? changedValue : onlyChange),
+    interpret: (response) => interpretPage(response, values === true ? changedValue : onlyChange),
   };
 }
 
@@ -98,12 +98,12 @@ function changedValue(change: Change, fields: Fields): ChangedValue | undefined 
 }
 
 function interpretPage(
-  answer: HttpResponse,
+  response: HttpResponse,
   itemOf: (change: Change, fields: Fields) => Change | undefined,
 ): { readonly value: ChangesPage } | Refusal {
-  const page = answer.status === 200 ? jsonObject(answer.body) : undefined;
+  const page = response.status === 200 ? jsonObject(response.body) : undefined;
   const [items, cursor] = [page?.get("changes"), page?.get("cursor")];
-  if (!Array.isArray(items) || typeof cursor !== "string") return refusalOf(answer);
+  if (!Array.isArray(items) || typeof cursor !== "string") return refusalOf(response);
   const changes = items.map((item) => {
     const [key, fields] = [keyOf(item), fieldsOf(item)];
     if (key === undefined || fields === undefined) return undefined;
@@ -114,7 +114,7 @@ function interpretPage(
   });
   const known = changes.filter((change) => change !== undefined);
   // Skipping a malformed change would leave an unnoticed gap in the feed.
-  if (known.length < changes.length) return refusalOf(answer);
+  if (known.length < changes.length) return refusalOf(response);
   const startCursor = page && textIn(page, "startCursor");
   const isCurrent = page?.get("current") === true;
   return {

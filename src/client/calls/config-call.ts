@@ -10,10 +10,10 @@ export type ConfigCall<T> = Pick<
 
 /** @param field a required field, which distinguishes a node's response from another server's JSON */
 export function interpretObject<T>(
-  answer: HttpResponse,
+  response: HttpResponse,
   field: string,
 ): { readonly value: T } | Refusal {
-  const fields = answer.status === 200 ? jsonObject(answer.body) : undefined;
-  if (fields?.has(field) !== true) return refusalOf(answer);
+  const fields = response.status === 200 ? jsonObject(response.body) : undefined;
+  if (fields?.has(field) !== true) return refusalOf(response);
   return { value: Object.fromEntries(fields) as unknown as T };
 }

@@ -25,39 +25,39 @@ export interface ValuesPage extends ListPage {
 
 type Interpreted<Page> = { readonly value: Page } | Refusal;
 
-export function interpretList(answer: HttpResponse): Interpreted<ListPage> {
-  return interpretPage(answer, (keys) => ({ keys }));
+export function interpretList(response: HttpResponse): Interpreted<ListPage> {
+  return interpretPage(response, (keys) => ({ keys }));
 }
 
-export function interpretValues(answer: HttpResponse): Interpreted<ValuesPage> {
-  return interpretPage(answer, (keys, items, quorum) => {
+export function interpretValues(response: HttpResponse): Interpreted<ValuesPage> {
+  return interpretPage(response, (keys, items, quorum) => {
     const entries = items.map((item, at): KeyValue | undefined => {
       const found = readingIn(fieldsOf(item) ?? new Map(), quorum);
       const key = keys[at];
       return found && key !== undefined ? Object.assign(found, { key }) : undefined;
     });
-    const whole = entries.filter((entry) => entry !== undefined);
-    return whole.length === items.length ? { keys, entries: whole } : undefined;
+    const valid = entries.filter((entry) => entry !== undefined);
+    return valid.length === items.length ? { keys, entries: valid } : undefined;
   });
 }
 
 function interpretPage<Content extends object>(
-  answer: HttpResponse,
+  response: HttpResponse,
   contentOf: (
     keys: ListPage["keys"],
     items: readonly unknown[],
     quorum: QuorumFacts,
   ) => Content | undefined,
 ): Interpreted<Content & Pick<ListPage, "cursor" | "quorum">> {
-  const quorum = quorumOf(answer);
-  const fields = answer.status === 200 ? jsonObject(answer.body) : undefined;
+  const quorum = quorumOf(response);
+  const fields = response.status === 200 ? jsonObject(response.body) : undefined;
   const items: unknown = fields?.get("keys");
   const cursor = fields?.get("cursor");
-  if (!Array.isArray(items) || quorum === undefined) return refusalOf(answer);
+  if (!Array.isArray(items) || quorum === undefined) return refusalOf(response);
   const keys = items.map(keyOf).filter((key) => key !== undefined);
   const content = keys.length === items.length ? contentOf(keys, items, quorum) : undefined;
   if (content === undefined || (cursor !== null && typeof cursor !== "string")) {
-    return refusalOf(answer);
+    return refusalOf(response);
   }
   return { value: { ...content, cursor: cursor ?? undefined, quorum } };
 }

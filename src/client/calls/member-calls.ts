@@ -1,6 +1,7 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseNodeId } from "../../core/ids.ts";
 import { checkWord } from "../arguments.ts";
+import type { UpgradeStatus } from "./cluster-status.ts";
 import { interpretObject } from "./config-call.ts";
 import type { ConfigCall } from "./config-call.ts";
 
@@ -84,6 +85,17 @@ function memberTarget(id: string): string {
   return `/v1/members/${parseNodeId(id)}`;
 }
 
-function interpret(answer: Parameters<typeof interpretObject>[0]) {
-  return interpretObject<MemberList>(answer, "members");
+function interpret(response: Parameters<typeof interpretObject>[0]) {
+  return interpretObject<MemberList>(response, "members");
+}
+
+export function finaliseUpgradeCall(release: string): ConfigCall<UpgradeStatus> {
+  checkWord("a release", release);
+  return {
+    method: "PUT",
+    target: `/v1/upgrade/${encodeURIComponent(release)}`,
+    headers: {},
+    body: undefined,
+    interpret: (response) => interpretObject<UpgradeStatus>(response, "final"),
+  };
 }

@@ -104,6 +104,6 @@ export function makePlanCall(given: PlanGiven): ConfigCall<PlanStatus> {
   };
 }
 
-function interpret(answer: Parameters<typeof interpretObject>[0]) {
-  return interpretObject<PlanStatus>(answer, "plan");
+function interpret(response: Parameters<typeof interpretObject>[0]) {
+  return interpretObject<PlanStatus>(response, "plan");
 }

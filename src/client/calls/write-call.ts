@@ -1,6 +1,6 @@
 import type { WriteId } from "../../core/ids.ts";
 import type { Call } from "../sending/attempts.ts";
-import { COURSE } from "./call-options.ts";
+import { SHARED_START } from "./call-options.ts";
 import type { DeleteOptions, PutOptions } from "./call-options.ts";
 import { contentOf } from "./content.ts";
 import { interpretWrite } from "../responses/results.ts";
@@ -63,7 +63,7 @@ function writeCall(
     repeats,
     timeoutMs,
     signal,
-    course: options[COURSE],
+    sharedStart: options[SHARED_START],
     session,
     interpret: interpretWrite,
   };

@@ -10,10 +10,10 @@ const TLS_CODES = {
 
 /** The error for a request that got no response and had no effect, because it was never sent or only reads. */
 export function connectionError(url: string, cause: Error): KvError {
-  return new KvError(codeOf(cause), `${url}: ${wordsOf(cause)}`, {}, { cause });
+  return new KvError(codeOf(cause), `${url}: ${causeText(cause)}`, {}, { cause });
 }
 
-export function wordsOf(cause: Error): string {
+export function causeText(cause: Error): string {
   const { detail = cause.message } = tlsFailureOf(cause) ?? {};
   return detail === "" ? cause.name : detail;
 }

@@ -91,19 +91,19 @@ export interface ExplainedRead {
 
 type Interpreted<T> = { readonly value: T } | Refusal;
 
-export function interpretPlacement(answer: HttpResponse): Interpreted<KeyPlacement> {
-  return interpret(answer, ["preferenceList"]);
+export function interpretPlacement(response: HttpResponse): Interpreted<KeyPlacement> {
+  return interpret(response, ["preferenceList"]);
 }
 
-export function interpretExplanation(answer: HttpResponse): Interpreted<KeyExplanation> {
-  return interpret(answer, ["preferenceList", "newest", "replicas"]);
+export function interpretExplanation(response: HttpResponse): Interpreted<KeyExplanation> {
+  return interpret(response, ["preferenceList", "newest", "replicas"]);
 }
 
-function interpret<T>(answer: HttpResponse, lists: readonly string[]): Interpreted<T> {
-  const fields = answer.status === 200 ? jsonObject(answer.body) : undefined;
+function interpret<T>(response: HttpResponse, lists: readonly string[]): Interpreted<T> {
+  const fields = response.status === 200 ? jsonObject(response.body) : undefined;
   const looksRight =
     fields !== undefined &&
     ["partition", "epoch", "n"].every((name) => typeof fields.get(name) === "number") &&
     lists.every((name) => Array.isArray(fields.get(name)));
-  return looksRight ? { value: Object.fromEntries(fields) as unknown as T } : refusalOf(answer);
+  return looksRight ? { value: Object.fromEntries(fields) as unknown as T } : refusalOf(response);
 }

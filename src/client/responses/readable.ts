@@ -67,16 +67,16 @@ function text(this: Data): string | undefined {
     throw new TypeError(detail);
   }
   if (value === undefined || value === null) return undefined;
-  const told = utf8Text(value);
-  if (told !== undefined) return told;
+  const decoded = utf8Text(value);
+  if (decoded !== undefined) return decoded;
   const encoding = contentEncoding === undefined ? "" : ` (its encoding is ${contentEncoding})`;
   throw new TypeError(`the value is not UTF-8 text${encoding}: read its bytes from 'value'`);
 }
 
 function json(this: Data): unknown {
   // Strips the byte order mark that some editors write.
-  const told = text.call(this)?.replace(/^\uFEFF/, "");
-  return told === undefined ? undefined : JSON.parse(told);
+  const decoded = text.call(this)?.replace(/^\uFEFF/, "");
+  return decoded === undefined ? undefined : JSON.parse(decoded);
 }
 
 const METHODS = { text: hidden("text", text), json: hidden("json", json) };

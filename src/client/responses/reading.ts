@@ -72,9 +72,9 @@ export interface Sibling extends SiblingContent {
   readonly writeId: string;
 }
 
-export function interpretReading(answer: HttpResponse): { readonly value: Reading } | Refusal {
-  const { status, headers, body } = answer;
-  const quorum = quorumOf(answer);
+export function interpretReading(response: HttpResponse): { readonly value: Reading } | Refusal {
+  const { status, headers, body } = response;
+  const quorum = quorumOf(response);
   const context = headers.get("kv-context");
   if (status === 200 && quorum !== undefined) {
     const value = readable<Found>({
@@ -98,7 +98,7 @@ export function interpretReading(answer: HttpResponse): { readonly value: Readin
       return { value: readable<Conflict>({ kind: "siblings", siblings, etag, context, quorum }) };
     }
   }
-  const refusal = refusalOf(answer);
+  const refusal = refusalOf(response);
   if (refusal.error.code !== "key-not-found") return refusal;
   return { value: absentOf(refusal.error, context) };
 }

@@ -23,8 +23,8 @@ export interface QuorumFacts {
 }
 
 /** Only nodes send a quorum: a 200 or 204 without one comes from some other server. */
-export function quorumOf(answer: HttpResponse): QuorumFacts | undefined {
-  const text = answer.headers.get("kv-quorum") ?? "";
+export function quorumOf(response: HttpResponse): QuorumFacts | undefined {
+  const text = response.headers.get("kv-quorum") ?? "";
   const [needed, acked, epoch] = ["needed", "acked", "epoch"].map((name) =>
     Number(new RegExp(`(?:^|[ ,])${name}=(\\d+)`).exec(text)?.[1]),
   ) as [number, number, number];
@@ -32,9 +32,11 @@ export function quorumOf(answer: HttpResponse): QuorumFacts | undefined {
 }
 
 /** Parses the error in a response that is not the expected success. */
-export function refusalOf(answer: HttpResponse): Refusal {
-  const problem = problemOf(answer);
-  return problem === undefined ? foreignResponse(answer) : refusalOfProblem(problem, answer.status);
+export function refusalOf(response: HttpResponse): Refusal {
+  const problem = problemOf(response);
+  return problem === undefined
+    ? foreignResponse(response)
+    : refusalOfProblem(problem, response.status);
 }
 
 /** @param problem the fields of a problem document */
@@ -56,10 +58,10 @@ export function refusalOfProblem(problem: ReadonlyMap<string, unknown>, status: 
   };
 }
 
-function problemOf(answer: HttpResponse): ReadonlyMap<string, unknown> | undefined {
-  const type = answer.headers.get("content-type") ?? "";
+function problemOf(response: HttpResponse): ReadonlyMap<string, unknown> | undefined {
+  const type = response.headers.get("content-type") ?? "";
   if (!type.startsWith("application/problem+json")) return undefined;
-  return jsonObject(answer.body);
+  return jsonObject(response.body);
 }
 
 /** @returns undefined unless the bytes are one JSON object. */

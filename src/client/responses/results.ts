@@ -23,26 +23,26 @@ export interface Readiness {
 }
 
 /** For a read that is made only to repair the key: it succeeds whatever it finds, siblings included. */
-export function interpretRepair(answer: HttpResponse): { readonly value: undefined } | Refusal {
-  const isRead = answer.status === 200 || answer.status === 300;
-  if (isRead && quorumOf(answer) !== undefined) return { value: undefined };
-  const refusal = refusalOf(answer);
+export function interpretRepair(response: HttpResponse): { readonly value: undefined } | Refusal {
+  const isRead = response.status === 200 || response.status === 300;
+  if (isRead && quorumOf(response) !== undefined) return { value: undefined };
+  const refusal = refusalOf(response);
   return refusal.error.code === "key-not-found" ? { value: undefined } : refusal;
 }
 
 export function interpretWrite(
-  answer: HttpResponse,
+  response: HttpResponse,
 ): { readonly value: Pick<Written, "etag" | "context" | "quorum"> } | Refusal {
-  const { status, headers } = answer;
-  const quorum = quorumOf(answer);
+  const { status, headers } = response;
+  const quorum = quorumOf(response);
   if (status === 204 && quorum !== undefined) {
     return { value: { etag: headers.get("etag"), context: headers.get("kv-context"), quorum } };
   }
-  return refusalOf(answer);
+  return refusalOf(response);
 }
 
-export function interpretReady(answer: HttpResponse): Readiness {
-  const ready = answer.status === 200;
-  const detail = ready ? "" : refusalOf(answer).error.message;
-  return { ready, detail, date: answer.headers.get("date") };
+export function interpretReady(response: HttpResponse): Readiness {
+  const ready = response.status === 200;
+  const detail = ready ? "" : refusalOf(response).error.message;
+  return { ready, detail, date: response.headers.get("date") };
 }

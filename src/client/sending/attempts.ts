@@ -1,9 +1,14 @@
 import { ERRORS, KvError } from "../../core/errors.ts";
 import type { ErrorCode } from "../../core/errors.ts";
 import type { HttpResponse, Refusal } from "../responses/response.ts";
-import { backoffMs } from "./backoff.ts";
-import type { AttemptEnd, CallQueue, NoPlace, Place, QueueRequest } from "./call-queue.ts";
-import { connectionError, wordsOf } from "../responses/connection-error.ts";
+import type {
+  AttemptEnd,
+  CallQueue,
+  AdmissionFailure,
+  Reservation,
+  QueueRequest,
+} from "./call-queue.ts";
+import { connectionError, causeText } from "../responses/connection-error.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
 import { exchange } from "./exchange.ts";
 import type { Exchanged, HttpRequest } from "./exchange.ts";
@@ -12,7 +17,7 @@ import type { RetryBudget } from "./retry-budget.ts";
 import type { Session } from "../session.ts";
 
 /** The start time that several calls share, so that one timeout covers them all. */
-export interface Course {
+export interface SharedStart {
   /** When the first request was sent. */
   begunAt: number | undefined;
 }
@@ -36,18 +41,18 @@ export interface Call<T> {
   readonly batchBody?: (attempt: number) => Uint8Array;
   readonly timeoutMs: number;
   /** A long poll: neither `attemptsMax` nor the retry budget ends the call. */
-  readonly isPatient?: boolean;
+  readonly isLongPoll?: boolean;
   /** How long the node may wait for a change. Each attempt's timeout is extended by this much. */
   readonly waitMs?: number | undefined;
   readonly signal: AbortSignal | undefined;
-  /** Calls with the same course share a deadline, and are queued ahead of calls that have not started. */
-  readonly course?: Course | undefined;
+  /** Calls with the same start share a deadline, and are queued ahead of calls that have not started. */
+  readonly sharedStart?: SharedStart | undefined;
   readonly session?: Session | undefined;
   /** Parses the value from a successful response, or the error from any other. */
-  readonly interpret: (answer: HttpResponse) => { readonly value: T } | Refusal;
+  readonly interpret: (response: HttpResponse) => { readonly value: T } | Refusal;
 }
 
-export interface Means {
+export interface CallContext {
   readonly limits: ClientLimits;
   readonly endpoints: EndpointSet;
   readonly queue: CallQueue;
@@ -69,15 +74,15 @@ const ATTEMPT_TIMEOUT_MIN_MS = 1_000;
 /** The default of a node's `requestTimeoutMaxMs`. */
 const NODE_TIMEOUT_MAX_MS = 30_000;
 /** The node's timeout is this much shorter than the client's, because its error is more informative than a timeout. */
-const ANSWER_MARGIN_MAX_MS = 100;
+const RESPONSE_MARGIN_MAX_MS = 100;
 /** A node reserves this much of a long poll's timeout for its final read. */
-const LAST_LOOK_MS = 250;
+const FINAL_READ_MS = 250;
 
 /** Shared by all calls to save memory, because many may be queued. */
 const NONE: ReadonlySet<Endpoint> = new Set();
 
 /** Errors that may be specific to one node (its state, clock or connectivity), so that another node may succeed. */
-const NODE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
+const NODE_LOCAL_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "starting-or-draining",
   "clock-unsafe",
   "read-unavailable",
@@ -88,54 +93,62 @@ const NODE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
  * Retries until an attempt succeeds, the error is permanent, or the timeout, `attemptsMax` or the retry budget runs
  * out. The timeout starts with the first attempt.
  */
-export async function perform<T>(call: Call<T>, means: Means): Promise<Performed<T>> {
-  const { limits, endpoints, budget, modules } = means;
-  const { writeId, repeats = false, isPatient = false } = call;
+export async function perform<T>(call: Call<T>, callContext: CallContext): Promise<Performed<T>> {
+  const { limits, endpoints, budget, modules } = callContext;
+  const { writeId, repeats = false, isLongPoll = false } = call;
   const writes = isWrite(call);
   // A batch counts the earlier attempts of each of its writes itself.
   const earlier = repeats && call.batchBody === undefined ? 1 : 0;
   let tried = NONE;
-  const course = call.course ?? { begunAt: undefined };
+  const sharedStart = call.sharedStart ?? { begunAt: undefined };
   let mayBeApplied = repeats;
-  let told: KvError | undefined;
+  let lastError: KvError | undefined;
   let attempt = 1;
   budget.earn();
   for (;;) {
-    const place = await placeFor(call, { tried, hasBegun: course.begunAt !== undefined }, means);
-    course.begunAt ??= modules.now();
-    const deadline = course.begunAt + call.timeoutMs;
+    const reservation = await reserve(
+      call,
+      { tried, hasBegun: sharedStart.begunAt !== undefined },
+      callContext,
+    );
+    sharedStart.begunAt ??= modules.now();
+    const deadline = sharedStart.begunAt + call.timeoutMs;
     const remainingMs = deadline - modules.now();
-    if (typeof place === "string" || remainingMs <= 0) {
-      if (typeof place !== "string") place.end();
-      throw finalError(told ?? noPlace(place, call, means), { writes, mayBeApplied, writeId });
+    if (typeof reservation === "string" || remainingMs <= 0) {
+      if (typeof reservation !== "string") reservation.end();
+      throw finalError(lastError ?? admissionError(reservation, call, callContext), {
+        writes,
+        mayBeApplied,
+        writeId,
+      });
     }
     // The last untried endpoint gets all the remaining time.
     const isLast = attempt > 1 && endpoints.untried(tried) <= 1;
     const timeoutMs = Math.min(remainingMs, attemptMs(call, { remainingMs, isLast }, limits));
     const nth = mayBeApplied ? earlier + attempt : 1;
-    const judged = await attemptAt(place, call, { timeoutMs, nth }, means);
-    if ("value" in judged) return { value: judged.value, attempts: attempt };
+    const result = await attemptAt(reservation, call, { timeoutMs, nth }, callContext);
+    if ("value" in result) return { value: result.value, attempts: attempt };
 
-    const { error, retry, unsent } = judged;
+    const { error, retry, unsent } = result;
     // Without a response, the write may have been applied. `not-applied` guarantees that it never will be.
     mayBeApplied ||= writes && error.outcome === "unknown";
     // An error from a request that was sent is more informative than a later connection failure.
-    if (!unsent || told === undefined) told = error;
-    tried = new Set([...tried, place.endpoint]);
+    if (!unsent || lastError === undefined) lastError = error;
+    tried = new Set([...tried, reservation.endpoint]);
 
     const hasUntried = endpoints.untried(tried) > 0;
     const freeFailover = unsent && hasUntried;
     // One node's Retry-After does not apply to a different node.
-    const wishedMs =
-      NODE_TROUBLES.has(error.code) && hasUntried ? undefined : error.data.retryAfterMs;
-    const pauseMs = freeFailover ? 0 : pauseAfter(attempt, wishedMs, means);
+    const retryAfterMs =
+      NODE_LOCAL_ERRORS.has(error.code) && hasUntried ? undefined : error.data.retryAfterMs;
+    const pauseMs = freeFailover ? 0 : pauseAfter(attempt, retryAfterMs, callContext);
     if (
       retry === "no" ||
-      (!freeFailover && !isPatient && attempt >= limits.attemptsMax) ||
+      (!freeFailover && !isLongPoll && attempt >= limits.attemptsMax) ||
       modules.now() + pauseMs >= deadline ||
-      (!unsent && !isPatient && !budget.spend())
+      (!unsent && !isLongPoll && !budget.spend())
     ) {
-      throw finalError(told, { writes, mayBeApplied, writeId });
+      throw finalError(lastError, { writes, mayBeApplied, writeId });
     }
     if (freeFailover) continue;
     attempt += 1;
@@ -145,7 +158,7 @@ export async function perform<T>(call: Call<T>, means: Means): Promise<Performed
 
 /** How long one attempt may take. */
 function attemptMs<T>(
-  { isPatient = false, waitMs }: Call<T>,
+  { isLongPoll = false, waitMs }: Call<T>,
   { remainingMs, isLast }: { readonly remainingMs: number; readonly isLast: boolean },
   limits: ClientLimits,
 ): number {
@@ -156,18 +169,18 @@ function attemptMs<T>(
   }
   const shareMs = isLast ? remainingMs : Math.max(ATTEMPT_TIMEOUT_MIN_MS, remainingMs / 2);
   const cappedMs = limits.attemptTimeoutMs ?? shareMs;
-  return isPatient ? Math.max(cappedMs, ATTEMPT_TIMEOUT_MIN_MS) : cappedMs;
+  return isLongPoll ? Math.max(cappedMs, ATTEMPT_TIMEOUT_MIN_MS) : cappedMs;
 }
 
 /** Waits for capacity at an endpoint. Long polls skip the queue, because they have their own connection pool. */
-function placeFor<T>(
+function reserve<T>(
   call: Call<T>,
   { tried, hasBegun }: Pick<QueueRequest, "tried" | "hasBegun">,
-  { endpoints, queue, modules }: Means,
-): Promise<Place | NoPlace> | Place {
+  { endpoints, queue, modules }: CallContext,
+): Promise<Reservation | AdmissionFailure> | Reservation {
   const { signal, timeoutMs } = call;
   signal?.throwIfAborted();
-  if (call.isPatient === true) {
+  if (call.isLongPoll === true) {
     const endpoint = endpoints.pick(tried);
     return { endpoint, pool: endpoint.watchPool, begin: modules.now, end: () => undefined };
   }
@@ -177,10 +190,10 @@ function placeFor<T>(
 
 /** Makes one attempt, and updates the endpoint's health before releasing its capacity to the next call. */
 async function attemptAt<T>(
-  { endpoint, pool, begin, end }: Place,
+  { endpoint, pool, begin, end }: Reservation,
   call: Call<T>,
   { timeoutMs, nth }: { readonly timeoutMs: number; readonly nth: number },
-  { endpoints }: Means,
+  { endpoints }: CallContext,
 ): Promise<{ readonly value: T } | Failed> {
   const { signal } = call;
   const from = begin();
@@ -190,32 +203,36 @@ async function attemptAt<T>(
     const request = requestOf(call, { timeoutMs, attempt: nth });
     const { headers } = endpoint;
     const exchanged = await exchange({ pool, headers }, request, { timeoutMs, signal });
-    if (exchanged.kind === "answered") {
-      ended = "answered";
-      endpoints.answered(endpoint);
-      call.session?.note(exchanged.answer);
+    if (exchanged.kind === "responded") {
+      ended = "responded";
+      endpoints.responded(endpoint);
+      call.session?.note(exchanged.response);
     }
     signal?.throwIfAborted();
-    const judged = judge(call, endpoint, exchanged);
-    if ("value" in judged) return judged;
-    const { code } = judged.error;
-    if (exchanged.kind !== "answered" || NODE_TROUBLES.has(code)) endpoints.failed(endpoint);
-    if (exchanged.kind !== "answered" && exchanged.timedOut) ended = "silent";
+    const result = classify(call, endpoint, exchanged);
+    if ("value" in result) return result;
+    const { code } = result.error;
+    if (exchanged.kind !== "responded" || NODE_LOCAL_ERRORS.has(code)) endpoints.failed(endpoint);
+    if (exchanged.kind !== "responded" && exchanged.timedOut) ended = "silent";
     if (code === "overloaded") ended = "overloaded";
-    return judged;
+    return result;
   } finally {
     end({ from, end: ended });
   }
 }
 
 /** The error of a call that was never sent. */
-function noPlace<T>(place: Place | NoPlace, call: Call<T>, { limits }: Means): KvError {
-  if (place === "too-many") {
+function admissionError<T>(
+  reservation: Reservation | AdmissionFailure,
+  call: Call<T>,
+  { limits }: CallContext,
+): KvError {
+  if (reservation === "too-many") {
     const detail = `${limits.waitingMax} calls are waiting in this client (waitingMax): await some before you make more`;
     return new KvError("overloaded", detail);
   }
   const detail =
-    place === "silence"
+    reservation === "silence"
       ? `no connection was free, and no endpoint responded for ${call.timeoutMs} ms; nothing was sent`
       : `the timeout of ${call.timeoutMs} ms expired before the request was sent`;
   return new KvError(isWrite(call) ? "write-unavailable" : "read-timeout", detail);
@@ -234,9 +251,9 @@ function requestOf<T>(
   { method, target, headers, body, batchBody, writeId, session, waitMs = 0 }: Call<T>,
   { timeoutMs, attempt }: { timeoutMs: number; attempt: number },
 ): HttpRequest {
-  const marginMs = Math.min(ANSWER_MARGIN_MAX_MS, timeoutMs / 10);
-  const askedMs = waitMs > 0 ? waitMs + LAST_LOOK_MS : timeoutMs - marginMs;
-  const nodeTimeoutMs = Math.floor(Math.min(askedMs, NODE_TIMEOUT_MAX_MS));
+  const marginMs = Math.min(RESPONSE_MARGIN_MAX_MS, timeoutMs / 10);
+  const requestedMs = waitMs > 0 ? waitMs + FINAL_READ_MS : timeoutMs - marginMs;
+  const nodeTimeoutMs = Math.floor(Math.min(requestedMs, NODE_TIMEOUT_MAX_MS));
   const separator = target.includes("?") ? "&" : "?";
   return {
     method,
@@ -251,13 +268,13 @@ function requestOf<T>(
   };
 }
 
-function judge<T>(
+function classify<T>(
   call: Call<T>,
   { url, pool }: Endpoint,
   exchanged: Exchanged,
 ): { readonly value: T } | Failed {
-  if (exchanged.kind === "answered") {
-    const interpreted = call.interpret(exchanged.answer);
+  if (exchanged.kind === "responded") {
+    const interpreted = call.interpret(exchanged.response);
     return "value" in interpreted ? interpreted : { ...interpreted, unsent: false };
   }
   const { cause } = exchanged;
@@ -275,7 +292,7 @@ function judge<T>(
   const writeCode = changesCluster(call) ? "change-unknown" : "write-unknown";
   const code = isWrite(call) ? writeCode : readCode;
   return {
-    error: new KvError(code, `${url}: ${wordsOf(cause)}`, {}, { cause }),
+    error: new KvError(code, `${url}: ${causeText(cause)}`, {}, { cause }),
     retry: ERRORS[code].retry,
     unsent: false,
   };
@@ -284,10 +301,10 @@ function judge<T>(
 /** The node's Retry-After plus jitter, or else exponential backoff. */
 function pauseAfter(
   attempt: number,
-  wishedMs: number | undefined,
-  { limits, modules: { random } }: Means,
+  retryAfterMs: number | undefined,
+  { limits, modules: { random } }: CallContext,
 ): number {
-  if (wishedMs !== undefined) return wishedMs + random() * limits.backoffMs;
+  if (retryAfterMs !== undefined) return retryAfterMs + random() * limits.backoffMs;
   return backoffMs(attempt, { first: limits.backoffMs, max: limits.backoffMaxMs, random });
 }
 
@@ -305,12 +322,24 @@ function finalError(
 ): KvError {
   const { writes, mayBeApplied, writeId } = about;
   if (!writes) return error;
-  const judgesAll = error.code === "condition-unmet";
-  const outcome = mayBeApplied && !judgesAll ? "unknown" : error.outcome;
+  const coversAllAttempts = error.code === "condition-unmet";
+  const outcome = mayBeApplied && !coversAllAttempts ? "unknown" : error.outcome;
   return new KvError(
     error.code,
     error.message,
     { ...error.data, ...(writeId !== undefined && { writeId }), outcome },
     { cause: error },
   );
+}
+
+/**
+ * Exponential backoff with full jitter, so that clients do not retry in step. The upper limit starts at `first` and
+ * doubles with each pause, up to `max`.
+ * @param nth number of the pause, from 1
+ */
+function backoffMs(
+  nth: number,
+  { first, max, random }: { first: number; max: number; random: () => number },
+): number {
+  return random() * Math.min(max, first * 2 ** (nth - 1));
 }

@@ -10,7 +10,7 @@ import { TIMER_MS_MAX } from "./timer.ts";
  */
 const SMALL_BYTES_MAX = 64 * 1024;
 /** Minimum interval between sweeps for timed-out calls, because each sweep visits every queued call. */
-const LOOK_MS_MIN = 10;
+const SWEEP_MS_MIN = 10;
 
 /** What a call needs for its next attempt. */
 export interface QueueRequest {
@@ -28,11 +28,11 @@ export interface QueueRequest {
 /** How an attempt that started at `from` ended. `unsent` says nothing about the endpoint's capacity. */
 export interface AttemptEnd {
   readonly from: number;
-  readonly end: "answered" | "overloaded" | "silent" | "unsent";
+  readonly end: "responded" | "overloaded" | "silent" | "unsent";
 }
 
 /** Capacity reserved at an endpoint for one attempt. */
-export interface Place {
+export interface Reservation {
   readonly endpoint: Endpoint;
   readonly pool: Pool;
   /**
@@ -48,11 +48,11 @@ export interface Place {
 }
 
 /** The queue is full, or no endpoint has responded for the length of the call's timeout. */
-export type NoPlace = "too-many" | "silence";
+export type AdmissionFailure = "too-many" | "silence";
 
 interface Waiting extends QueueRequest {
   readonly since: number;
-  readonly resolve: (place: Place | NoPlace) => void;
+  readonly resolve: (reservation: Reservation | AdmissionFailure) => void;
   readonly reject: (reason: unknown) => void;
   isOver: boolean;
 }
@@ -65,8 +65,8 @@ export class CallQueue {
   readonly #endpoints: EndpointSet;
   readonly #waitingMax: number;
   readonly #now: () => number;
-  readonly #small = new Line();
-  readonly #large = new Line();
+  readonly #small = new Lane();
+  readonly #large = new Lane();
   /** The queue that is served next. */
   #next = this.#small;
   #count = 0;
@@ -78,7 +78,7 @@ export class CallQueue {
   #sent = 0;
   /** The time of the last response, or of the first request after it; undefined if no response is due. */
   #silentSince: number | undefined;
-  #look: { readonly at: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
+  #sweep: { readonly at: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
 
   constructor(
     { waitingMax }: { readonly waitingMax: number },
@@ -93,18 +93,18 @@ export class CallQueue {
    * Waits for capacity at an endpoint.
    * @throws the signal's reason
    */
-  take(wish: QueueRequest): Promise<Place | NoPlace> {
-    if (this.#count >= this.#waitingMax && !wish.hasBegun) return Promise.resolve("too-many");
+  take(request: QueueRequest): Promise<Reservation | AdmissionFailure> {
+    if (this.#count >= this.#waitingMax && !request.hasBegun) return Promise.resolve("too-many");
     return new Promise((resolve, reject) => {
-      const isLarge = wish.bytes > SMALL_BYTES_MAX;
-      const bytes = isLarge ? wish.bytes : 0;
-      const waiting = { ...wish, bytes, since: this.#now(), resolve, reject, isOver: false };
+      const isLarge = request.bytes > SMALL_BYTES_MAX;
+      const bytes = isLarge ? request.bytes : 0;
+      const waiting = { ...request, bytes, since: this.#now(), resolve, reject, isOver: false };
       (isLarge ? this.#large : this.#small).push(waiting);
       this.#count += 1;
       this.#admit();
       if (waiting.isOver) return;
-      if (wish.signal !== undefined) this.#bySignal.add(wish.signal, waiting);
-      this.#lookAt(this.#endOf(waiting));
+      if (request.signal !== undefined) this.#bySignal.add(request.signal, waiting);
+      this.#scheduleSweep(this.#endOf(waiting));
     });
   }
 
@@ -122,13 +122,13 @@ export class CallQueue {
       const to = this.#now();
       this.#sent -= 1;
       const { from, end } = attempt;
-      if (end === "answered" || end === "overloaded") {
+      if (end === "responded" || end === "overloaded") {
         this.#silentSince = this.#sent === 0 ? undefined : to;
       }
       if (end !== "unsent") {
-        const learnt = { from, to, ok: end === "answered" };
-        endpoint.calls.learn(1, learnt);
-        if (bytes > 0) endpoint.bytes.learn(bytes, learnt);
+        const sample = { from, to, ok: end === "responded" };
+        endpoint.calls.observe(1, sample);
+        if (bytes > 0) endpoint.bytes.observe(bytes, sample);
       }
     }
     this.#admit();
@@ -143,8 +143,8 @@ export class CallQueue {
     }
   }
 
-  #admitFrom(line: Line): boolean {
-    const waiting = line.first;
+  #admitFrom(lane: Lane): boolean {
+    const waiting = lane.first;
     const endpoint = waiting && this.#endpoints.pickFree(waiting.tried, waiting.bytes);
     if (waiting === undefined || endpoint === undefined) return false;
     endpoint.calls.enter(1);
@@ -163,9 +163,9 @@ export class CallQueue {
     waiting.isOver = true;
     this.#count -= 1;
     if (waiting.signal !== undefined) this.#bySignal.delete(waiting.signal, waiting);
-    if (this.#count > 0 || this.#look === undefined) return;
-    clearTimeout(this.#look.timer);
-    this.#look = undefined;
+    if (this.#count > 0 || this.#sweep === undefined) return;
+    clearTimeout(this.#sweep.timer);
+    this.#sweep = undefined;
   }
 
   /** When the call times out, unless an endpoint responds to any request before then. */
@@ -173,18 +173,18 @@ export class CallQueue {
     return Math.max(since, this.#silentSince ?? this.#now()) + timeoutMs;
   }
 
-  #lookAt(at: number): void {
-    if (this.#look !== undefined && this.#look.at <= at) return;
-    clearTimeout(this.#look?.timer);
-    const ms = Math.min(Math.max(at - this.#now(), LOOK_MS_MIN), TIMER_MS_MAX);
+  #scheduleSweep(at: number): void {
+    if (this.#sweep !== undefined && this.#sweep.at <= at) return;
+    clearTimeout(this.#sweep?.timer);
+    const ms = Math.min(Math.max(at - this.#now(), SWEEP_MS_MIN), TIMER_MS_MAX);
     // `setImmediate` lets Node.js read responses that have already arrived, as with a request's own timer.
-    const timer = setTimeout(() => setImmediate(() => this.#endVain()), ms);
-    this.#look = { at, timer };
+    const timer = setTimeout(() => setImmediate(() => this.#expire()), ms);
+    this.#sweep = { at, timer };
   }
 
-  #endVain(): void {
-    clearTimeout(this.#look?.timer);
-    this.#look = undefined;
+  #expire(): void {
+    clearTimeout(this.#sweep?.timer);
+    this.#sweep = undefined;
     const now = this.#now();
     let next = Infinity;
     for (const waiting of [...this.#small, ...this.#large]) {
@@ -196,12 +196,12 @@ export class CallQueue {
       this.#leave(waiting);
       waiting.resolve("silence");
     }
-    if (this.#count > 0) this.#lookAt(next);
+    if (this.#count > 0) this.#scheduleSweep(next);
   }
 }
 
 /** A queue in which calls that have already sent a request go first. */
-class Line {
+class Lane {
   readonly #begun = new Fifo<Waiting>();
   readonly #fresh = new Fifo<Waiting>();
 

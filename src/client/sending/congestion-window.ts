@@ -44,7 +44,7 @@ export class CongestionWindow {
   }
 
   /** Adjusts the window after a response or a timeout. */
-  learn(
+  observe(
     amount: number,
     { from, to, ok }: { readonly from: number; readonly to: number; readonly ok: boolean },
   ): void {

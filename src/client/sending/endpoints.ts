@@ -8,7 +8,7 @@ const CONNECT_TIMEOUT_MS = 2_000;
 const CALLS = { start: 16, min: 16 };
 const BYTES = { start: 2 * 1024 * 1024, min: 1 };
 /** An endpoint that keeps failing is avoided for at most this many times `endpointRestMs`. */
-const REST_FACTOR_MAX = 10;
+const COOLDOWN_FACTOR_MAX = 10;
 
 export interface Endpoint {
   readonly url: string;
@@ -18,9 +18,9 @@ export interface Endpoint {
   /** Sent with every request. */
   readonly headers: Readonly<Record<string, string>>;
   /** Other endpoints are preferred until this time. */
-  restsUntil: number;
+  cooldownUntil: number;
   /** The current cooldown; 0 if the endpoint has responded since it last failed. */
-  restMs: number;
+  cooldownMs: number;
   /** Limits on the requests in flight, and on the bytes of the large ones. */
   readonly calls: CongestionWindow;
   readonly bytes: CongestionWindow;
@@ -31,7 +31,7 @@ export class EndpointSet {
   readonly #endpoints: readonly Endpoint[];
   readonly #limits: ClientLimits;
   readonly #now: () => number;
-  #turn: number;
+  #next: number;
 
   constructor(
     {
@@ -47,12 +47,12 @@ export class EndpointSet {
     this.#now = now;
     this.#endpoints = urls.map((url) => this.#open(parseEndpoint(url), credentials));
     // Clients that start together must not all begin with the same node.
-    this.#turn = Math.floor(random() * urls.length);
+    this.#next = Math.floor(random() * urls.length);
   }
 
   /** Prefers endpoints that this call has not tried, and among those the ones that are not in cooldown. */
   pick(tried: ReadonlySet<Endpoint>): Endpoint {
-    return this.#ask(this.#inOrder(tried)[0] as Endpoint);
+    return this.#select(this.#inOrder(tried)[0] as Endpoint);
   }
 
   /**
@@ -61,30 +61,30 @@ export class EndpointSet {
    */
   pickFree(tried: ReadonlySet<Endpoint>, bytes: number): Endpoint | undefined {
     const free = this.#inOrder(tried).find(
-      (endpoint, place) =>
+      (endpoint, index) =>
         endpoint.calls.hasCapacity(1) &&
         endpoint.bytes.hasCapacity(bytes) &&
-        (place === 0 || !this.#rests(endpoint)),
+        (index === 0 || !this.#isCoolingDown(endpoint)),
     );
-    return free && this.#ask(free);
+    return free && this.#select(free);
   }
 
   #inOrder(tried: ReadonlySet<Endpoint>): readonly Endpoint[] {
     const rank = (endpoint: Endpoint) =>
-      (tried.has(endpoint) ? 2 : 0) + (this.#rests(endpoint) ? 1 : 0);
-    const inTurn = [...this.#endpoints.slice(this.#turn), ...this.#endpoints.slice(0, this.#turn)];
-    return inTurn.sort((one, other) => rank(one) - rank(other));
+      (tried.has(endpoint) ? 2 : 0) + (this.#isCoolingDown(endpoint) ? 1 : 0);
+    const rotated = [...this.#endpoints.slice(this.#next), ...this.#endpoints.slice(0, this.#next)];
+    return rotated.sort((one, other) => rank(one) - rank(other));
   }
 
-  #ask(endpoint: Endpoint): Endpoint {
-    this.#turn = (this.#turn + 1) % this.#endpoints.length;
+  #select(endpoint: Endpoint): Endpoint {
+    this.#next = (this.#next + 1) % this.#endpoints.length;
     // This call probes whether the endpoint has recovered. Other calls keep avoiding it in the meantime.
-    if (endpoint.restMs > 0) this.#rest(endpoint, endpoint.restMs * 2);
+    if (endpoint.cooldownMs > 0) this.#coolDown(endpoint, endpoint.cooldownMs * 2);
     return endpoint;
   }
 
-  #rests({ restsUntil }: Endpoint): boolean {
-    return restsUntil > this.#now();
+  #isCoolingDown({ cooldownUntil }: Endpoint): boolean {
+    return cooldownUntil > this.#now();
   }
 
   /** How many this call has not tried yet. */
@@ -102,18 +102,21 @@ export class EndpointSet {
   }
 
   failed(endpoint: Endpoint): void {
-    this.#rest(endpoint, endpoint.restMs);
+    this.#coolDown(endpoint, endpoint.cooldownMs);
   }
 
-  answered(endpoint: Endpoint): void {
-    endpoint.restMs = 0;
-    endpoint.restsUntil = 0;
+  responded(endpoint: Endpoint): void {
+    endpoint.cooldownMs = 0;
+    endpoint.cooldownUntil = 0;
   }
 
-  #rest(endpoint: Endpoint, ms: number): void {
+  #coolDown(endpoint: Endpoint, ms: number): void {
     const { endpointRestMs } = this.#limits;
-    endpoint.restMs = Math.min(Math.max(ms, endpointRestMs), endpointRestMs * REST_FACTOR_MAX);
-    endpoint.restsUntil = this.#now() + endpoint.restMs;
+    endpoint.cooldownMs = Math.min(
+      Math.max(ms, endpointRestMs),
+      endpointRestMs * COOLDOWN_FACTOR_MAX,
+    );
+    endpoint.cooldownUntil = this.#now() + endpoint.cooldownMs;
   }
 
   async close(): Promise<void> {
@@ -136,7 +139,7 @@ export class EndpointSet {
     const { connectionsMax, bytesInFlightMax } = this.#limits;
     const calls = new CongestionWindow({ ...CALLS, max: connectionsMax });
     const bytes = new CongestionWindow({ ...BYTES, max: bytesInFlightMax });
-    return { url, pool, watchPool, headers, restsUntil: 0, restMs: 0, calls, bytes };
+    return { url, pool, watchPool, headers, cooldownUntil: 0, cooldownMs: 0, calls, bytes };
   }
 }
 

@@ -13,7 +13,7 @@ export interface HttpRequest {
 
 /** Only `unsent` proves that no node saw the request. */
 export type Exchanged =
-  | { readonly kind: "answered"; readonly answer: HttpResponse }
+  | { readonly kind: "responded"; readonly response: HttpResponse }
   | { readonly kind: "lost" | "unsent"; readonly cause: Error; readonly timedOut: boolean };
 
 /**
@@ -92,12 +92,12 @@ class ExchangeHandler implements Dispatcher.DispatchHandler {
   }
 
   onResponseEnd(): void {
-    const answer = {
+    const response = {
       status: this.#status,
       headers: this.#headers,
       body: concatBytes(this.#chunks),
     };
-    this.#settle({ kind: "answered", answer });
+    this.#settle({ kind: "responded", response });
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, cause: Error): void {

@@ -1,5 +1,5 @@
 /** Shorter queues are not compacted. */
-const LOOK_AT_MIN = 1_024;
+const COMPACT_AT_MIN = 1_024;
 
 /**
  * A FIFO queue with amortised constant-time operations. Finished items (`isOver`) are removed lazily; the queue grows
@@ -9,14 +9,14 @@ export class Fifo<T extends { readonly isOver: boolean }> {
   #items: (T | undefined)[] = [];
   #first = 0;
   /** The length at which finished items are dropped. Otherwise a long wait at the front would retain them all. */
-  #lookAt = LOOK_AT_MIN;
+  #compactAt = COMPACT_AT_MIN;
 
   push(item: T): void {
     this.#items.push(item);
-    if (this.#items.length < this.#lookAt) return;
+    if (this.#items.length < this.#compactAt) return;
     this.#items = this.#items.filter((each) => each?.isOver === false);
     this.#first = 0;
-    this.#lookAt = Math.max(LOOK_AT_MIN, 2 * this.#items.length);
+    this.#compactAt = Math.max(COMPACT_AT_MIN, 2 * this.#items.length);
   }
 
   get first(): T | undefined {

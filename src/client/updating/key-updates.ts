@@ -15,7 +15,7 @@ interface Waiting {
 }
 
 interface Key {
-  readonly pace: ContentionBackoff;
+  readonly backoff: ContentionBackoff;
   readonly waiting: Fifo<Waiting>;
   isBusy: boolean;
   /** When an update last succeeded, and why the one after it failed. */
@@ -54,23 +54,23 @@ export class KeyUpdates {
   async inTurn<T>(
     id: string,
     limits: Limits,
-    update: (pace: ContentionBackoff) => Promise<T>,
+    update: (backoff: ContentionBackoff) => Promise<T>,
   ): Promise<T> {
     const { now } = this.#modules;
     const since = now();
     const key = this.#keyOf(id);
-    if (key.isBusy) await this.#turn(key, limits.signal);
+    if (key.isBusy) await this.#waitForLock(key, limits.signal);
     key.isBusy = true;
-    let isMine = true;
-    const passOn = (): void => {
+    let holdsLock = true;
+    const unlock = (): void => {
       clearTimeout(timer);
-      if (isMine) this.#passOn(id, key);
-      isMine = false;
+      if (holdsLock) this.#unlock(id, key);
+      holdsLock = false;
     };
-    const timer = setTimeout(passOn, Math.min(limits.timeoutMs, TIMER_MS_MAX));
+    const timer = setTimeout(unlock, Math.min(limits.timeoutMs, TIMER_MS_MAX));
     try {
       checkProgress(key, { since, now: now(), timeoutMs: limits.timeoutMs });
-      const result = await update(key.pace);
+      const result = await update(key.backoff);
       key.succeededAt = now();
       key.failure = undefined;
       return result;
@@ -78,7 +78,7 @@ export class KeyUpdates {
       if (error instanceof KvError) key.failure = error;
       throw error;
     } finally {
-      passOn();
+      unlock();
     }
   }
 
@@ -87,7 +87,7 @@ export class KeyUpdates {
     if (known !== undefined) return known;
     const { now, random } = this.#modules;
     const key = {
-      pace: new ContentionBackoff(random),
+      backoff: new ContentionBackoff(random),
       waiting: new Fifo<Waiting>(),
       isBusy: false,
       succeededAt: now(),
@@ -97,7 +97,7 @@ export class KeyUpdates {
     return key;
   }
 
-  async #turn({ waiting }: Key, signal: AbortSignal | undefined): Promise<void> {
+  async #waitForLock({ waiting }: Key, signal: AbortSignal | undefined): Promise<void> {
     if (this.#waiting >= this.#waitingMax) {
       const detail = `${this.#waiting} updates are waiting in this client (waitingMax): await some before you make more`;
       throw new KvError("overloaded", detail);
@@ -117,7 +117,7 @@ export class KeyUpdates {
     }
   }
 
-  #passOn(id: string, key: Key): void {
+  #unlock(id: string, key: Key): void {
     const { waiting } = key;
     while (waiting.first?.isOver === true) waiting.shift();
     const next = waiting.first;
@@ -128,7 +128,7 @@ export class KeyUpdates {
     }
     key.isBusy = false;
     this.#keys.delete(id);
-    if (key.pace.isFree) return;
+    if (key.backoff.isFree) return;
     // Reinserting keeps the map in least-recently-used order.
     this.#keys.set(id, key);
     if (this.#keys.size <= IDLE_MAX) return;

@@ -20,14 +20,14 @@ export async function* subscribe<Item extends Change>(
   { since, ...options }: ChangesOptions,
   pageOf: (options: ChangesPageOptions) => Promise<ChangesPage<Item>>,
 ): AsyncGenerator<Followed<Item>, never, undefined> {
-  const told = new RecentlyDelivered();
+  const delivered = new RecentlyDelivered();
   let cursor = since;
   for (;;) {
     // A retry with `now` would skip the changes in between, so fetch a real cursor first, without waiting.
     const about = cursor === "now" ? { pageLimit: 1 } : { waitMs: WAIT_MS };
     const page = await pageOf({ ...options, since: cursor, ...about });
     cursor ??= page.startCursor;
-    const changes = page.changes.filter((change) => told.add(nameOf(change), stateOf(change)));
+    const changes = page.changes.filter((change) => delivered.add(nameOf(change), stateOf(change)));
     for (const [at, change] of changes.entries()) {
       // The page's cursor covers all its changes, so only the last change gets it.
       const isLast = at === changes.length - 1;

@@ -1,6 +1,6 @@
 import { hasCode, KvError } from "../../core/errors.ts";
-import type { Course } from "../sending/attempts.ts";
-import { COURSE } from "../calls/call-options.ts";
+import type { SharedStart } from "../sending/attempts.ts";
+import { SHARED_START } from "../calls/call-options.ts";
 import type {
   DeleteOptions,
   GetOptions,
@@ -26,11 +26,11 @@ interface Calls {
   readonly delete: (key: Key, options: DeleteOptions) => Promise<Written>;
 }
 
-interface UpdateMeans {
+interface UpdateContext {
   readonly options: UpdateOptions & { readonly timeoutMs: number };
   readonly calls: Calls;
   readonly modules: ClientModules;
-  readonly pace: ContentionBackoff;
+  readonly backoff: ContentionBackoff;
 }
 
 /**
@@ -42,22 +42,22 @@ interface UpdateMeans {
 export async function update(
   key: Key,
   merge: Merge<Value>,
-  { options, calls, modules, pace }: UpdateMeans,
+  { options, calls, modules, backoff }: UpdateContext,
 ): Promise<Written | undefined> {
   const { now, sleep } = modules;
   const { roundsMax = ROUNDS_MAX, timeoutMs, signal, session } = options;
   // As for any call in a session, the timeout starts after the session's earlier calls have ended.
   await session?.inTurn(() => Promise.resolve(), signal);
-  const firstMs = pace.begin(now());
+  const firstMs = backoff.begin(now());
   if (firstMs > 0) await sleep(firstMs, signal);
-  const course: Course = { begunAt: undefined };
-  const leftMs = (): number => (course.begunAt ?? now()) + timeoutMs - now();
+  const sharedStart: SharedStart = { begunAt: undefined };
+  const leftMs = (): number => (sharedStart.begunAt ?? now()) + timeoutMs - now();
   let lostAt = -Infinity;
   for (let round = 1; ; round++) {
     const begunAt = now();
     try {
-      const written = await readAndWrite(key, merge, { options, calls, course, leftMs });
-      pace.win(now());
+      const written = await readAndWrite(key, merge, { options, calls, sharedStart, leftMs });
+      backoff.win(now());
       return written;
     } catch (error) {
       const isLost = isOvertaken(error);
@@ -65,7 +65,7 @@ export async function update(
       const isOutOfTime = leftMs() <= 1;
       if (isLost && !isOutOfTime && round < roundsMax) {
         if (error.code === "condition-unmet") lostAt = now();
-        const pauseMs = pace.lose({ round, tookMs: now() - begunAt });
+        const pauseMs = backoff.lose({ round, tookMs: now() - begunAt });
         // Pause for at most half of the remaining time.
         await sleep(Math.min(pauseMs, leftMs() / 2), signal);
         continue;
@@ -86,15 +86,15 @@ async function readAndWrite(
   {
     options,
     calls,
-    course,
+    sharedStart,
     leftMs,
-  }: Pick<UpdateMeans, "options" | "calls"> & {
-    readonly course: Course;
+  }: Pick<UpdateContext, "options" | "calls"> & {
+    readonly sharedStart: SharedStart;
     readonly leftMs: () => number;
   },
 ): Promise<Written | undefined> {
   const { bucket, r, roundsMax: _, timeoutMs, signal, session, ...write } = options;
-  const shared = { bucket, session, timeoutMs, signal, [COURSE]: course };
+  const shared = { bucket, session, timeoutMs, signal, [SHARED_START]: sharedStart };
   const reading = await calls.get(key, { r, ...shared });
   const merged = await merge(contentsOf(reading));
   if (merged === undefined) return undefined;

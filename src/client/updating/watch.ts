@@ -24,15 +24,15 @@ export function watchCall(
   last: Reading,
 ): Pick<
   Call<Reading | undefined>,
-  "method" | "target" | "headers" | "body" | "isPatient" | "interpret"
+  "method" | "target" | "headers" | "body" | "isLongPoll" | "interpret"
 > {
   return {
     method: "GET",
     target,
     headers: last.kind === "absent" ? {} : { "if-none-match": etagOf(last) },
     body: undefined,
-    isPatient: true,
-    interpret: (answer) => interpretNews(answer, last),
+    isLongPoll: true,
+    interpret: (response) => interpretChange(response, last),
   };
 }
 
@@ -55,12 +55,12 @@ export class ShownVersions {
   }
 }
 
-function interpretNews(
-  answer: HttpResponse,
+function interpretChange(
+  response: HttpResponse,
   last: Reading,
 ): { readonly value: Reading | undefined } | Refusal {
-  if (answer.status === UNCHANGED) return { value: undefined };
-  const read = interpretReading(answer);
+  if (response.status === UNCHANGED) return { value: undefined };
+  const read = interpretReading(response);
   const isAbsentStill = "value" in read && read.value.kind === "absent" && last.kind === "absent";
   return isAbsentStill ? { value: undefined } : read;
 }

@@ -28,7 +28,7 @@ interface Files {
 interface CertifiedServerOptions extends ServerOptions {
   readonly headersTimeout: number;
   /** Also accept plaintext connections. */
-  readonly plainToo: boolean;
+  readonly allowPlaintext: boolean;
 }
 
 const CERTIFICATE = /^-----BEGIN (X509 |TRUSTED )?CERTIFICATE-----/;
@@ -41,7 +41,7 @@ interface CertificatesModules {
 /** A node's TLS certificates, reloaded when their files change. */
 export class Certificates {
   readonly #telemetry: Telemetry;
-  readonly #followed: WatchedFiles<Credentials>;
+  readonly #watched: WatchedFiles<Credentials>;
   readonly #servers: Server[] = [];
   #credentials: Credentials;
 
@@ -55,14 +55,14 @@ export class Certificates {
       isSame,
       // A certificate and key that do not match may be in mid-renewal. `check` then throws, and the old pair stays in
       // use.
-      take: (renewed: Credentials) => {
+      apply: (renewed: Credentials) => {
         check(renewed, files);
         for (const server of this.#servers) server.setSecureContext(renewed);
         this.#credentials = renewed;
         return { validTo: this.#noteExpiry() };
       },
     };
-    this.#followed = new WatchedFiles(source, credentials, modules);
+    this.#watched = new WatchedFiles(source, credentials, modules);
   }
 
   /** @throws KvError `option-invalid`, naming the file that cannot be used. */
@@ -82,24 +82,24 @@ export class Certificates {
    * without a valid client certificate, so that the client can get an error message. The caller must check {@link
    * certificateRejection}.
    */
-  createServer({ plainToo, ...options }: CertifiedServerOptions): Server {
+  createServer({ allowPlaintext, ...options }: CertifiedServerOptions): Server {
     const server = createServer({
       ...options,
       ...this.#credentials,
       handshakeTimeout: options.headersTimeout,
       rejectUnauthorized: false,
     });
-    if (plainToo) acceptPlaintext(server, { waitMs: options.headersTimeout });
+    if (allowPlaintext) acceptPlaintext(server, { waitMs: options.headersTimeout });
     this.#servers.push(server);
     return server;
   }
 
-  follow(): void {
-    this.#followed.follow();
+  watch(): void {
+    this.#watched.watch();
   }
 
   close(): void {
-    this.#followed.close();
+    this.#watched.close();
   }
 
   /**
@@ -164,11 +164,11 @@ function check({ cert, key, ca }: Credentials, files: Files): void {
     ["tlsCa", "contains no PEM certificate, or a corrupt one", () => ca && checkEach(ca)],
     ["tlsKey", "cannot be used with --tls-cert", () => createSecureContext({ cert, key, ca })],
   ];
-  for (const [name, objection, attempt] of trials) {
+  for (const [name, rejection, attempt] of trials) {
     try {
       attempt();
     } catch (cause) {
-      throw refusal(files, name, objection, cause);
+      throw refusal(files, name, rejection, cause);
     }
   }
 }
@@ -179,9 +179,9 @@ function checkEach(pem: string): void {
   for (const one of certificates.length === 0 ? [pem] : certificates) new X509Certificate(one);
 }
 
-function refusal(files: Files, name: keyof Files, objection: string, cause: unknown): KvError {
+function refusal(files: Files, name: keyof Files, rejection: string, cause: unknown): KvError {
   const why = cause instanceof Error && "reason" in cause ? cause.reason : cause;
-  const detail = `${flagOf(name)} ${files[name]} ${objection}: ${String(why)}`;
+  const detail = `${flagOf(name)} ${files[name]} ${rejection}: ${String(why)}`;
   return new KvError("option-invalid", detail, {}, { cause });
 }
 

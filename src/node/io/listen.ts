@@ -37,7 +37,7 @@ export async function listen(server: Server, address: Address): Promise<void> {
 export function holderOf({ host, port }: Address): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ host: LOOPBACK.get(host) ?? host, port });
-    const tell = (listens: boolean) => (): void => {
+    const report = (listens: boolean) => (): void => {
       socket.destroy();
       resolve(
         listens
@@ -45,9 +45,9 @@ export function holderOf({ host, port }: Address): Promise<string> {
           : "the port is temporarily used by an outgoing connection; use a port below 32768 to avoid this",
       );
     };
-    socket.setTimeout(CONNECT_TIMEOUT_MS, tell(true));
-    socket.once("connect", tell(true));
-    socket.once("error", tell(false));
+    socket.setTimeout(CONNECT_TIMEOUT_MS, report(true));
+    socket.once("connect", report(true));
+    socket.once("error", report(false));
   });
 }
 

@@ -11,14 +11,14 @@ type Options = Pick<Config, "secret" | "secretFile" | "secretFormer" | "secretFo
  * @throws KvError `option-invalid`, which never contains a secret
  */
 export async function openSecret(options: Options): Promise<ClusterSecret> {
-  const present = options.secret ?? (await textOf(options, "secretFile"));
-  const former = options.secretFormer ?? (await textOf(options, "secretFormerFile"));
-  if (former === undefined) return new ClusterSecret(present);
-  if (former === present) {
+  const current = options.secret ?? (await textOf(options, "secretFile"));
+  const previous = options.secretFormer ?? (await textOf(options, "secretFormerFile"));
+  if (previous === undefined) return new ClusterSecret(current);
+  if (previous === current) {
     const detail = `${flagOf("secretFormer")} is the same as ${flagOf("secret")}: set the first to the previous secret and the second to the new one`;
     throw new KvError("option-invalid", detail);
   }
-  return new ClusterSecret(present, options.secretFormer === NO_SECRET ? undefined : former);
+  return new ClusterSecret(current, options.secretFormer === NO_SECRET ? undefined : previous);
 }
 
 async function textOf(

@@ -1,3 +1,4 @@
+import { openSync, writeSync } from "node:fs";
 import process from "node:process";
 import { pino } from "pino";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
@@ -5,7 +6,6 @@ import { METRICS } from "../../ports/metrics.ts";
 import type { MetricName } from "../../ports/metrics.ts";
 import { UNLOGGED } from "../../ports/telemetry.ts";
 import type { Metrics, Telemetry } from "../../ports/telemetry.ts";
-import { LogFile } from "./files/log-file.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
 import { RequestCounts } from "./traffic/request-counts.ts";
 
@@ -45,7 +45,7 @@ export function systemTelemetry(opts: {
   const metrics = instruments(registry, requests);
   metrics.buildInfo.with(opts.base["version"] ?? "unknown", process.version).set(1);
   const shows: (() => void)[] = [];
-  let underWay: Promise<Scrape> | undefined;
+  let inFlight: Promise<Scrape> | undefined;
   const render = async (): Promise<Scrape> => {
     for (const show of shows) show();
     return { body: await registry.metrics(), contentType: registry.contentType };
@@ -57,8 +57,8 @@ export function systemTelemetry(opts: {
     onScrape: (show) => void shows.push(show),
     // Concurrent scrapes share one result, because rendering blocks the event loop for milliseconds.
     scrape: () =>
-      (underWay ??= render().finally(() => {
-        underWay = undefined;
+      (inFlight ??= render().finally(() => {
+        inFlight = undefined;
       })),
   };
 }
@@ -152,4 +152,30 @@ function family<I>(labels: readonly string[], make: (values: readonly string[]) 
       return leaf.instrument;
     },
   };
+}
+
+const STANDARD_OUTPUT = 1;
+
+/**
+ * An unbuffered log destination. A line that cannot be written is dropped, because a full log disk must not stop a node
+ * whose data is on another disk.
+ */
+class LogFile {
+  readonly #file: number;
+  /** Only a part of the last line was written. */
+  #isTorn = false;
+
+  constructor(path: string | undefined) {
+    this.#file = path === undefined ? STANDARD_OUTPUT : openSync(path, "a");
+  }
+
+  write(line: string): void {
+    const bytes = Buffer.from(this.#isTorn ? `\n${line}` : line);
+    try {
+      const taken = writeSync(this.#file, bytes);
+      if (taken > 0) this.#isTorn = taken < bytes.length;
+    } catch {
+      // Nothing was written, and there is nowhere else to report it.
+    }
+  }
 }

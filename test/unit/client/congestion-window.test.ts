@@ -15,21 +15,21 @@ test("quick answers widen the window up to its bound", () => {
   const sizes = [4, 5, 6, 7, 8, 9, 10, 10];
   for (const size of sizes) {
     expect(sizeOf(window)).toBe(size);
-    window.learn(1, QUICK);
+    window.observe(1, QUICK);
   }
 });
 
 test("slow and missing answers halve it, once for all that was sent before", () => {
   const window = new CongestionWindow({ start: 16, min: 3, max: 16 });
-  for (let call = 0; call < 5; call++) window.learn(1, { from: 0, to: 2_000 + call, ok: true });
+  for (let call = 0; call < 5; call++) window.observe(1, { from: 0, to: 2_000 + call, ok: true });
   expect(sizeOf(window)).toBe(8);
-  window.learn(1, { from: 2_500, to: 2_600, ok: false });
-  window.learn(1, { from: 2_700, to: 2_800, ok: false });
+  window.observe(1, { from: 2_500, to: 2_600, ok: false });
+  window.observe(1, { from: 2_700, to: 2_800, ok: false });
   expect(sizeOf(window)).toBe(3);
   // From now on it takes a whole window of answers to widen it by one.
-  for (let call = 0; call < 3; call++) window.learn(1, QUICK);
+  for (let call = 0; call < 3; call++) window.observe(1, QUICK);
   expect(sizeOf(window)).toBe(3);
-  window.learn(1, QUICK);
+  window.observe(1, QUICK);
   expect(sizeOf(window)).toBe(4);
 });
 
@@ -42,8 +42,8 @@ test("what is larger than the window goes alone", () => {
 
 test("a quick answer to what is far larger than the window makes room for as much again, not for everything", () => {
   const window = new CongestionWindow({ start: 4, min: 1, max: 1_000 });
-  for (let call = 1; call <= 3; call++) window.learn(1, { from: call, to: call, ok: false });
-  window.learn(100, { from: 10, to: 20, ok: true });
+  for (let call = 1; call <= 3; call++) window.observe(1, { from: call, to: call, ok: false });
+  window.observe(100, { from: 10, to: 20, ok: true });
   window.enter(100);
   expect([window.hasCapacity(1), window.hasCapacity(2)]).toEqual([true, false]);
 });

@@ -16,8 +16,8 @@ test("an answer that arrives while the program is busy counts, though its time i
   };
   const request = { method: "GET", path: "/", headers: {}, body: undefined } as const;
   const pool = { dispatch } as Dispatcher;
-  const answer = exchange({ pool, headers: {} }, request, { timeoutMs: 20, signal: undefined });
+  const response = exchange({ pool, headers: {} }, request, { timeoutMs: 20, signal: undefined });
   const end = performance.now() + 100;
   while (performance.now() < end);
-  expect(await answer).toMatchObject({ kind: "answered", answer: { status: 204 } });
+  expect(await response).toMatchObject({ kind: "responded", response: { status: 204 } });
 });

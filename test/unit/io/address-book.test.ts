@@ -17,17 +17,17 @@ function dialled(addressBook: AddressBook, count: number): readonly string[] {
 test("every address is tried in turn, the latest news first", () => {
   const addressBook = new AddressBook(listed);
   expect(dialled(addressBook, 3)).toEqual(["10.0.0.1:7180", "10.0.0.2:7180", "10.0.0.1:7180"]);
-  addressBook.hear(NEWER);
+  addressBook.advertise(NEWER);
   expect(dialled(addressBook, 3)).toEqual(["10.0.0.3:7180", "10.0.0.1:7180", "10.0.0.2:7180"]);
-  expect(addressBook.hearFromOthers(parseAddress("10.0.0.4:7180"))).toBe(true);
-  expect(addressBook.hearFromOthers(parseAddress("10.0.0.4:7180"))).toBe(false);
+  expect(addressBook.gossip(parseAddress("10.0.0.4:7180"))).toBe(true);
+  expect(addressBook.gossip(parseAddress("10.0.0.4:7180"))).toBe(false);
   expect(dialled(addressBook, 2)).toEqual(["10.0.0.4:7180", "10.0.0.1:7180"]);
 });
 
 test("news that come during a dial are not lost when it fails", () => {
   const addressBook = new AddressBook(listed);
   const { next } = addressBook;
-  addressBook.hear(NEWER);
+  addressBook.advertise(NEWER);
   addressBook.missed(next, { isUnreachable: true });
   expect(addressBook.next).toEqual(NEWER);
 });
@@ -35,12 +35,12 @@ test("news that come during a dial are not lost when it fails", () => {
 test("a peer that says nothing new is looked for where it was reached last", () => {
   const addressBook = new AddressBook(listed);
   // It is behind another address than it knows of.
-  addressBook.hear(NEWER);
+  addressBook.advertise(NEWER);
   const [old] = listed;
   if (old === undefined) throw new Error("there is an address");
   addressBook.found(old);
   addressBook.missed(old, { isUnreachable: true });
-  addressBook.hear(NEWER);
+  addressBook.advertise(NEWER);
   expect(addressBook.next).toEqual(old);
 });
 
@@ -55,7 +55,7 @@ test("a process has ended when nobody is where it was last, whatever former addr
   expect(addressBook.hasEnded).toBe(false);
   addressBook.missed(moved, { isUnreachable: true });
   expect(addressBook.hasEnded).toBe(true);
-  addressBook.hear(NEWER);
+  addressBook.advertise(NEWER);
   expect(addressBook.hasEnded).toBe(false);
 });
 
@@ -63,7 +63,7 @@ test("a peer that nobody can reach where it says that it is has not ended for th
   const addressBook = new AddressBook(listed);
   const { next } = addressBook;
   addressBook.found(next);
-  addressBook.hear(NEWER);
+  addressBook.advertise(NEWER);
   addressBook.missed(addressBook.next, { isUnreachable: true });
   addressBook.missed(next, { isUnreachable: false });
   expect(addressBook.hasEnded).toBe(false);

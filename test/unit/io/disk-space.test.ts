@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { spaceOf } from "../../../src/node/io/level/disk-space.ts";
+import { spaceOf } from "../../../src/node/io/level/level-storage.ts";
 
 /** A folder of the host as containers see it: blocks of 4 KiB, moved 1 MiB at a time. */
 const SHARED = { type: 0, bsize: 1_048_576, blocks: 1_000, bfree: 600, bavail: 500, files: 0 };

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { addressText, parseAddress } from "../../../src/core/address.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
-import { ownAddressIn } from "../../../src/node/io/peer/own-address.ts";
+import { ownAddressIn } from "../../../src/node/io/peer/peer-transport.ts";
 
 test.each([
   ["10.0.0.1:7180", "10.0.0.2:7180", "10.0.0.1:7180"],

@@ -2,7 +2,7 @@ import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { LogFields, Telemetry } from "../../../ports/telemetry.ts";
 
 /** The polling interval, and so how long a revoked token is still accepted. Certificates are renewed well ahead. */
-const LOOK_EVERY_MS = 5_000;
+const POLL_MS = 5_000;
 
 interface Source<T> {
   /** What the files hold, as a plural noun for the log and the metric. */
@@ -14,37 +14,37 @@ interface Source<T> {
    * @returns fields for the log
    * @throws if the content is unusable
    */
-  readonly take: (content: T) => LogFields;
+  readonly apply: (content: T) => LogFields;
 }
 
 /** Reloads files that may change while the node runs. If new content is unusable, the old content stays in use. */
 export class WatchedFiles<T> {
   readonly #source: Source<T>;
   readonly #modules: { readonly clock: Clock; readonly telemetry: Telemetry };
-  #taken: T;
+  #applied: T;
   /** Why the current content of the files is not used; logged once. */
-  #objection = "";
+  #rejection = "";
   #timer: Timer | undefined;
 
   constructor(
     source: Source<T>,
-    taken: T,
+    applied: T,
     modules: { readonly clock: Clock; readonly telemetry: Telemetry },
   ) {
     this.#source = source;
-    this.#taken = taken;
+    this.#applied = applied;
     this.#modules = modules;
-    this.#tell(0);
+    this.#reportUnusable(0);
   }
 
   /**
    * Polls the files until {@link close}. It compares content instead of using modification times or file events,
    * because files mounted by Kubernetes change behind a symbolic link.
    */
-  follow(): void {
-    this.#timer = this.#modules.clock.after(LOOK_EVERY_MS, () => {
-      void this.#look().then(() => {
-        if (this.#timer !== undefined) this.follow();
+  watch(): void {
+    this.#timer = this.#modules.clock.after(POLL_MS, () => {
+      void this.#poll().then(() => {
+        if (this.#timer !== undefined) this.watch();
       });
     });
   }
@@ -54,28 +54,28 @@ export class WatchedFiles<T> {
     this.#timer = undefined;
   }
 
-  async #look(): Promise<void> {
-    const { what, read, isSame, take } = this.#source;
+  async #poll(): Promise<void> {
+    const { what, read, isSame, apply } = this.#source;
     const { log } = this.#modules.telemetry;
     try {
       const content = await read();
-      if (!isSame(content, this.#taken)) {
-        const facts = take(content);
-        this.#taken = content;
+      if (!isSame(content, this.#applied)) {
+        const facts = apply(content);
+        this.#applied = content;
         log.info(facts, `the ${what} were renewed`);
       }
-      this.#objection = "";
-      this.#tell(0);
+      this.#rejection = "";
+      this.#reportUnusable(0);
     } catch (error) {
-      this.#tell(1);
-      const objection = String(error);
-      if (objection === this.#objection) return;
-      this.#objection = objection;
+      this.#reportUnusable(1);
+      const rejection = String(error);
+      if (rejection === this.#rejection) return;
+      this.#rejection = rejection;
       log.error({ err: error }, `the new ${what} cannot be used; the old ones stay in use`);
     }
   }
 
-  #tell(unusable: 0 | 1): void {
+  #reportUnusable(unusable: 0 | 1): void {
     this.#modules.telemetry.metrics.unusableFiles.with(this.#source.what).set(unusable);
   }
 }

@@ -23,7 +23,7 @@ const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
  * A stored value may be untrusted HTML. These headers stop a browser from running its scripts or loading its resources,
  * and stop other origins from embedding it.
  */
-export const FOR_BROWSERS: readonly string[] = Object.entries({
+export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
   "X-Content-Type-Options": "nosniff",
   "Content-Security-Policy": "sandbox; default-src 'none'",
   "Cross-Origin-Resource-Policy": "same-origin",
@@ -39,7 +39,7 @@ export class Exchange {
   /** The user who sent the request; {@link ANYBODY} until it is known. */
   user: User = ANYBODY;
   /** The security headers for a response with a body. */
-  forBrowsers = FOR_BROWSERS;
+  securityHeaders = VALUE_SECURITY_HEADERS;
   /** The request is no longer waiting for earlier requests on its connection. */
   hasBegun = false;
   /** Undefined for a `BufferedRequest`. */
@@ -48,7 +48,7 @@ export class Exchange {
   readonly #lastOnConnection: () => boolean;
   readonly #clientBytes: ClientBytes;
   readonly #dates: HttpDates;
-  readonly #forPage: readonly string[];
+  readonly #corsHeaders: readonly string[];
   #bodyBytes = 0;
   #releaseBudget: (() => void) | undefined;
   #waitedMs = 0;
@@ -69,7 +69,7 @@ export class Exchange {
     clientBytes: ClientBytes;
     dates: HttpDates;
     /** The CORS headers for the response. */
-    forPage: readonly string[];
+    corsHeaders: readonly string[];
   }) {
     const { request } = opts;
     this.request = request;
@@ -84,13 +84,13 @@ export class Exchange {
     this.#lastOnConnection = opts.lastOnConnection;
     this.#clientBytes = opts.clientBytes;
     this.#dates = opts.dates;
-    this.#forPage = opts.forPage;
+    this.#corsHeaders = opts.corsHeaders;
   }
 
   /** `sent-early`: the response was sent before the whole request had arrived. */
-  get response(): "awaits-body" | "under-way" | "sent-early" | "sent" {
+  get response(): "awaits-body" | "in-progress" | "sent-early" | "sent" {
     if (this.#response.headersSent) return this.#isRequestComplete ? "sent" : "sent-early";
-    return this.#isRequestComplete ? "under-way" : "awaits-body";
+    return this.#isRequestComplete ? "in-progress" : "awaits-body";
   }
 
   /** `request.complete` becomes true only a moment after node:http has handed over the last byte. */
@@ -105,7 +105,7 @@ export class Exchange {
   }
 
   /** The whole response has been handed to the operating system. */
-  get hasLeft(): boolean {
+  get isSent(): boolean {
     return this.#response.writableFinished;
   }
 
@@ -113,8 +113,8 @@ export class Exchange {
    * Whether this pipelined request may start before the previous one has its response. Only reads may overlap (RFC
    * 9112, section 9.3.2), because a client expects a write and the request after it to take effect in order.
    */
-  mayBeginBeside(before: Exchange): boolean {
-    return before.hasLeft || (before.hasBegun && before.#isRead && this.#isRead);
+  mayOverlap(before: Exchange): boolean {
+    return before.isSent || (before.hasBegun && before.#isRead && this.#isRead);
   }
 
   get #isRead(): boolean {
@@ -131,7 +131,7 @@ export class Exchange {
     return socket.readableEnded || socket.destroyed;
   }
 
-  onceLeft(then: () => void): void {
+  onceSent(then: () => void): void {
     this.#response.once("finish", then);
   }
 
@@ -173,7 +173,7 @@ export class Exchange {
   }
 
   /** The client's timeout minus the time spent waiting for byte budget. */
-  leftOf(timeoutMs: number | undefined): number | undefined {
+  remainingOf(timeoutMs: number | undefined): number | undefined {
     return timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - this.#waitedMs);
   }
 
@@ -222,7 +222,7 @@ export class Exchange {
     const { socket } = this.request;
     if (socket.destroyed) return;
     this.#clientBytes.holdResponse(socket, bytes);
-    this.onceLeft(() => this.#clientBytes.releaseResponse(socket, bytes));
+    this.onceSent(() => this.#clientBytes.releaseResponse(socket, bytes));
   }
 
   /** Closes the connection after this response, because the input after this request is invalid. */
@@ -234,7 +234,7 @@ export class Exchange {
    * Sends the response.
    * @param headers flat name-value pairs; length, ids, timing and connection are added
    */
-  answer(status: number, headers: string[], body?: Uint8Array | string): void {
+  respond(status: number, headers: string[], body?: Uint8Array | string): void {
     // The request was already rejected as malformed or too slow, without the handler's knowledge.
     if (this.#refused) return;
     const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
@@ -251,7 +251,7 @@ export class Exchange {
    */
   openStream(headers: string[]): ResponseStream {
     if (!this.#refused) {
-      this.#writeHead(200, [...headers, ...FOR_BROWSERS]);
+      this.#writeHead(200, [...headers, ...VALUE_SECURITY_HEADERS]);
       this.#ofNodeHttp.flushHeaders();
     }
     this.#stream = new ResponseStream(this.#ofNodeHttp, {
@@ -289,9 +289,9 @@ export class Exchange {
     headers.push("Date", this.#dates.now());
     if (this.traceparent !== undefined) headers.push("traceparent", this.traceparent);
     if (this.#closes || this.#lastOnConnection()) headers.push("Connection", "close");
-    if (this.#forPage.length > 0) headers.push(...this.#forPage);
+    if (this.#corsHeaders.length > 0) headers.push(...this.#corsHeaders);
     if (body !== undefined) {
-      headers.push(...this.forBrowsers);
+      headers.push(...this.securityHeaders);
       const length = typeof body === "string" ? Buffer.byteLength(body) : body.length;
       headers.push("Content-Length", String(length));
     }
@@ -353,7 +353,7 @@ export class Exchange {
     const body = problemBody(error, this.requestId);
     // The rest of this request is discarded, so the connection cannot be reused.
     if (!this.#isRequestComplete) this.#closes = true;
-    this.answer(error.status, headers, body);
+    this.respond(error.status, headers, body);
   }
 
   /** For a response that is sent while the client may still be sending the body. */

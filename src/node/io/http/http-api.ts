@@ -79,14 +79,14 @@ export class HttpApi {
   readonly #handshakes: Handshakes | undefined;
   readonly #clientBytes: ClientBytes;
   readonly #cors: Cors;
-  readonly #pages: OriginGuard;
+  readonly #originGuard: OriginGuard;
   readonly #unparsed = new Unparsed({ headerBytesMax: HEADER_BYTES_MAX });
   /** Each open connection with its latest request, whose response is sent last. */
   readonly #connections = new Map<Duplex, Exchange | undefined>();
   /** The number of queued responses per connection. */
   readonly #waiting = new WeakMap<Duplex, number>();
   /** Connections whose client certificate was rejected, with the reason. */
-  readonly #strangers = new WeakMap<Duplex, string>();
+  readonly #certificateRejections = new WeakMap<Duplex, string>();
   #draining = false;
   #requestCount = 0;
 
@@ -97,9 +97,9 @@ export class HttpApi {
     this.#clientBytes = new ClientBytes(options, modules);
     this.#cors = new Cors(options);
     const { certificates, users, view } = modules;
-    this.#pages = new OriginGuard(options, {
+    this.#originGuard = new OriginGuard(options, {
       cors: this.#cors,
-      isOpen: users === undefined && (certificates === undefined || this.#plainToo),
+      isOpen: users === undefined && (certificates === undefined || this.#allowPlaintext),
       isMember: (host) => view.document.layout.members.some(({ address }) => address.host === host),
     });
     this.#server = this.#createServer(modules.certificates);
@@ -120,7 +120,7 @@ export class HttpApi {
     this.#server.maxHeadersCount = 0;
     // Otherwise node:http drops the responses in progress when a client half-closes. It has no option for this.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
-    this.#boundLate(options);
+    this.#enforceLimits(options);
     this.#server.on("connect", (_, socket) => {
       // From here on node:http no longer listens to the socket, and an error without a listener ends the process.
       socket.on("error", () => {});
@@ -143,13 +143,14 @@ export class HttpApi {
       requireHostHeader: false,
     };
     const requestCert = tlsClients === "verified";
-    const plainToo = this.#plainToo;
+    const allowPlaintext = this.#allowPlaintext;
     return (
-      certificates?.createServer({ ...options, plainToo, requestCert }) ?? createServer(options)
+      certificates?.createServer({ ...options, allowPlaintext, requestCert }) ??
+      createServer(options)
     );
   }
 
-  get #plainToo(): boolean {
+  get #allowPlaintext(): boolean {
     return this.#options.tlsOptional !== "none";
   }
 
@@ -164,17 +165,17 @@ export class HttpApi {
       this.#clientBytes.connectionClosed(socket);
       this.#showConnections();
     });
-    const objection =
+    const rejection =
       this.#options.tlsClients === "verified" ? certificateRejection(socket) : undefined;
-    if (objection !== undefined) this.#strangers.set(socket, objection);
+    if (rejection !== undefined) this.#certificateRejections.set(socket, rejection);
   }
 
-  #boundLate(options: HttpApiOptions): void {
+  #enforceLimits(options: HttpApiOptions): void {
     const { refused } = this.#modules.telemetry.metrics;
     this.#server.on("drop", () => refused.with("clientConnectionsMax").add());
     this.#server.setTimeout(stuckMsOf(options), (socket) => {
       // An idle connection ends here, too.
-      if (this.#connections.get(socket)?.hasLeft === false) {
+      if (this.#connections.get(socket)?.isSent === false) {
         refused.with("clientRequestTimeoutMs").add();
       }
       socket.destroy();
@@ -182,10 +183,10 @@ export class HttpApi {
   }
 
   #refuse(error: Error, socket: Duplex): void {
-    const heard = this.#connections.has(socket)
+    const target = this.#connections.has(socket)
       ? socket
       : this.#handshakes?.plainSocket(error, socket);
-    if (!(heard instanceof Socket)) {
+    if (!(target instanceof Socket)) {
       socket.destroy();
       return;
     }
@@ -195,7 +196,7 @@ export class HttpApi {
     }
     const newest = this.#connections.get(socket);
     const requestId = this.#nextRequestId();
-    const problem = this.#unparsed.refuse(error, { socket: heard, newest, requestId });
+    const problem = this.#unparsed.refuse(error, { socket: target, newest, requestId });
     if (problem !== undefined) problems.with(problem.code).add();
   }
 
@@ -225,7 +226,7 @@ export class HttpApi {
     NetServer.prototype.close.call(this.#server);
     this.#handshakes?.end();
     for (const [socket, newest] of this.#connections) {
-      if (newest === undefined || newest.hasLeft) socket.destroy();
+      if (newest === undefined || newest.isSent) socket.destroy();
       else {
         this.#endAfter(newest);
         newest.endStream();
@@ -248,7 +249,7 @@ export class HttpApi {
 
   #serve(request: IncomingMessage | BufferedRequest, response: HttpResponder): void {
     // The parser continues with buffered bytes even after the socket is destroyed.
-    if (request.socket.destroyed || !this.#takesAnother(request.socket, response)) return;
+    if (request.socket.destroyed || !this.#admitPipelined(request.socket, response)) return;
     if (!request.socket.writable) return this.#discard(request);
     const { dates } = this.#modules;
     const exchange = new Exchange({
@@ -258,14 +259,14 @@ export class HttpApi {
       requestId: requestIdOf(request) ?? this.#nextRequestId(),
       lastOnConnection: () => this.#modules.view.state === "draining",
       clientBytes: this.#clientBytes,
-      forPage: this.#cors.headersFor(request),
+      corsHeaders: this.#cors.headersFor(request),
     });
     const before = this.#connections.get(request.socket);
     this.#connections.set(request.socket, exchange);
     if (this.#draining) this.#endAfter(exchange);
-    if (before === undefined || exchange.mayBeginBeside(before)) this.#begin(exchange);
+    if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
     else {
-      before.onceLeft(() => {
+      before.onceSent(() => {
         // The previous response may have closed the connection.
         if (request.socket.writable) this.#begin(exchange);
       });
@@ -296,7 +297,7 @@ export class HttpApi {
   }
 
   /** Limits pipelining, because queued responses use memory for as long as the client does not read them. */
-  #takesAnother(socket: Duplex, response: HttpResponder): boolean {
+  #admitPipelined(socket: Duplex, response: HttpResponder): boolean {
     // No earlier response on this connection is pending.
     if (response.socket !== null) return true;
     const waiting = (this.#waiting.get(socket) ?? 0) + 1;
@@ -313,7 +314,7 @@ export class HttpApi {
   /** Closes the connection after this response, which may lack `Connection: close` if it started before the drain. */
   #endAfter(exchange: Exchange): void {
     const { socket } = exchange.request;
-    exchange.onceLeft(() => {
+    exchange.onceSent(() => {
       if (this.#connections.get(socket) === exchange) socket.destroySoon();
     });
   }
@@ -337,10 +338,10 @@ export class HttpApi {
       throw new KvError("route-not-found", `no such route; the routes are ${all.join(", ")}`);
     }
     const preflight = this.#cors.preflight(request, route.methods);
-    if (preflight !== undefined) return exchange.answer(204, preflight);
-    const objection = this.#strangers.get(request.socket);
+    if (preflight !== undefined) return exchange.respond(204, preflight);
+    const rejection = this.#certificateRejections.get(request.socket);
     if (route.isOpen !== true) {
-      if (objection !== undefined) throw new KvError("forbidden", objection);
+      if (rejection !== undefined) throw new KvError("forbidden", rejection);
       const { users } = this.#modules;
       if (users !== undefined) exchange.user = users.userOf(request);
     }
@@ -348,7 +349,7 @@ export class HttpApi {
       const allow = route.methods.join(", ");
       throw new KvError("method-not-allowed", `this route accepts only ${allow}`, { allow });
     }
-    if (route.isOpen !== true) this.#pages.check(request);
+    if (route.isOpen !== true) this.#originGuard.check(request);
     checkBody(request);
     return route.handle(exchange, this.#modules);
   }

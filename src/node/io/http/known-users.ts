@@ -22,7 +22,7 @@ const BEARER = /^bearer +([\w.~+/-]+=*)$/i;
 
 /** Authenticates requests against the users file, which is reloaded while the node runs. */
 export class KnownUsers {
-  readonly #followed: WatchedFiles<string>;
+  readonly #watched: WatchedFiles<string>;
   readonly #certified = new WeakMap<Socket, string>();
   readonly #secret: ClusterSecret;
   #byName: Users = new Map();
@@ -36,10 +36,10 @@ export class KnownUsers {
       what: "users",
       read: () => readFile(file, "utf8"),
       isSame: (a: string, b: string) => a === b,
-      take: (renewed: string) => this.#take(renewed),
+      apply: (renewed: string) => this.#apply(renewed),
     };
-    this.#take(text);
-    this.#followed = new WatchedFiles(source, text, modules);
+    this.#apply(text);
+    this.#watched = new WatchedFiles(source, text, modules);
   }
 
   /** @throws KvError `option-invalid` */
@@ -62,12 +62,12 @@ export class KnownUsers {
     return this.#marks[this.#secret.signer];
   }
 
-  follow(): void {
-    this.#followed.follow();
+  watch(): void {
+    this.#watched.watch();
   }
 
   close(): void {
-    this.#followed.close();
+    this.#watched.close();
   }
 
   /**
@@ -106,7 +106,7 @@ export class KnownUsers {
     return name;
   }
 
-  #take(text: string): { readonly users: number } {
+  #apply(text: string): { readonly users: number } {
     this.#byName = parseUsers(text);
     this.#marks = this.#secret.textsOr("").map((secret) => markOf(this.#byName, secret));
     this.#byToken = new Map(

@@ -87,14 +87,14 @@ async function openOrSalvage(
   const { data } = options;
   const { telemetry } = modules;
   await makePrivateFolder(data);
-  await closeDatabases(options, modules);
+  await restrictAccess(options, modules);
   if ((await exists(join(data, DAMAGED))) && (await exists(join(data, DATABASE)))) {
     await keepDamaged(data);
   }
   const isBegun = await exists(join(data, DAMAGED));
   const path = join(data, isBegun ? DAMAGED : DATABASE);
   // A salvage that an earlier start began is checked too: LevelDB may have aborted during it.
-  if (await isDeadly(path, modules)) {
+  if (await crashesLevelDb(path, modules)) {
     telemetry.log.error({}, "LevelDB aborts on this database; it is being salvaged in parts");
     await markForSalvage(data, IN_PARTS);
   }
@@ -107,7 +107,7 @@ async function openOrSalvage(
       if (opened instanceof LevelStorage) await opened.close();
       else telemetry.log.error({ err: opened }, "the database is damaged; it is being salvaged");
     }
-    await refuseIfCrowded(data);
+    await checkDamagedLimit(data);
     await rename(path, join(data, DAMAGED));
     await syncDirectory(data);
   }
@@ -125,7 +125,7 @@ async function openOrSalvage(
  * Removes other accounts' access to the databases, which earlier releases created world-readable. A failure is only
  * logged.
  */
-async function closeDatabases(
+async function restrictAccess(
   { data }: DatabaseOptions,
   { telemetry }: DatabaseModules,
 ): Promise<void> {
@@ -139,7 +139,7 @@ async function closeDatabases(
   }
 }
 
-async function isDeadly(path: string, { telemetry }: DatabaseModules): Promise<boolean> {
+async function crashesLevelDb(path: string, { telemetry }: DatabaseModules): Promise<boolean> {
   if (!(await endedCompacting(path))) return false;
   // With a large database this takes up to a minute, during which the node logs nothing else.
   telemetry.log.info(
@@ -260,7 +260,7 @@ function ownerless(data: string): KvError {
   );
 }
 
-async function refuseIfCrowded(data: string): Promise<void> {
+async function checkDamagedLimit(data: string): Promise<void> {
   const kept = await damagedNumbers(data);
   if (kept.length < KEPT_MAX) return;
   throw new KvError(

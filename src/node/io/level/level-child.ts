@@ -41,7 +41,7 @@ const FOLDERS_AT_ONCE = 200;
  * Signals of a crash: a failed assertion, an invalid pointer, a sector that cannot be read (tables
  * are mapped into memory).
  */
-const DEADLY: ReadonlySet<NodeJS.Signals> = new Set(["SIGABRT", "SIGSEGV", "SIGBUS"]);
+const CRASH_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set(["SIGABRT", "SIGSEGV", "SIGBUS"]);
 
 interface Ended {
   readonly signal: NodeJS.Signals | null;
@@ -55,7 +55,7 @@ interface Ended {
  */
 export async function diesCompacting(path: string): Promise<boolean> {
   const { signal } = await run(COMPACT, [path], COMPACT_MS_MAX);
-  return signal !== null && DEADLY.has(signal);
+  return signal !== null && CRASH_SIGNALS.has(signal);
 }
 
 /**

@@ -31,7 +31,7 @@ export async function scanLevel(
     const { hasEnded, ...page } = await pageOf(db, range, bounds);
     const last = page.entries.at(-1)?.key;
     if (hasEnded || last === undefined) return page;
-    return { ...page, damaged: !(await isSound(db, { gt: after, lte: last })) };
+    return { ...page, damaged: !(await isIntact(db, { gt: after, lte: last })) };
   } catch (error) {
     if (!isCorruption(error)) throw error;
     return pageOneByOne(db, range, bounds);
@@ -128,7 +128,7 @@ async function pageOneByOne(
   }
 }
 
-async function isSound(
+async function isIntact(
   db: Database,
   range: { readonly gt: Uint8Array; readonly lte: Uint8Array },
 ): Promise<boolean> {

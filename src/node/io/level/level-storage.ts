@@ -1,3 +1,4 @@
+import type { StatsFs } from "node:fs";
 import { readdir, rm, statfs, writeFile } from "node:fs/promises";
 import { Level } from "level";
 import { KvError } from "../../../core/errors.ts";
@@ -12,7 +13,6 @@ import type {
   StorageSpace,
   StorageWrite,
 } from "../../../ports/storage.ts";
-import { spaceOf } from "./disk-space.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
 import { makePrivateFolder } from "../files/private-folder.ts";
@@ -31,7 +31,7 @@ declare module "level" {
 /** The file from which LevelDB finds all others. Without it LevelDB makes a new database and removes all tables. */
 const CURRENT = "CURRENT";
 /** The free space that LevelDB may need to open: its log rewritten as a table, and a new log. */
-const ROOM_BYTES = 8 * 1024 * 1024;
+const OPEN_BYTES = 8 * 1024 * 1024;
 /** Sorts before all other keys. */
 const NO_KEY = Uint8Array.of(0);
 /** The files from which LevelDB can repair a database. It writes none of them before {@link CURRENT} exists. */
@@ -53,7 +53,7 @@ export class LevelStorage implements Storage {
   static async open(path: string): Promise<LevelStorage> {
     try {
       await makePrivateFolder(path);
-      await checkBeginning(path);
+      await checkCurrentFile(path);
       const db = new Level<Uint8Array, Uint8Array>(path, {
         keyEncoding: "buffer",
         valueEncoding: "buffer",
@@ -187,7 +187,7 @@ export class LevelStorage implements Storage {
   async #checkCapacity(): Promise<void> {
     const probe = `${this.#path}.room`;
     try {
-      await writeFile(probe, new Uint8Array(ROOM_BYTES), { flush: true });
+      await writeFile(probe, new Uint8Array(OPEN_BYTES), { flush: true });
     } finally {
       await rm(probe, { force: true });
     }
@@ -206,8 +206,24 @@ async function logsIn(path: string): Promise<readonly string[]> {
   return (await readdir(path)).filter((name) => name.endsWith(".log"));
 }
 
-async function checkBeginning(path: string): Promise<void> {
+async function checkCurrentFile(path: string): Promise<void> {
   const names = await readdir(path);
   if (names.includes(CURRENT) || !names.some((name) => TABLE_OR_LOG.test(name))) return;
   throw new StorageError("corruption", `LevelDB's file ${CURRENT} is missing`);
+}
+
+/** Converts the result of `statfs` to free and total bytes and inodes. */
+export function spaceOf(disk: StatsFs & { readonly frsize?: number }): StorageSpace {
+  const { bavail, blocks, bsize, files, ffree } = disk;
+  // Blocks are counted in frsize, which only recent Node.js versions report. The fallback, bsize, is much larger on
+  // some container file systems.
+  const blockBytes = disk.frsize ?? bsize;
+  // Btrfs and others allocate inodes on demand, and report a total of 0.
+  const inodes = files === 0 ? { total: Infinity, free: Infinity } : { total: files, free: ffree };
+  return {
+    freeBytes: bavail * blockBytes,
+    totalBytes: blocks * blockBytes,
+    freeFiles: inodes.free,
+    totalFiles: inodes.total,
+  };
 }

@@ -10,16 +10,16 @@ export class AddressBook {
   /** From this node's options and the cluster configuration. Never empty. */
   #listed: readonly Address[];
   /** The address that the peer advertises. */
-  #said: Address | undefined;
+  #advertised: Address | undefined;
   /** The address that another member has gossiped. */
-  #rumoured: Address | undefined;
+  #gossiped: Address | undefined;
   #next: Address;
   /** The peer's last known address, advertised or found. */
   #last: Address | undefined;
   /** Where the last successful dial reached the peer. Its advertised address may not be reachable from here. */
   #found: Address | undefined;
   /** Addresses at which the last dial was refused or the host name did not resolve. */
-  readonly #deserted = new Set<string>();
+  readonly #unreachable = new Set<string>();
 
   constructor(listed: readonly Address[]) {
     this.#listed = listed;
@@ -32,14 +32,14 @@ export class AddressBook {
   }
 
   /** The address that the peer advertises. */
-  get said(): Address | undefined {
-    return this.#said;
+  get advertised(): Address | undefined {
+    return this.#advertised;
   }
 
   /** Nothing listens where the peer was last reached (or at any address, if it never was), so its process has ended. */
   get hasEnded(): boolean {
     const places = this.#found === undefined ? this.#all : [this.#found];
-    return places.every((address) => this.#deserted.has(addressText(address)));
+    return places.every((address) => this.#unreachable.has(addressText(address)));
   }
 
   /**
@@ -54,10 +54,10 @@ export class AddressBook {
   }
 
   /** Records that the peer is up, and the address that it advertises. */
-  hear(said: Address | undefined): void {
-    if (said !== undefined && !isSame(said, this.#said)) this.#last = said;
-    this.#said = said;
-    this.#deserted.clear();
+  advertise(advertised: Address | undefined): void {
+    if (advertised !== undefined && !isSame(advertised, this.#advertised)) this.#last = advertised;
+    this.#advertised = advertised;
+    this.#unreachable.clear();
     this.#next = this.#last ?? this.#next;
   }
 
@@ -65,17 +65,17 @@ export class AddressBook {
    * Records a gossiped address.
    * @returns whether it was unknown
    */
-  hearFromOthers(rumoured: Address): boolean {
-    if (this.#all.some((address) => isSame(address, rumoured))) return false;
-    this.#rumoured = rumoured;
-    this.#next = rumoured;
+  gossip(gossiped: Address): boolean {
+    if (this.#all.some((address) => isSame(address, gossiped))) return false;
+    this.#gossiped = gossiped;
+    this.#next = gossiped;
     return true;
   }
 
   found(at: Address): void {
     this.#found = at;
     this.#last = at;
-    this.#deserted.delete(addressText(at));
+    this.#unreachable.delete(addressText(at));
   }
 
   /**
@@ -84,10 +84,10 @@ export class AddressBook {
    */
   missed(at: Address, { isUnreachable }: { readonly isUnreachable: boolean }): void {
     const all = this.#all;
-    if (isUnreachable) this.#deserted.add(addressText(at));
-    else this.#deserted.delete(addressText(at));
-    for (const text of this.#deserted) {
-      if (!all.some((address) => addressText(address) === text)) this.#deserted.delete(text);
+    if (isUnreachable) this.#unreachable.add(addressText(at));
+    else this.#unreachable.delete(addressText(at));
+    for (const text of this.#unreachable) {
+      if (!all.some((address) => addressText(address) === text)) this.#unreachable.delete(text);
     }
     // A newer address may have been learned during the dial.
     if (!isSame(at, this.#next)) return;
@@ -97,7 +97,7 @@ export class AddressBook {
 
   get #all(): readonly Address[] {
     const all = new Map<string, Address>();
-    for (const address of [...this.#listed, this.#said, this.#rumoured]) {
+    for (const address of [...this.#listed, this.#advertised, this.#gossiped]) {
       if (address !== undefined) all.set(addressText(address), address);
     }
     return [...all.values()];

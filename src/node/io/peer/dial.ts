@@ -61,7 +61,7 @@ export interface Responder {
   /** The index of the first accepted secret that the peer knows. */
   readonly secret: number;
   /** The peer's introduction: its release, features and identity. */
-  readonly said: Introduction | undefined;
+  readonly introduction: Introduction | undefined;
   /** The addresses of other members that the peer gossiped. */
   readonly others: ReadonlyMap<NodeId, Address>;
 }
@@ -136,15 +136,23 @@ async function shakeHands(
   const peerRun = String(upgrade.headers[RUN_HEADER]);
   const proven = { accepted, challenge, headers, run: peerRun };
   const secret = secretBehind(upgrade.headers[PROOF_HEADER], "listener", proven);
-  const said = introductionIn(upgrade.headers);
-  const objection =
-    secret === undefined ? "the peer does not know the secret" : refusalOfPeer?.(peer, said);
-  if (secret === undefined || objection !== undefined) {
+  const peerIntroduction = introductionIn(upgrade.headers);
+  const rejection =
+    secret === undefined
+      ? "the peer does not know the secret"
+      : refusalOfPeer?.(peer, peerIntroduction);
+  if (secret === undefined || rejection !== undefined) {
     upgrade.socket.destroy();
-    throw new Error(objection);
+    throw new Error(rejection);
   }
   const others = addressesIn(upgrade.headers);
-  return { socket: upgrade.socket as Socket, run: peerRun, secret, said, others };
+  return {
+    socket: upgrade.socket as Socket,
+    run: peerRun,
+    secret,
+    introduction: peerIntroduction,
+    others,
+  };
 }
 
 /**

@@ -7,9 +7,9 @@ import { appendFrame, FrameSplitter } from "../../../core/encoding/frames.ts";
 const GATHER_BYTES_MAX = 256 * 1024;
 /** Turns of the event loop for which a frame may wait for others. */
 const GATHER_TURNS_MAX = 4;
-const SPARE_WRITERS_MAX = 4;
+const FREE_WRITERS_MAX = 4;
 /** A writer that has grown beyond this, in a burst of large values, is not kept for reuse. */
-const SPARE_WRITER_BYTES_MAX = 64 * 1024;
+const FREE_WRITER_BYTES_MAX = 64 * 1024;
 
 /** A larger frame waits until the previous large one has been written, so that small frames can overtake it. */
 const SMALL_FRAME_BYTES_MAX = 64 * 1024;
@@ -36,11 +36,11 @@ export class FrameConnection {
   readonly #handler: FrameHandler;
   #writer = new ByteWriter();
   /** Writers for reuse, whose bytes the operating system has taken. */
-  readonly #hedgeWriters: ByteWriter[] = [];
+  readonly #freeWriters: ByteWriter[] = [];
   /** The queue of large frames that have not started to be written. */
   #large: LargeFrame[] = [];
   #largeBytes = 0;
-  #largeUnderWay = false;
+  #largeInFlight = false;
   readonly #splitter: FrameSplitter;
   readonly #pauseAboveBytes: number;
   #flushScheduled = false;
@@ -115,21 +115,21 @@ export class FrameConnection {
     const bytes = this.#writer.cut(start);
     this.#large.push({ correlation, bytes });
     this.#largeBytes += bytes.length;
-    if (this.#largeUnderWay) return;
+    if (this.#largeInFlight) return;
     if (this.#writer.length > 0) this.#write();
     this.#sendLarge();
   }
 
   #sendLarge(): void {
-    if (this.#largeUnderWay || this.#closed) return;
+    if (this.#largeInFlight || this.#closed) return;
     const next = this.#large.shift();
     if (next === undefined) return;
     this.#largeBytes -= next.bytes.length;
-    this.#largeUnderWay = true;
+    this.#largeInFlight = true;
     this.#socket.write(next.bytes, (error) => {
       // The connection is closing. The queued frames were never sent, so they can still be withdrawn.
       if (error || this.#socket.destroyed) return;
-      this.#largeUnderWay = false;
+      this.#largeInFlight = false;
       this.#resume();
       this.#flush();
     });
@@ -165,13 +165,13 @@ export class FrameConnection {
 
   #write(): void {
     const writer = this.#writer;
-    this.#writer = this.#hedgeWriters.pop() ?? new ByteWriter();
+    this.#writer = this.#freeWriters.pop() ?? new ByteWriter();
     this.#socket.write(writer.written(), () => {
       this.#resume();
-      if (writer.length > SPARE_WRITER_BYTES_MAX) return;
-      if (this.#hedgeWriters.length >= SPARE_WRITERS_MAX) return;
+      if (writer.length > FREE_WRITER_BYTES_MAX) return;
+      if (this.#freeWriters.length >= FREE_WRITERS_MAX) return;
       writer.clear();
-      this.#hedgeWriters.push(writer);
+      this.#freeWriters.push(writer);
     });
   }
 

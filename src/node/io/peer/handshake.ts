@@ -10,10 +10,10 @@ import { PROTOCOL_VERSION } from "../../../core/messages/request.ts";
  * How two peers come to trust a connection, in two requests on one socket:
  *
  *     GET /peer                →  200 with a challenge, or 403 with the reason for a refusal
- *     GET /peer, Upgrade       →  101 with the answerer's proof; frames follow
+ *     GET /peer, Upgrade       →  101 with the listener's proof; frames follow
  *
- * A proof is HMAC-SHA-256 under the shared secret over both sides' nonces and everything that was
- * said, so a recorded handshake cannot be replayed and neither side can be impersonated. It does not
+ * A proof is HMAC-SHA-256 under the shared secret over both sides' nonces and the dialler's hello
+ * headers, so a recorded handshake cannot be replayed and neither side can be impersonated. It does not
  * encrypt: a network that others can write to needs TLS below it.
  */
 export const PEER_PATH = "/peer";
@@ -108,7 +108,7 @@ export function proofOf(
   side: "dialler" | "listener",
   opts: ProofOptions & { readonly secret: Secret },
 ): string {
-  const said = [
+  const hello = [
     "kv-peer-version",
     "kv-peer-from",
     "kv-peer-to",
@@ -119,7 +119,7 @@ export function proofOf(
   ].map((name) => String(opts.headers[name]));
   return hex(
     new Mac(opts.secret ?? "").of([
-      utf8([side, opts.run ?? "", opts.challenge, ...said].join("\n")),
+      utf8([side, opts.run ?? "", opts.challenge, ...hello].join("\n")),
     ]),
   );
 }

@@ -20,10 +20,10 @@ const FEATURES_LENGTH_MAX = 4 * 1024;
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
 
-export function introductionHeaders(said: Introduction | undefined): Record<string, string> {
-  if (said === undefined) return {};
+export function introductionHeaders(sent: Introduction | undefined): Record<string, string> {
+  if (sent === undefined) return {};
   const { release, features, since, identity, directoryId, established, remembered, role, zone } =
-    said;
+    sent;
   return {
     [RELEASE]: release,
     [FEATURES]: features.join(),
@@ -56,11 +56,11 @@ export function introductionIn(headers: Headers): Introduction | undefined {
   };
 }
 
-function featuresIn(said: unknown): readonly string[] {
-  if (typeof said !== "string" || said.length > FEATURES_LENGTH_MAX) return [];
-  return said.split(",").filter((name) => /^[a-z0-9-]{1,64}$/.test(name));
+function featuresIn(sent: unknown): readonly string[] {
+  if (typeof sent !== "string" || sent.length > FEATURES_LENGTH_MAX) return [];
+  return sent.split(",").filter((name) => /^[a-z0-9-]{1,64}$/.test(name));
 }
 
-function matching(said: unknown, pattern: RegExp): string | undefined {
-  return typeof said === "string" && pattern.test(said) ? said : undefined;
+function matching(sent: unknown, pattern: RegExp): string | undefined {
+  return typeof sent === "string" && pattern.test(sent) ? sent : undefined;
 }

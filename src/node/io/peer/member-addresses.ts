@@ -28,10 +28,10 @@ export function addressHeaders(
 export function addressesIn(
   headers: Readonly<Record<string, string | string[] | undefined>>,
 ): ReadonlyMap<NodeId, Address> {
-  const said = headers[HEADER];
-  if (typeof said !== "string" || said.length > LENGTH_MAX) return new Map();
+  const header = headers[HEADER];
+  if (typeof header !== "string" || header.length > LENGTH_MAX) return new Map();
   return new Map(
-    said.split(",").flatMap((entry) => {
+    header.split(",").flatMap((entry) => {
       const [id = "", text] = entry.split("=");
       const address = addressIn(text);
       return isNodeId(id) && address !== undefined ? [[id, address] as const] : [];
@@ -40,10 +40,10 @@ export function addressesIn(
 }
 
 /** @returns undefined if the text is not an address. */
-export function addressIn(said: string | string[] | undefined): Address | undefined {
-  if (typeof said !== "string") return undefined;
+export function addressIn(header: string | string[] | undefined): Address | undefined {
+  if (typeof header !== "string") return undefined;
   try {
-    return parseAddress(said);
+    return parseAddress(header);
   } catch (error) {
     if (error instanceof KvError) return undefined;
     throw error;

@@ -83,14 +83,16 @@ export class PeerLink {
   }
 
   get state(): PeerState {
-    const { said } = this.#addressBook;
-    if (this.#state.kind !== "connected" || said === undefined) return this.#state;
-    return isSame(said, this.#reachedAt) ? { kind: "connected", address: said } : this.#state;
+    const { advertised } = this.#addressBook;
+    if (this.#state.kind !== "connected" || advertised === undefined) return this.#state;
+    return isSame(advertised, this.#reachedAt)
+      ? { kind: "connected", address: advertised }
+      : this.#state;
   }
 
   /** The address that the peer advertises. */
-  get saidAddress(): Address | undefined {
-    return this.#addressBook.said;
+  get advertisedAddress(): Address | undefined {
+    return this.#addressBook.advertised;
   }
 
   /** The random id of the connected peer process. */
@@ -138,15 +140,15 @@ export class PeerLink {
   }
 
   /** Called when the peer has connected to this node, with the address that it advertises. */
-  heard(address: Address | undefined): void {
-    this.#addressBook.hear(address);
+  onInbound(address: Address | undefined): void {
+    this.#addressBook.advertise(address);
     this.#redialDelayMs = this.#options.peerReconnectDelayMs;
     this.dial();
   }
 
   /** Called when another member gossips an address for the peer. */
-  heardFromOthers(address: Address): void {
-    if (this.#addressBook.hearFromOthers(address)) this.dial();
+  onGossip(address: Address): void {
+    if (this.#addressBook.gossip(address)) this.dial();
   }
 
   /**
@@ -155,9 +157,9 @@ export class PeerLink {
    */
   relocate(addresses: readonly Address[]): void {
     if (!this.#addressBook.list(addresses)) return;
-    const { next, said } = this.#addressBook;
+    const { next, advertised } = this.#addressBook;
     if (this.#connection === undefined) this.dial();
-    else if (!isSame(next, this.#reachedAt) && !isSame(next, said)) {
+    else if (!isSame(next, this.#reachedAt) && !isSame(next, advertised)) {
       this.#connection.destroy("the peer has a new address");
     }
   }
@@ -176,12 +178,12 @@ export class PeerLink {
     this.#connection?.destroy("this node is stopping");
   }
 
-  #refusalOf(said: Introduction | undefined): string | undefined {
-    return this.#modules.refusalOfPeer?.(this.#options.peer.id, said);
+  #refusalOf(introduction: Introduction | undefined): string | undefined {
+    return this.#modules.refusalOfPeer?.(this.#options.peer.id, introduction);
   }
 
-  #overflow(bound: "peerInFlightMax" | "peerQueueBytesMax", request: OutgoingRequest): void {
-    this.#modules.telemetry.metrics.refused.with(bound).add();
+  #overflow(limit: "peerInFlightMax" | "peerQueueBytesMax", request: OutgoingRequest): void {
+    this.#modules.telemetry.metrics.refused.with(limit).add();
     request.onReply({ kind: "not-sent", isBusy: true });
   }
 
@@ -194,19 +196,19 @@ export class PeerLink {
     const at = this.#addressBook.next;
     try {
       const attempt = { failures: this.#failures, signal: dialling.signal };
-      const answerer = await dial(peer.id, at, { ...this.#options, ...this.#modules, ...attempt });
+      const responder = await dial(peer.id, at, { ...this.#options, ...this.#modules, ...attempt });
       if (this.#closed) {
-        answerer.socket.destroy();
+        responder.socket.destroy();
         return;
       }
       this.#redialDelayMs = peerReconnectDelayMs;
       this.#addressBook.found(at);
       this.#reachedAt = at;
-      this.#options.identity.secret.found(peer.id, answerer.secret);
-      this.#peerRun = answerer.run;
-      this.#introduction = answerer.said;
-      this.#use(answerer.socket);
-      this.#modules.onAddresses(answerer.others);
+      this.#options.identity.secret.found(peer.id, responder.secret);
+      this.#peerRun = responder.run;
+      this.#introduction = responder.introduction;
+      this.#use(responder.socket);
+      this.#modules.onAddresses(responder.others);
     } catch (error) {
       this.#failures += 1;
       telemetry.metrics.peerConnections.with(peer.id, "failed").add();

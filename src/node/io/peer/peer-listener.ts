@@ -50,7 +50,7 @@ const REFUSED_LOG_MS = 1_000;
 /** How long a rejection is reported after the last attempt. A rejected peer redials well within this time. */
 const REFUSAL_REPORTED_MS = 10_000;
 /** How often to send a keepalive while a large frame is arriving; well within the peer's `peerSilenceMs`. */
-const SIGN_OF_LIFE_MS = 100;
+const KEEPALIVE_MS = 100;
 /**
  * A coordinator-only node is disconnected after this long without traffic. Its requests may still be in the network,
  * and must not arrive after the cluster has discarded the state that they relate to.
@@ -89,7 +89,7 @@ interface PeerListenerModules {
 interface Inbound {
   readonly connection: FrameConnection;
   readonly run: string;
-  readonly said: Introduction | undefined;
+  readonly introduction: Introduction | undefined;
 }
 
 /** The peer port: accepts handshakes, and serves each peer's requests on one connection. */
@@ -106,10 +106,10 @@ export class PeerListener {
   /** The peers that may connect; none once this node has left the cluster. */
   #members: readonly ReachablePeer[] = [];
   /** The highest epoch reported by an authenticated node that is not a member here. */
-  #strangersEpoch = 0;
+  #nonMemberEpoch = 0;
   /** The last logged rejection per member. A member keeps retrying, and each reason is logged once. */
   readonly #refused = new Map<NodeId, { readonly refusal: string; readonly loggedAt: Instant }>();
-  #strangerLoggedAt: Instant = -REFUSED_LOG_MS;
+  #nonMemberLoggedAt: Instant = -REFUSED_LOG_MS;
 
   private constructor(options: PeerListenerOptions, modules: PeerListenerModules) {
     this.#options = options;
@@ -123,7 +123,7 @@ export class PeerListener {
     this.#server =
       modules.certificates?.createServer({
         ...limits,
-        plainToo: options.tlsOptional === "all",
+        allowPlaintext: options.tlsOptional === "all",
         requestCert: true,
       }) ?? createServer(limits);
     this.#server.maxConnections = CONNECTIONS_MAX;
@@ -136,7 +136,7 @@ export class PeerListener {
     // With TLS the requests come on another socket, which needs a listener of its own.
     this.#server.on("secureConnection", (socket: Socket) => socket.on("error", () => {}));
     this.#server.on("request", (request, response) => {
-      const refusal = this.#hasNews(request) ? undefined : this.#refusal(request);
+      const refusal = this.#hasLaterEpoch(request) ? undefined : this.#refusal(request);
       if (refusal !== undefined) {
         response.writeHead(403, { [REFUSAL_HEADER]: encodeURIComponent(refusal) }).end();
         return;
@@ -166,9 +166,11 @@ export class PeerListener {
   /** Sets the members that may connect, and closes existing connections that would now be rejected. */
   accept(members: readonly ReachablePeer[]): void {
     this.#members = members;
-    for (const [peer, { connection, said }] of this.#connections) {
-      const isExpected = members.some(({ id }) => id === peer) || isCoordinator(said);
-      const refusal = isExpected ? this.#modules.refusalOfPeer?.(peer, said) : strangerOf(peer);
+    for (const [peer, { connection, introduction }] of this.#connections) {
+      const isExpected = members.some(({ id }) => id === peer) || isCoordinator(introduction);
+      const refusal = isExpected
+        ? this.#modules.refusalOfPeer?.(peer, introduction)
+        : notMemberReason(peer);
       if (refusal !== undefined) connection.destroy(refusal);
     }
   }
@@ -202,21 +204,21 @@ export class PeerListener {
     // A plaintext socket only gets here if plaintext is allowed.
     if (!isPlain) {
       // A member that has moved has a certificate for its new address, which only that member knows so far.
-      const said = addressIn(request.headers[ADDRESS_HEADER]);
-      const places = said === undefined ? addresses : [...addresses, said];
-      const objections = places.map((address) => certificateRejection(request.socket, address));
-      if (!objections.includes(undefined)) return objections[0];
+      const advertised = addressIn(request.headers[ADDRESS_HEADER]);
+      const places = advertised === undefined ? addresses : [...addresses, advertised];
+      const rejections = places.map((address) => certificateRejection(request.socket, address));
+      if (!rejections.includes(undefined)) return rejections[0];
     }
     const run = this.#modules.runAt(id);
-    const isSecond = run !== undefined && run !== request.headers[RUN_HEADER];
-    const said = introductionIn(request.headers);
-    const objection = this.#modules.refusalOfPeer?.(id, said);
-    if (objection !== undefined) {
-      this.#refusals.set(id, { refusal: objection, at: this.#modules.clock.now() });
+    const isDuplicate = run !== undefined && run !== request.headers[RUN_HEADER];
+    const introduction = introductionIn(request.headers);
+    const rejection = this.#modules.refusalOfPeer?.(id, introduction);
+    if (rejection !== undefined) {
+      this.#refusals.set(id, { refusal: rejection, at: this.#modules.clock.now() });
     }
-    const refusal = objection ?? (isSecond ? secondOf(id) : undefined);
+    const refusal = rejection ?? (isDuplicate ? duplicateIdReason(id) : undefined);
     // For the process at the peer's own address, the outbound link already logs the same reason.
-    if (refusal !== undefined && isSecond) this.#logRefused(id, refusal);
+    if (refusal !== undefined && isDuplicate) this.#logRefused(id, refusal);
     return refusal;
   }
 
@@ -227,27 +229,29 @@ export class PeerListener {
   #refusalOfUnknownPeer({ headers, socket }: IncomingMessage): string | undefined {
     if (this.#members.length === 0) return LEFT;
     const from = String(headers["kv-peer-from"]);
-    const said = introductionIn(headers);
-    if (isNodeId(from) && isCoordinator(said)) {
-      const objection = socket instanceof TLSSocket ? certificateRejection(socket) : undefined;
-      return objection ?? this.#modules.refusalOfPeer?.(from, said);
+    const introduction = introductionIn(headers);
+    if (isNodeId(from) && isCoordinator(introduction)) {
+      const rejection = socket instanceof TLSSocket ? certificateRejection(socket) : undefined;
+      return rejection ?? this.#modules.refusalOfPeer?.(from, introduction);
     }
-    if (!isNodeId(from)) return strangerOf(from);
-    const refusal = this.#modules.refusalOfPeer?.(from, said);
-    return refusal !== undefined && isToldToStranger(from, refusal) ? refusal : strangerOf(from);
+    if (!isNodeId(from)) return notMemberReason(from);
+    const refusal = this.#modules.refusalOfPeer?.(from, introduction);
+    return refusal !== undefined && isToldToStranger(from, refusal)
+      ? refusal
+      : notMemberReason(from);
   }
 
   /**
    * Whether the request is from a non-member that reports a higher epoch than any seen so far. This node may have
    * missed a membership change, so the sender is allowed to continue and authenticate.
    */
-  #hasNews({ headers, url }: IncomingMessage): boolean {
+  #hasLaterEpoch({ headers, url }: IncomingMessage): boolean {
     const number = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
     const { identity } = this.#options;
     if (url !== PEER_PATH || refusalOf(headers, identity) !== undefined) return false;
     if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
     if (!claimsAsMember(introductionIn(headers))) return false;
-    return number > identity.epoch.number && number > this.#strangersEpoch;
+    return number > identity.epoch.number && number > this.#nonMemberEpoch;
   }
 
   /**
@@ -257,8 +261,8 @@ export class PeerListener {
   reached(peer: NodeId): void {
     const inbound = this.#connections.get(peer);
     if (inbound === undefined || inbound.run === this.#modules.runAt(peer)) return;
-    this.#logRefused(peer, secondOf(peer));
-    inbound.connection.destroy(secondOf(peer));
+    this.#logRefused(peer, duplicateIdReason(peer));
+    inbound.connection.destroy(duplicateIdReason(peer));
   }
 
   #upgrade(request: IncomingMessage, head: Buffer): void {
@@ -272,8 +276,8 @@ export class PeerListener {
       .map((proof) => secretBehind(proof, "dialler", { accepted, challenge, headers }))
       .find((secret) => secret !== undefined);
     const isProven = isUpgrade && proven !== undefined;
-    if (isProven && this.#hasNews(request)) {
-      this.#strangersEpoch = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
+    if (isProven && this.#hasLaterEpoch(request)) {
+      this.#nonMemberEpoch = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
       this.#modules.onLaterEpoch?.();
     }
     const refusal =
@@ -288,7 +292,7 @@ export class PeerListener {
     }
     const from = parseNodeId(String(headers["kv-peer-from"]));
     const secret = accepted[proven ?? 0];
-    const answer = {
+    const response = {
       Connection: "Upgrade",
       Upgrade: UPGRADE_PROTOCOL,
       [RUN_HEADER]: run,
@@ -296,9 +300,13 @@ export class PeerListener {
       ...introductionHeaders(this.#modules.introduction?.(from)),
       ...addressHeaders(this.#modules.addresses()),
     };
-    const lines = Object.entries(answer).map(([name, value]) => `${name}: ${value}\r\n`);
+    const lines = Object.entries(response).map(([name, value]) => `${name}: ${value}\r\n`);
     socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join("")}\r\n`);
-    this.#serve(from, { run: String(headers[RUN_HEADER]), said: introductionIn(headers) }, socket);
+    this.#serve(
+      from,
+      { run: String(headers[RUN_HEADER]), introduction: introductionIn(headers) },
+      socket,
+    );
     this.#modules.onPeer(from, addressIn(headers[ADDRESS_HEADER]));
   }
 
@@ -308,18 +316,18 @@ export class PeerListener {
     const before = member && this.#refused.get(member.id);
     if (before?.refusal === refusal) return;
     const now = clock.now();
-    const loggedAt = member === undefined ? this.#strangerLoggedAt : before?.loggedAt;
+    const loggedAt = member === undefined ? this.#nonMemberLoggedAt : before?.loggedAt;
     if (loggedAt !== undefined && now < loggedAt + REFUSED_LOG_MS) return;
-    if (member === undefined) this.#strangerLoggedAt = now;
+    if (member === undefined) this.#nonMemberLoggedAt = now;
     else this.#refused.set(member.id, { refusal, loggedAt: now });
-    const [name, reason] = [String(from), refusal].map((said) => said.slice(0, LOGGED_LENGTH_MAX));
+    const [name, reason] = [String(from), refusal].map((text) => text.slice(0, LOGGED_LENGTH_MAX));
     telemetry.log.warn({ from: name, refusal: reason }, "peer refused");
   }
 
   /** Each peer has one inbound connection. A new one replaces the old, which may be half-open. */
   #serve(
     peer: NodeId,
-    { run, said }: { run: string; said: Introduction | undefined },
+    { run, introduction }: { run: string; introduction: Introduction | undefined },
     socket: Socket,
   ): void {
     const { clock, handler, telemetry } = this.#modules;
@@ -327,23 +335,23 @@ export class PeerListener {
     this.#connections.get(peer)?.connection.destroy("the peer connected again");
     const { payloadBytesMax, peerQueueBytesMax } = this.#options;
     const limits = { payloadBytesMax, pauseAboveBytes: peerQueueBytesMax };
-    let toldAt = clock.now();
+    let keepaliveAt = clock.now();
     const connection = new FrameConnection(socket, limits, {
       onBytes: () => {
         // The peer's later requests are stuck behind this large frame, so without a keepalive it would time out.
-        if (!connection.isAmidFrame || clock.now() < toldAt + SIGN_OF_LIFE_MS) return;
-        toldAt = clock.now();
+        if (!connection.isAmidFrame || clock.now() < keepaliveAt + KEEPALIVE_MS) return;
+        keepaliveAt = clock.now();
         connection.append(NOT_IN_FLIGHT, () => undefined);
       },
       onFrame: (correlation, payload) =>
-        handler(payload, (encode) => connection.append(correlation, encode), said),
+        handler(payload, (encode) => connection.append(correlation, encode), introduction),
       onClose: (reason) => {
         if (this.#connections.get(peer)?.connection === connection) this.#connections.delete(peer);
         telemetry.log.debug({ peer, reason }, "inbound peer connection ended");
       },
     });
-    this.#connections.set(peer, { connection, run, said });
-    if (!isCoordinator(said)) return;
+    this.#connections.set(peer, { connection, run, introduction });
+    if (!isCoordinator(introduction)) return;
     socket.setTimeout(COORDINATOR_SILENCE_MS, () =>
       connection.destroy(`no traffic for ${COORDINATOR_SILENCE_MS} ms`),
     );
@@ -354,14 +362,14 @@ export class PeerListener {
 const LEFT =
   "this node has left the cluster; to add it again, restart it with an empty data directory";
 
-function isCoordinator(said: Introduction | undefined): boolean {
-  return said?.role === "coordinator";
+function isCoordinator(introduction: Introduction | undefined): boolean {
+  return introduction?.role === "coordinator";
 }
 
-function strangerOf(peer: string): string {
+function notMemberReason(peer: string): string {
   return `'${peer}' is not a member`;
 }
 
-function secondOf(peer: NodeId): string {
+function duplicateIdReason(peer: NodeId): string {
   return `another process runs as '${peer}' at its address: each node id belongs to one process`;
 }

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { assert } from "../../../core/assert.ts";
 import { addressText } from "../../../core/address.ts";
 import type { Address } from "../../../core/address.ts";
+import { isLoopback } from "../../../core/config/parse-config.ts";
 import type { Introduction } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { Member } from "../../../core/layout/layout.ts";
@@ -19,7 +20,6 @@ import type { Certificates } from "../certificates.ts";
 import type { PeerIdentity } from "./handshake.ts";
 import { PeerLink } from "./peer-link.ts";
 import type { PeerLinkOptions, ReachablePeer } from "./peer-link.ts";
-import { ownAddressIn } from "./own-address.ts";
 import { PeerListener } from "./peer-listener.ts";
 
 const RUN_BYTES = 8;
@@ -84,13 +84,13 @@ export class PeerTransport implements Transport {
         { ...options, address },
         {
           ...modules,
-          onPeer: (peer, at) => this.#links.get(peer)?.heard(at),
+          onPeer: (peer, at) => this.#links.get(peer)?.onInbound(at),
           runAt: (peer) => this.#links.get(peer)?.peerRun,
-          addresses: () => this.#saidAddresses(),
+          addresses: () => this.#advertisedAddresses(),
         },
       ));
     const onAddresses = (others: ReadonlyMap<NodeId, Address>): void => {
-      for (const [peer, address] of others) this.#links.get(peer)?.heardFromOthers(address);
+      for (const [peer, address] of others) this.#links.get(peer)?.onGossip(address);
     };
     const onConnected = (peer: NodeId): void => {
       listener?.reached(peer);
@@ -127,15 +127,19 @@ export class PeerTransport implements Transport {
     }
   }
 
-  #saidAddresses(): ReadonlyMap<NodeId, Address> {
-    const said = [...this.#links].map(([peer, link]) => [peer, link.saidAddress] as const);
-    return new Map(said.flatMap(([peer, address]) => (address ? [[peer, address] as const] : [])));
+  #advertisedAddresses(): ReadonlyMap<NodeId, Address> {
+    const advertised = [...this.#links].map(
+      ([peer, link]) => [peer, link.advertisedAddress] as const,
+    );
+    return new Map(
+      advertised.flatMap(([peer, address]) => (address ? [[peer, address] as const] : [])),
+    );
   }
 
   #reachable({ id, address }: Member): ReachablePeer {
-    const told = this.#options.peers.find((peer) => peer.id === id)?.address;
-    const isOther = told !== undefined && addressText(told) !== addressText(address);
-    return { id, addresses: isOther ? [told, address] : [address] };
+    const configured = this.#options.peers.find((peer) => peer.id === id)?.address;
+    const isOther = configured !== undefined && addressText(configured) !== addressText(address);
+    return { id, addresses: isOther ? [configured, address] : [address] };
   }
 
   get address(): Address {
@@ -181,4 +185,25 @@ export class PeerTransport implements Transport {
     for (const link of this.#links.values()) link.close();
     await this.#opened?.listener?.close();
   }
+}
+
+/**
+ * The address to advertise to peers: this node's entry in its own member list.
+ * @returns undefined if peers could not use it. In a multi-machine cluster a node may list itself as localhost, because
+ * it never dials itself.
+ */
+export function ownAddressIn(
+  members: readonly Pick<Member, "id" | "address">[],
+  own: NodeId,
+): Address | undefined {
+  const address = members.find(({ id }) => id === own)?.address;
+  if (address === undefined) return undefined;
+  return isLocal(address) && !members.every((member) => isLocal(member.address))
+    ? undefined
+    : address;
+}
+
+/** Whether the address refers to the local machine wherever it is used. */
+function isLocal(address: Address): boolean {
+  return isLoopback(address) || address.host === "0.0.0.0" || address.host === "::";
 }

@@ -36,11 +36,11 @@ export class TrafficLog {
     this.#endedAt = modules.clock.now();
   }
 
-  follow(): void {
+  start(): void {
     const { clock } = this.#modules;
     this.#timer = clock.after(this.#endedAt + INTERVAL_MS - clock.now(), () => {
       this.#catchUp();
-      this.follow();
+      this.start();
     });
   }
 

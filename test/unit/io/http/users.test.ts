@@ -37,7 +37,7 @@ beforeEach(async () => {
   };
   const clock = { ...systemClock, after };
   users = await KnownUsers.open(file, { clock, telemetry, secret: new ClusterSecret("s3cret") });
-  users.follow();
+  users.watch();
   api = await openApi({
     telemetry,
     users,

@@ -17,7 +17,7 @@ function bench() {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   const traffic = new TrafficLog({ clock, requests: telemetry.requests });
-  traffic.follow();
+  traffic.start();
   const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
   return {
     telemetry,

@@ -11,7 +11,7 @@ export interface ConsoleFile {
   /** A hash of the uncompressed content. */
   readonly etag: string;
   /** The file name contains a content hash, so browsers can cache the file indefinitely. */
-  readonly isLasting: boolean;
+  readonly isImmutable: boolean;
   readonly content: Uint8Array;
   /** The compressed content, computed on first use and then cached. */
   coded(coding: Coding): Promise<Uint8Array>;
@@ -44,7 +44,7 @@ function fileOf(name: string, content: Uint8Array): ConsoleFile {
   return {
     type: TYPES.get(extname(name)) ?? "application/octet-stream",
     etag: `"${createHash("sha256").update(content).digest("hex").slice(0, 16)}"`,
-    isLasting: NAMED_BY_CONTENT.test(name),
+    isImmutable: NAMED_BY_CONTENT.test(name),
     content,
     coded(coding) {
       const made = codings.get(coding) ?? compressed(content, coding);

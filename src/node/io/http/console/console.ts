@@ -19,7 +19,7 @@ const CONTENT_SECURITY_POLICY = [
   "frame-ancestors 'none'",
 ].join("; ");
 /** Replaces the sandboxing headers that are sent with values. The pages may load resources from this node only. */
-const FOR_PAGES: readonly string[] = Object.entries({
+const CONSOLE_SECURITY_HEADERS: readonly string[] = Object.entries({
   "X-Content-Type-Options": "nosniff",
   "Content-Security-Policy": CONTENT_SECURITY_POLICY,
   "Cross-Origin-Resource-Policy": "same-origin",
@@ -29,7 +29,7 @@ const FOR_PAGES: readonly string[] = Object.entries({
 /** The URL path of each directory's index.html. */
 const INDEXES: Readonly<Record<string, string>> = { console: "/", playground: "/playground/" };
 /** Redirects for paths that users type. They are relative, because a proxy may serve the node under a path prefix. */
-const WAYS: Readonly<Record<string, string>> = {
+const REDIRECTS: Readonly<Record<string, string>> = {
   "/console": "./",
   "/console/": "../",
   "/playground": "playground/",
@@ -43,10 +43,10 @@ export class Console {
     const shown = [...files].map(([path, file]) =>
       routeTo(path, (exchange) => respondWithFile(exchange, file)),
     );
-    const ways = Object.entries(WAYS).map(([path, way]) =>
-      routeTo(path, (exchange) => exchange.answer(308, ["Location", way])),
+    const redirects = Object.entries(REDIRECTS).map(([path, location]) =>
+      routeTo(path, (exchange) => exchange.respond(308, ["Location", location])),
     );
-    this.#routes = new Map([...shown, ...ways].map((route) => [route.path, route]));
+    this.#routes = new Map([...shown, ...redirects].map((route) => [route.path, route]));
   }
 
   /** @returns undefined if the files cannot be read; the node then runs without a console */
@@ -81,16 +81,16 @@ async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<v
   const headers = Object.entries({
     // Weak, because all content codings share one ETag.
     ETag: `W/${file.etag}`,
-    "Cache-Control": file.isLasting ? "public, max-age=31536000, immutable" : "no-cache",
+    "Cache-Control": file.isImmutable ? "public, max-age=31536000, immutable" : "no-cache",
     Vary: "Accept-Encoding",
   }).flat();
-  if (readerHas(request, file.etag)) return exchange.answer(304, headers);
+  if (readerHas(request, file.etag)) return exchange.respond(304, headers);
   const coding = codingFor(request);
   const body = coding === undefined ? file.content : await file.coded(coding);
   headers.push("Content-Type", file.type);
   if (coding !== undefined) headers.push("Content-Encoding", coding);
-  exchange.forBrowsers = FOR_PAGES;
+  exchange.securityHeaders = CONSOLE_SECURITY_HEADERS;
   // All responses share the same cached bytes, so they need no budget.
   exchange.respondOverBudget();
-  exchange.answer(200, headers, body);
+  exchange.respond(200, headers, body);
 }

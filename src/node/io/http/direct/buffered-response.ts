@@ -2,26 +2,26 @@ import type { Socket } from "node:net";
 import type { HttpResponder } from "../response/response.ts";
 import type { ResponseHeads } from "./response-heads.ts";
 
-interface AnswerModules {
+interface ResponseModules {
   readonly socket: Socket;
   readonly heads: ResponseHeads;
   /** The end of the header block for a connection that stays open. */
   readonly keepAlive: string;
   /** Called when the whole response has been handed to the operating system. */
-  readonly left: (isLast: boolean) => void;
+  readonly onSent: (isLast: boolean) => void;
 }
 
 /** The response to a `BufferedRequest`. The headers and a short body are sent in one write. */
 export class BufferedResponse implements HttpResponder {
-  readonly #modules: AnswerModules;
+  readonly #modules: ResponseModules;
   readonly socket: Socket;
   headersSent = false;
   writableFinished = false;
   #text = "";
   #isLast = false;
-  #onceLeft: (() => void)[] | undefined;
+  #onceSent: (() => void)[] | undefined;
 
-  constructor(modules: AnswerModules) {
+  constructor(modules: ResponseModules) {
     this.#modules = modules;
     this.socket = modules.socket;
   }
@@ -32,7 +32,7 @@ export class BufferedResponse implements HttpResponder {
 
   once(_event: "finish", then: () => void): void {
     if (this.writableFinished) process.nextTick(then);
-    else (this.#onceLeft ??= []).push(then);
+    else (this.#onceSent ??= []).push(then);
   }
 
   writeHead(status: number, headers: readonly string[]): void {
@@ -62,13 +62,13 @@ export class BufferedResponse implements HttpResponder {
     if (body === undefined) {
       socket.write(text, "latin1");
       // Usually the write completes synchronously.
-      if (socket.writableLength === 0) this.#left();
-      else socket.write("", () => this.#left());
+      if (socket.writableLength === 0) this.#sent();
+      else socket.write("", () => this.#sent());
       return;
     }
     socket.cork();
     socket.write(text, "latin1");
-    socket.write(body, () => this.#left());
+    socket.write(body, () => this.#sent());
     socket.uncork();
   }
 
@@ -76,9 +76,9 @@ export class BufferedResponse implements HttpResponder {
     this.socket.destroy();
   }
 
-  #left(): void {
+  #sent(): void {
     this.writableFinished = true;
-    this.#modules.left(this.#isLast);
-    for (const then of this.#onceLeft ?? []) then();
+    this.#modules.onSent(this.#isLast);
+    for (const then of this.#onceSent ?? []) then();
   }
 }

@@ -15,7 +15,7 @@ interface DirectOptions {
 
 interface DirectModules {
   readonly server: Server;
-  readonly serve: (request: BufferedRequest, answer: BufferedResponse) => void;
+  readonly serve: (request: BufferedRequest, response: BufferedResponse) => void;
 }
 
 interface ConnectionModules extends DirectModules {
@@ -56,11 +56,11 @@ class DirectConnection {
   readonly #opts: DirectOptions;
   readonly #modules: ConnectionModules;
   readonly #reader: RequestReader;
-  readonly #answers: ConstructorParameters<typeof BufferedResponse>[0];
+  readonly #responses: ConstructorParameters<typeof BufferedResponse>[0];
   readonly #listeners = {
     data: (bytes: Uint8Array): void => this.#take(bytes),
     end: (): void => this.#end(),
-    timeout: (): void => this.#silent(),
+    timeout: (): void => this.#onTimeout(),
   };
   /** A request whose body is still incomplete. */
   #begun: Uint8Array | undefined;
@@ -68,11 +68,11 @@ class DirectConnection {
   #isBusy = false;
   /** The socket is paused with pipelined input waiting in it. */
   #isHeld = false;
-  #hasAsked = false;
+  #hasRequested = false;
   /** The socket's current inactivity timeout. */
   #timeoutMs = 0;
   /** The total inactivity up to the last timeout event. */
-  #silentMs = 0;
+  #inactiveMs = 0;
 
   constructor(opts: DirectOptions, modules: ConnectionModules) {
     this.#opts = opts;
@@ -80,11 +80,11 @@ class DirectConnection {
     const { heads, socket } = modules;
     this.#reader = new RequestReader(socket);
     const seconds = Math.floor(opts.clientIdleTimeoutMs / 1_000);
-    this.#answers = {
+    this.#responses = {
       heads,
       socket,
       keepAlive: `\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${seconds}\r\n\r\n`,
-      left: (isLast) => this.#left(isLast),
+      onSent: (isLast) => this.#sent(isLast),
     };
   }
 
@@ -122,9 +122,9 @@ class DirectConnection {
     if (request === undefined || request === "begun") return this.#handOver(all);
     this.#begun = undefined;
     this.#isBusy = true;
-    this.#hasAsked = true;
-    this.#moved();
-    serve(request, new BufferedResponse(this.#answers));
+    this.#hasRequested = true;
+    this.#resetInactivity();
+    serve(request, new BufferedResponse(this.#responses));
   }
 
   /**
@@ -132,7 +132,7 @@ class DirectConnection {
    * would see a new connection without a request, and respond with 408.
    */
   #fromRequestLine(bytes: Uint8Array): Uint8Array {
-    if (!this.#hasAsked) return bytes;
+    if (!this.#hasRequested) return bytes;
     let start = 0;
     while (bytes[start] === CR || bytes[start] === LF) start += 1;
     return start === 0 ? bytes : bytes.subarray(start);
@@ -158,14 +158,14 @@ class DirectConnection {
     server.emit("clientError", Object.assign(new Error("no request"), { code }), socket);
   }
 
-  #left(isLast: boolean): void {
+  #sent(isLast: boolean): void {
     const { socket } = this.#modules;
     if (isLast || socket.readableEnded) {
       socket.destroySoon();
       return;
     }
     this.#isBusy = false;
-    this.#moved();
+    this.#resetInactivity();
     if (!this.#isHeld) return;
     this.#isHeld = false;
     socket.resume();
@@ -179,21 +179,22 @@ class DirectConnection {
   /**
    * Resets the inactivity count. The socket restarts its own timeout on I/O, which is cheaper than a timer per request.
    */
-  #moved(): void {
-    this.#silentMs = 0;
+  #resetInactivity(): void {
+    this.#inactiveMs = 0;
     const { clientIdleTimeoutMs, stuckMs } = this.#opts;
     const least = Math.min(clientIdleTimeoutMs + IDLE_GRACE_MS, stuckMs);
     if (this.#timeoutMs !== least) this.#setTimeout(least);
   }
 
-  #silent(): void {
+  #onTimeout(): void {
     const { server, socket } = this.#modules;
     if (this.#begun !== undefined) return this.#handOver(this.#begun);
-    if (!this.#hasAsked) return this.#refuse("ERR_HTTP_REQUEST_TIMEOUT");
-    this.#silentMs += this.#timeoutMs;
+    if (!this.#hasRequested) return this.#refuse("ERR_HTTP_REQUEST_TIMEOUT");
+    this.#inactiveMs += this.#timeoutMs;
     const { clientIdleTimeoutMs, stuckMs } = this.#opts;
-    const rest = (this.#isBusy ? stuckMs : clientIdleTimeoutMs + IDLE_GRACE_MS) - this.#silentMs;
-    if (rest > 0) this.#setTimeout(rest);
+    const remainingMs =
+      (this.#isBusy ? stuckMs : clientIdleTimeoutMs + IDLE_GRACE_MS) - this.#inactiveMs;
+    if (remainingMs > 0) this.#setTimeout(remainingMs);
     else server.emit("timeout", socket);
   }
 }

@@ -18,23 +18,23 @@ interface BodyLimits {
  * @throws KvError `value-too-large`, or the error of `tooLarge`, as soon as the body is certain to
  * be too large; `overloaded`. The rest of the body is not read then.
  */
-export async function readBody(exchange: Exchange, bounds: BodyLimits): Promise<Uint8Array> {
-  const { bytesMax } = bounds;
+export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
+  const { bytesMax } = limits;
   const tooLarge =
-    bounds.tooLarge ??
+    limits.tooLarge ??
     ((): KvError => new KvError("value-too-large", `the body has more than ${bytesMax} bytes`));
   const { request } = exchange;
   const announced = Number(request.headers["content-length"] ?? 0);
   if (announced > bytesMax) throw tooLarge();
   if (announced > UNCOUNTED_BYTES_MAX) {
-    const { refused = "not-applied", timeoutMs } = bounds;
+    const { refused = "not-applied", timeoutMs } = limits;
     await exchange.acquireBudget({ bytes: announced, timeoutMs, refused });
   }
   exchange.requestBody();
   // A body that arrived together with the headers is available after one microtask. Reading it directly makes a PUT a
   // tenth cheaper than using stream events.
   await Promise.resolve();
-  const body = exchange.takeBody(announced) ?? (await collect(exchange, { ...bounds, tooLarge }));
+  const body = exchange.takeBody(announced) ?? (await collect(exchange, { ...limits, tooLarge }));
   // The request was rejected while its body was arriving. Later chunks were discarded, so the body is incomplete.
   if (exchange.response === "sent")
     throw new KvError("request-timeout", "the request was rejected while its body was arriving");

@@ -33,12 +33,12 @@ interface LargeBody {
  */
 export class ClientBytes {
   readonly #max: number;
-  readonly #patienceMsMax: number;
+  readonly #timeoutMsMax: number;
   readonly #bodies: ByteBudget;
   readonly #telemetry: Telemetry;
   #held = 0;
   /** Unsent response bytes per connection. */
-  readonly #answers = new Map<Duplex, number>();
+  readonly #responses = new Map<Duplex, number>();
 
   constructor(
     {
@@ -48,7 +48,7 @@ export class ClientBytes {
     { telemetry }: { readonly telemetry: Telemetry },
   ) {
     this.#max = clientBytesMax;
-    this.#patienceMsMax = requestTimeoutMaxMs;
+    this.#timeoutMsMax = requestTimeoutMaxMs;
     this.#bodies = new ByteBudget(clientBytesMax * BODIES_SHARE);
     this.#telemetry = telemetry;
   }
@@ -82,7 +82,7 @@ export class ClientBytes {
   async enter(request: IncomingMessage, body: LargeBody): Promise<() => void> {
     const refusal = this.refusal(body.refused);
     if (refusal !== undefined) throw refusal;
-    if (!this.#bodies.enter(body.bytes)) await this.#turn(request, body);
+    if (!this.#bodies.enter(body.bytes)) await this.#waitForBudget(request, body);
     let isIn = true;
     const leave = (): void => {
       clearTimeout(slow);
@@ -95,7 +95,10 @@ export class ClientBytes {
     return leave;
   }
 
-  #turn(request: IncomingMessage, { bytes, timeoutMs, refused }: LargeBody): Promise<void> {
+  #waitForBudget(
+    request: IncomingMessage,
+    { bytes, timeoutMs, refused }: LargeBody,
+  ): Promise<void> {
     return new Promise((resolve, reject) => {
       const end = (): void => {
         clearTimeout(timer);
@@ -110,7 +113,7 @@ export class ClientBytes {
         end();
         reject(this.#full(refused));
       };
-      const timer = setTimeout(late, Math.min(timeoutMs ?? Infinity, this.#patienceMsMax));
+      const timer = setTimeout(late, Math.min(timeoutMs ?? Infinity, this.#timeoutMsMax));
       request.once("close", gone);
       const giveUp = this.#bodies.wait(bytes, () => {
         end();
@@ -129,14 +132,14 @@ export class ClientBytes {
 
   holdResponse(connection: Duplex, bytes: number): void {
     this.#held += bytes;
-    this.#answers.set(connection, (this.#answers.get(connection) ?? 0) + bytes);
+    this.#responses.set(connection, (this.#responses.get(connection) ?? 0) + bytes);
   }
 
   releaseResponse(connection: Duplex, bytes: number): void {
-    const waiting = this.#answers.get(connection);
+    const waiting = this.#responses.get(connection);
     if (waiting === undefined) return;
     this.#held -= bytes;
-    this.#answers.set(connection, waiting - bytes);
+    this.#responses.set(connection, waiting - bytes);
   }
 
   /**
@@ -144,7 +147,7 @@ export class ClientBytes {
    * queued.
    */
   connectionClosed(connection: Duplex): void {
-    this.#held -= this.#answers.get(connection) ?? 0;
-    this.#answers.delete(connection);
+    this.#held -= this.#responses.get(connection) ?? 0;
+    this.#responses.delete(connection);
   }
 }

@@ -44,10 +44,10 @@ function compare(
   const digest = base64(bytes);
   // Also accept hexadecimal, which many programs send in the style of `md5sum`.
   if (digest === given.digest || hex(bytes) === given.digest.toLowerCase()) return;
-  const told = given.digest.slice(0, 100);
+  const expected = given.digest.slice(0, 100);
   throw new KvError(
     "digest-unmet",
-    `${what}: the received body (${given.body.length} bytes) has the digest ${digest}, not '${told}'`,
+    `${what}: the received body (${given.body.length} bytes) has the digest ${digest}, not '${expected}'`,
   );
 }
 

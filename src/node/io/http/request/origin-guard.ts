@@ -8,7 +8,7 @@ import type { RequestHead } from "./request-head.ts";
 /** Headers that proxies add, including the supplied nginx.conf and haproxy.cfg. */
 const BY_PROXIES = ["forwarded", "kv-request-id", "via", "x-forwarded-for", "x-real-ip"];
 
-interface PagesModules {
+interface OriginGuardModules {
   readonly cors: Cors;
   /** The node accepts plain HTTP without authentication, so anyone who can reach it has full access. */
   readonly isOpen: boolean;
@@ -22,9 +22,9 @@ interface PagesModules {
  */
 export class OriginGuard {
   readonly #publicNames: ReadonlySet<string>;
-  readonly #modules: PagesModules;
+  readonly #modules: OriginGuardModules;
 
-  constructor({ publicNames }: Pick<Config, "publicNames">, modules: PagesModules) {
+  constructor({ publicNames }: Pick<Config, "publicNames">, modules: OriginGuardModules) {
     this.#publicNames = new Set(publicNames);
     this.#modules = modules;
   }
@@ -33,7 +33,7 @@ export class OriginGuard {
   check(request: RequestHead): void {
     const { method, headers } = request;
     const { origin, "sec-fetch-site": site } = headers;
-    if (origin === undefined && site === undefined && !isBare(headers)) return;
+    if (origin === undefined && site === undefined && !looksLikeBrowser(headers)) return;
     const { cors, isOpen } = this.#modules;
     if (cors.names(request)) return;
     const isProxied = cameThroughProxy(request);
@@ -82,16 +82,16 @@ function checkOrigin({ method, headers }: RequestHead): void {
  * page cannot pose as a proxy, because browsers always send `Connection: keep-alive` and proxies do not forward it.
  */
 function cameThroughProxy({ headers, httpVersion }: RequestHead): boolean {
-  if (isKept(headers)) return false;
+  if (isKeepAlive(headers)) return false;
   return httpVersion === "1.0" || BY_PROXIES.some((name) => headers[name] !== undefined);
 }
 
 /** The only two signs of a browser in a plain HTTP read. Some other clients send one of them. */
-function isBare(headers: IncomingHttpHeaders): boolean {
-  return headers["accept-language"] !== undefined && isKept(headers);
+function looksLikeBrowser(headers: IncomingHttpHeaders): boolean {
+  return headers["accept-language"] !== undefined && isKeepAlive(headers);
 }
 
-function isKept({ connection }: IncomingHttpHeaders): boolean {
+function isKeepAlive({ connection }: IncomingHttpHeaders): boolean {
   return connection?.toLowerCase().includes("keep-alive") === true;
 }
 

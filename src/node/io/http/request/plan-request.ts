@@ -36,20 +36,20 @@ export function parsePlanRequest(body: unknown): PlanRequest {
   for (const [name, { fields, looks }] of Object.entries(LISTS)) {
     for (const item of listIn(given, name)) {
       if (fields !== undefined) knownFields(item, fields, `each item of ${name}`);
-      if (sound(() => parsePlan({ [name]: [item] })) === undefined) {
+      if (asRequestError(() => parsePlan({ [name]: [item] })) === undefined) {
         throw invalid(`${name}: ${shown(item)} is not ${looks}`);
       }
     }
   }
   for (const [bucket, sizes] of knownFields(given.get("sizes") ?? {}, undefined, "sizes")) {
     knownFields(sizes, ["n", "r", "w"], `sizes of ${bucket}`);
-    if (sound(() => parsePlan({ sizes: { [bucket]: sizes } })) === undefined) {
+    if (asRequestError(() => parsePlan({ sizes: { [bucket]: sizes } })) === undefined) {
       throw invalid(`sizes of ${bucket}: ${shown(sizes)} is not ${SIZES}`);
     }
   }
   const isDry = flagIn(given, "dryRun");
   const acceptsLoss = flagIn(given, "acceptDataLoss");
-  const plan = sound(() => parsePlan({ ...Object.fromEntries(given), acceptsLoss }));
+  const plan = asRequestError(() => parsePlan({ ...Object.fromEntries(given), acceptsLoss }));
   if (plan === undefined) throw invalid(`the plan is invalid; its fields are ${FIELDS.join(", ")}`);
   checkSense(plan);
   return { change: plan, isDry };
@@ -70,7 +70,7 @@ function checkSense({ acceptsLoss, adjust, dead, join, leave, sizes }: PlanChang
 }
 
 /** Converts the parser's `option-invalid`, which is meant for node options, into `request-invalid`. */
-export function sound<T>(parse: () => T): T {
+export function asRequestError<T>(parse: () => T): T {
   try {
     return parse();
   } catch (error) {

@@ -17,7 +17,7 @@ export function traceparentOf({ headers }: RequestHead): string | undefined {
 /** Measures the phases of a request for the `Server-Timing` header. */
 export class Timing {
   readonly #startedAt = performance.now();
-  #told = "";
+  #phases = "";
   #part: "body" | "quorum" | undefined;
   #partAt = 0;
 
@@ -32,18 +32,18 @@ export class Timing {
   text(): string {
     const now = performance.now();
     this.#end(now);
-    return `${this.#told}total;dur=${tenths(now - this.#startedAt)}`;
+    return `${this.#phases}total;dur=${tenths(now - this.#startedAt)}`;
   }
 
   #end(now: number): void {
     if (this.#part === undefined) return;
-    this.#told += `${this.#part};dur=${tenths(now - this.#partAt)}, `;
+    this.#phases += `${this.#part};dur=${tenths(now - this.#partAt)}, `;
     this.#part = undefined;
   }
 }
 
 /** Formats with integer arithmetic, because `toFixed` is slow enough to matter on every response. */
 function tenths(ms: number): string {
-  const whole = Math.round(ms * 10);
-  return `${Math.floor(whole / 10)}.${whole % 10}`;
+  const rounded = Math.round(ms * 10);
+  return `${Math.floor(rounded / 10)}.${rounded % 10}`;
 }

@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
 import { KvError } from "../../../../core/errors.ts";
-import { FOR_BROWSERS } from "../exchange.ts";
+import { VALUE_SECURITY_HEADERS } from "../exchange.ts";
 import type { Exchange } from "../exchange.ts";
 import { closeLingering } from "../lingering-close.ts";
 import { PROBLEM_TYPE, problemBody } from "../response/problem.ts";
@@ -34,18 +34,18 @@ export class Unparsed {
     const problem = this.#problemOf(error);
     // The connection is already closing.
     if (!socket.writable) return undefined;
-    if (newest?.response === "sent-early" && newest.hasLeft) {
+    if (newest?.response === "sent-early" && newest.isSent) {
       closeLingering(socket);
       return undefined;
     }
-    if (newest?.response === "under-way") {
+    if (newest?.response === "in-progress") {
       newest.closeAfterwards();
       return undefined;
     }
-    if (newest !== undefined && newest.response !== "awaits-body" && !newest.hasLeft) {
+    if (newest !== undefined && newest.response !== "awaits-body" && !newest.isSent) {
       // The latest response is queued with its headers already written, so the only signal left is to close the
       // connection.
-      newest.onceLeft(() => closeLingering(socket));
+      newest.onceSent(() => closeLingering(socket));
       return undefined;
     }
     if (newest?.response === "awaits-body") newest.refuse(problem);
@@ -80,7 +80,7 @@ function end(socket: Socket, problem: KvError, requestId: string): void {
     "KV-Request-Id": requestId,
     Connection: "close",
   });
-  const head = [...headers.flat(), ...FOR_BROWSERS]
+  const head = [...headers.flat(), ...VALUE_SECURITY_HEADERS]
     .map((text, at) => `${text}${at % 2 === 0 ? ": " : "\r\n"}`)
     .join("");
   socket.write(`HTTP/1.1 ${problem.status} ${problem.code}\r\n${head}\r\n${body}`);

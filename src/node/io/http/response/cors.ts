@@ -40,13 +40,13 @@ export class Cors {
   /** @returns the response headers if this is a preflight request from a listed origin, otherwise undefined */
   preflight(request: RequestHead, methods: readonly string[]): string[] | undefined {
     const { method, headers } = request;
-    const isAsked = headers["access-control-request-method"] !== undefined;
-    if (method !== "OPTIONS" || !isAsked || !this.names(request)) return undefined;
+    const isPreflight = headers["access-control-request-method"] !== undefined;
+    if (method !== "OPTIONS" || !isPreflight || !this.names(request)) return undefined;
     const allowed = ["Access-Control-Allow-Methods", methods.join(", ")];
     allowed.push("Access-Control-Max-Age", String(PREFLIGHT_SECONDS));
-    const asked = headers["access-control-request-headers"];
+    const requested = headers["access-control-request-headers"];
     // Allow every header: the node rejects unknown KV headers in the actual request, with a readable error.
-    if (asked !== undefined) allowed.push("Access-Control-Allow-Headers", asked);
+    if (requested !== undefined) allowed.push("Access-Control-Allow-Headers", requested);
     return allowed;
   }
 }

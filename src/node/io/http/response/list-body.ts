@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { concatBytes, utf8 } from "../../../../core/encoding/bytes.ts";
 
 /** Yield to the event loop after serialising this many bytes. */
-const BYTES_A_TURN = 512 * 1024;
+const BYTES_PER_TURN = 512 * 1024;
 
 /**
  * Serialises `{"NAME": [...], ...others}`. JSON escaping can make a value six times larger, so the work is spread over
@@ -17,7 +17,7 @@ export async function listBody<T>(
   const pieces: Uint8Array[] = [utf8(`{${JSON.stringify(name)}:[`)];
   let bytes = 0;
   for (const item of items) {
-    if (bytes >= BYTES_A_TURN) {
+    if (bytes >= BYTES_PER_TURN) {
       await nextTurn();
       bytes = 0;
     }

@@ -40,11 +40,11 @@ interface NodeReport {
 
 /** This node's own report. */
 export function nodeReport(view: NodeView, traffic: Traffic): NodeReport {
-  const objection = notReadyReason(view);
+  const rejection = notReadyReason(view);
   return {
     node: view.id,
-    state: objection === undefined ? "ready" : "not-ready",
-    reason: objection?.message ?? null,
+    state: rejection === undefined ? "ready" : "not-ready",
+    reason: rejection?.message ?? null,
     status: clusterJson(view),
     traffic,
   };
@@ -56,13 +56,13 @@ export function ownReport(view: NodeView, traffic: Traffic): Report {
 }
 
 /** Decodes a peer's report, or describes why there is none. */
-export function heardReport(heard: PeerReport): NodeReport {
-  const { node } = heard;
+export function peerReport(received: PeerReport): NodeReport {
+  const { node } = received;
   const silent = { node, status: null, traffic: null };
-  if (!("report" in heard)) return { ...silent, state: heard.state, reason: heard.reason };
+  if (!("report" in received)) return { ...silent, state: received.state, reason: received.reason };
   try {
     // Not validated: the peer is authenticated, and fields from later releases are passed on to the console.
-    return { ...(JSON.parse(utf8Text(heard.report) ?? "") as NodeReport), node };
+    return { ...(JSON.parse(utf8Text(received.report) ?? "") as NodeReport), node };
   } catch {
     return { ...silent, state: "not-ready", reason: "the node's status report is not valid JSON" };
   }

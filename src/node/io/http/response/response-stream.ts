@@ -2,7 +2,7 @@ import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { ClientBytes } from "../request/client-bytes.ts";
 
-interface AnswerStreamModules {
+interface ResponseStreamModules {
   readonly socket: Socket;
   readonly clientBytes: Pick<ClientBytes, "holdResponse" | "releaseResponse">;
 }
@@ -10,9 +10,9 @@ interface AnswerStreamModules {
 /** A streamed response with backpressure. */
 export class ResponseStream {
   readonly #response: ServerResponse;
-  readonly #modules: AnswerStreamModules;
+  readonly #modules: ResponseStreamModules;
 
-  constructor(response: ServerResponse, modules: AnswerStreamModules) {
+  constructor(response: ServerResponse, modules: ResponseStreamModules) {
     this.#response = response;
     this.#modules = modules;
     // A client disconnect is not an error of this node.

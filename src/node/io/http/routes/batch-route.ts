@@ -30,7 +30,7 @@ import { splitTarget } from "../request/target.ts";
 /** A put with every field has 33 JSON parts, so 64 per operation is ample. */
 const JSON_PARTS_MAX = 64 * BATCH_ITEMS_MAX;
 /** Yield to the event loop after parsing this many operations. */
-const ITEMS_A_TURN = 32;
+const ITEMS_PER_TURN = 32;
 
 interface BatchRouteModules {
   readonly operations: Pick<Operations, "batch">;
@@ -54,27 +54,27 @@ export async function handleBatch(
     tooLarge: () => tooLarge(`${BATCH_BYTES_MAX} bytes`),
   });
   checkDigests(request, body);
-  const asked = operationsOf(body);
+  const requested = operationsOf(body);
   const parsed: (BatchItem | KvError)[] = [];
-  for (const operation of asked) {
-    if (parsed.length % ITEMS_A_TURN === ITEMS_A_TURN - 1) await nextTurn();
+  for (const operation of requested) {
+    if (parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
     parsed.push(itemOf(operation, attempt, exchange));
   }
   const items = parsed.filter((item): item is BatchItem => !(item instanceof KvError));
   const results = (
-    await operations.batch({ items, timeoutMs: exchange.leftOf(timeoutMs) })
+    await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) })
   ).values();
-  const answers = parsed.map((item, at): BatchResult => {
+  const responses = parsed.map((item, at): BatchResult => {
     const result =
       item instanceof KvError ? ({ kind: "failed", error: item } as const) : results.next().value;
     if (result === undefined) throw new KvError("internal", "an item of the batch has no result");
-    const isInDoubt = result.kind === "failed" && isRepeated(asked[at], attempt);
+    const isInDoubt = result.kind === "failed" && isRepeated(requested[at], attempt);
     return isInDoubt ? { ...result, error: inDoubt(result.error) } : result;
   });
-  exchange.answer(
+  exchange.respond(
     207,
     ["Content-Type", "application/json", "Cache-Control", "no-store"],
-    await listBody("results", answers, (result) => resultJson(result, requestId)),
+    await listBody("results", responses, (result) => resultJson(result, requestId)),
   );
 }
 
@@ -98,8 +98,8 @@ function operationsOf(body: Uint8Array): readonly unknown[] {
   return operations;
 }
 
-function tooLarge(bound: string): KvError {
-  return new KvError("batch-too-large", `the batch has more than ${bound}`);
+function tooLarge(limit: string): KvError {
+  return new KvError("batch-too-large", `the batch has more than ${limit}`);
 }
 
 /** An error in one operation is the result of that operation alone. */

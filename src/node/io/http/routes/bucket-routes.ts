@@ -32,14 +32,14 @@ export async function handleBucket(exchange: Exchange, modules: ConfigRouteModul
   const name = parseBucketName(path.slice(ONE.length));
   if (method === "DELETE") {
     checkConditionals(exchange.request, "write");
-    await changeConfig(exchange, modules, { asked: { kind: "remove", name }, timeoutMs });
-    return exchange.answer(204, []);
+    await changeConfig(exchange, modules, { requested: { kind: "remove", name }, timeoutMs });
+    return exchange.respond(204, []);
   }
   if (method === "PUT") {
     const expect = expectOf(exchange);
     const given = parseProperties(await readJson(exchange, "bucket-property-invalid"));
-    const asked = { kind: "put", name, given, expect } as const;
-    const changed = await changeConfig(exchange, modules, { asked, timeoutMs });
+    const requested = { kind: "put", name, given, expect } as const;
+    const changed = await changeConfig(exchange, modules, { requested, timeoutMs });
     return respondJson(exchange, oneJson(changed, name));
   }
   checkAllowed(exchange.user, "reader", name);

@@ -14,7 +14,7 @@ import type { StreamModules } from "./changes-stream.ts";
 /** The default timeout of a long poll. */
 const TIMEOUT_MS = 2_000;
 /** The part of the timeout that is reserved for the final read. */
-const LAST_LOOK_MS = 250;
+const FINAL_READ_MS = 250;
 
 export interface ChangesRouteModules extends StreamModules {
   readonly requestTimeoutMaxMs: number;
@@ -31,16 +31,16 @@ export async function handleChanges(
   checkKvHeaders(request);
   checkConditionals(request, "read");
   const isStream = request.headers.accept?.toLowerCase().includes(STREAM_TYPE) === true;
-  const asked = parseQuery(query, isStream ? "stream" : "changes");
-  const { prefix = EMPTY_BYTES, since, limit = LIST_LIMIT_MAX, values: withValues } = asked;
+  const parameters = parseQuery(query, isStream ? "stream" : "changes");
+  const { prefix = EMPTY_BYTES, since, limit = LIST_LIMIT_MAX, values: withValues } = parameters;
   const about = { requestId, traceparent, bucket, prefix, since, limit, withValues };
   if (isStream) return streamChanges(exchange, about, modules);
   const { operations, requestTimeoutMaxMs } = modules;
   // Fail before reading values that could not be sent.
   if (withValues) exchange.checkCapacity();
-  const times = asked.wait
-    ? waiting(Math.min(asked.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
-    : { waitMs: 0, timeoutMs: asked.timeoutMs };
+  const times = parameters.wait
+    ? waiting(Math.min(parameters.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
+    : { waitMs: 0, timeoutMs: parameters.timeoutMs };
   const { changes, cursor, startCursor, isCurrent } = await operations.changes({
     ...about,
     ...times,
@@ -50,10 +50,10 @@ export async function handleChanges(
     startCursor,
     current: isCurrent,
   });
-  exchange.answer(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
+  exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
 }
 
 /** Splits a long poll's timeout into the time to wait and the timeout of each read. */
 function waiting(ms: number): Pick<ChangesRequest, "waitMs" | "timeoutMs"> {
-  return { waitMs: Math.max(0, ms - LAST_LOOK_MS), timeoutMs: Math.min(ms, TIMEOUT_MS) };
+  return { waitMs: Math.max(0, ms - FINAL_READ_MS), timeoutMs: Math.min(ms, TIMEOUT_MS) };
 }

@@ -21,12 +21,12 @@ const QUIET_PAGES_MAX = 40;
 /** How long a client waits before it connects again. */
 const RECONNECT_MS = 1_000;
 /** The retry interval and time limit for temporary failures. After that the client can try another node. */
-const AGAIN_MS = 500;
-const PATIENCE_MS = 5_000;
+const RETRY_INTERVAL_MS = 500;
+const RETRY_MS_MAX = 5_000;
 /** The size of one chunk. The stream yields to the event loop between chunks. */
 const PIECE_LENGTH = 64 * 1024;
 
-type Asked = Omit<ChangesRequest, "waitMs" | "timeoutMs">;
+type StreamRequest = Omit<ChangesRequest, "waitMs" | "timeoutMs">;
 
 export interface StreamModules {
   readonly operations: Pick<Operations, "changes">;
@@ -37,25 +37,25 @@ export interface StreamModules {
 /** Streams one server-sent event per change (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
 export async function streamChanges(
   exchange: Exchange,
-  asked: Asked,
+  requested: StreamRequest,
   modules: StreamModules,
 ): Promise<void> {
   const { request, requestId } = exchange;
   const lastId = String(request.headers["last-event-id"] ?? "");
-  const since = lastId === "" ? asked.since : lastId;
+  const since = lastId === "" ? requested.since : lastId;
   const headers = ["Content-Type", STREAM_TYPE, "Cache-Control", "no-store"];
   // Otherwise nginx buffers small events.
   headers.push("X-Accel-Buffering", "no");
   // Do not wait for changes, so that the response starts immediately.
-  const first = nextPage(exchange, { ...asked, since, waitMs: 0 }, modules);
-  if (request.method === "HEAD") return first.then(() => exchange.answer(200, headers));
+  const first = nextPage(exchange, { ...requested, since, waitMs: 0 }, modules);
+  if (request.method === "HEAD") return first.then(() => exchange.respond(200, headers));
   // Any status but 200 closes an EventSource permanently, so only a permanent failure gets its own status.
   const firstPage = await first.catch((error: unknown) => {
     if (isTransient(error)) return undefined;
     throw error;
   });
   const stream = exchange.openStream(headers);
-  const events = new ChangeEvents(asked.withValues);
+  const events = new ChangeEvents(requested.withValues);
   // The first event takes this id, so that a client that reconnects during the first page misses no delete.
   const firstId = since === "now" ? firstPage?.cursor : (since ?? firstPage?.startCursor);
   await stream.send(`retry: ${RECONNECT_MS}\n${firstId === undefined ? "" : `id: ${firstId}\n`}`);
@@ -67,7 +67,7 @@ export async function streamChanges(
       }
       if (stream.isOver || exchange.hasClientClosed) return stream.end();
       const waitMs = page.isCurrent ? HEARTBEAT_MS : 0;
-      const further = { ...asked, since: page.cursor, waitMs };
+      const further = { ...requested, since: page.cursor, waitMs };
       page = await nextPage(exchange, further, modules);
     }
   } catch (error) {
@@ -85,30 +85,30 @@ function isTransient(error: unknown): boolean {
 /** @throws KvError a failure that lasts longer than {@link RETRY_MS_MAX}; `forbidden`, `unauthenticated` */
 async function nextPage(
   exchange: Exchange,
-  asked: Omit<ChangesRequest, "timeoutMs">,
+  requested: Omit<ChangesRequest, "timeoutMs">,
   { operations, users }: StreamModules,
 ): Promise<ChangesResult> {
   const { request } = exchange;
   const begun = performance.now();
   for (;;) {
     try {
-      if (asked.withValues) exchange.checkCapacity();
-      const page = await operations.changes({ ...asked, timeoutMs: undefined });
+      if (requested.withValues) exchange.checkCapacity();
+      const page = await operations.changes({ ...requested, timeoutMs: undefined });
       // Check again: the user's access may have been revoked during the wait.
-      if (users !== undefined) checkAllowed(users.userOf(request), "reader", asked.bucket);
+      if (users !== undefined) checkAllowed(users.userOf(request), "reader", requested.bucket);
       return page;
     } catch (error) {
-      const isLate = performance.now() - begun + AGAIN_MS > PATIENCE_MS;
+      const isLate = performance.now() - begun + RETRY_INTERVAL_MS > RETRY_MS_MAX;
       if (!isTransient(error) || isLate || exchange.hasClientClosed) throw error;
     }
-    await sleep(AGAIN_MS);
+    await sleep(RETRY_INTERVAL_MS);
   }
 }
 
 /** The events of one stream. */
 class ChangeEvents {
   readonly #withValues: boolean;
-  readonly #told = new RecentlyDelivered();
+  readonly #delivered = new RecentlyDelivered();
   /** Empty pages since the last `current` event; undefined before the first one. */
   #quietPages: number | undefined;
 
@@ -118,25 +118,27 @@ class ChangeEvents {
 
   /** Yields a page as text chunks. Only events end with an empty line, because some clients treat each as an event. */
   *of({ changes, cursor, isCurrent }: ChangesResult): Generator<string, void, undefined> {
-    const news = changes
+    const undelivered = changes
       .map((change) => ({ change, key: latin1Text(change.key) }))
-      .filter(({ change, key }) => this.#told.add(key, JSON.stringify(changeJson(change, false))));
+      .filter(({ change, key }) =>
+        this.#delivered.add(key, JSON.stringify(changeJson(change, false))),
+      );
     let text = "";
-    for (const [at, { change }] of news.entries()) {
+    for (const [at, { change }] of undelivered.entries()) {
       // The cursor covers all changes in the page, so only the last event carries it.
-      const id = at === news.length - 1 ? cursor : undefined;
+      const id = at === undelivered.length - 1 ? cursor : undefined;
       text += eventText({ id, data: changeJson(change, this.#withValues) });
       if (text.length < PIECE_LENGTH) continue;
       yield text;
       text = "";
     }
-    if (news.length === 0 && this.#quietPages !== undefined) this.#quietPages += 1;
+    if (undelivered.length === 0 && this.#quietPages !== undefined) this.#quietPages += 1;
     if (isCurrent && (this.#quietPages ?? QUIET_PAGES_MAX) >= QUIET_PAGES_MAX) {
       this.#quietPages = 0;
       text += eventText({ id: cursor, type: "current", data: { cursor } });
     }
     // An SSE comment as a heartbeat, so that proxies keep the connection open.
-    if (news.length === 0 && text === "") text = ":\n";
+    if (undelivered.length === 0 && text === "") text = ":\n";
     yield text;
   }
 }

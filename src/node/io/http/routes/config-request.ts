@@ -31,15 +31,18 @@ export interface ConfigRouteModules {
 export async function changeConfig(
   { requestId, traceparent, user }: Exchange,
   { change, telemetry, view }: ConfigRouteModules,
-  { asked, timeoutMs }: { readonly asked: ConfigChange; readonly timeoutMs: number | undefined },
+  {
+    requested,
+    timeoutMs,
+  }: { readonly requested: ConfigChange; readonly timeoutMs: number | undefined },
 ): Promise<ClusterConfig> {
-  if (asked.kind === "plan") checkDead(asked, view);
-  const document = await change(asked, timeoutMs);
+  if (requested.kind === "plan") checkDead(requested, view);
+  const document = await change(requested, timeoutMs);
   const made = {
     user: user.name,
     requestId,
     traceparent,
-    change: changeJson(asked),
+    change: changeJson(requested),
     version: document.version,
   };
   telemetry.log.info(made, "a user changed the cluster configuration");
@@ -57,8 +60,8 @@ export function checkDead(
 ): void {
   const { layout } = view.document;
   const alive = dead.filter((node) => {
-    const isNews = layout.members.some(({ id }) => id === node) && !layout.isDead(node);
-    return isNews && (node === view.id || view.member(node).state.kind === "connected");
+    const isNewlyDead = layout.members.some(({ id }) => id === node) && !layout.isDead(node);
+    return isNewlyDead && (node === view.id || view.member(node).state.kind === "connected");
   });
   if (alive.length === 0) return;
   const who = alive.length === 1 ? `${alive.join()} is` : `${alive.join(", ")} are`;

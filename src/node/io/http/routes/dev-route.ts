@@ -30,9 +30,9 @@ export async function handleDev(exchange: Exchange, { dev }: DevRouteModules): P
     const detail = `kv dev runs ${known.join(", ")}, but not '${id.slice(0, 80)}'`;
     throw new KvError("route-not-found", detail);
   }
-  const answered = await dev.act(id, action);
-  exchange.onceLeft(answered);
-  exchange.answer(204, []);
+  const onResponded = await dev.act(id, action);
+  exchange.onceSent(onResponded);
+  exchange.respond(204, []);
 }
 
 function actionOf(body: unknown): DevAction {

@@ -90,11 +90,14 @@ async function getKey(
   const { requestId, traceparent } = exchange;
   exchange.timing.begin("quorum");
   const session = sessionOf(request);
-  const asked = { requestId, traceparent, bucket, key, r, timeoutMs, session };
+  const requested = { requestId, traceparent, bucket, key, r, timeoutMs, session };
   const result = wait
     ? // The wait also ends when the client has hung up.
-      await operations.watch(asked, (found) => exchange.hasClientClosed || isNews(request, found))
-    : await operations.read(asked);
+      await operations.watch(
+        requested,
+        (found) => exchange.hasClientClosed || hasChanged(request, found),
+      )
+    : await operations.read(requested);
   if (dot !== undefined) {
     // The client was shown one sibling and has not seen the others, so it gets no context.
     const version = siblingOf(result, dot);
@@ -107,7 +110,7 @@ async function getKey(
 }
 
 /** Whether the result differs from the version that the client has. If the client names none, any value counts. */
-function isNews(request: RequestHead, found: ReadResult): boolean {
+function hasChanged(request: RequestHead, found: ReadResult): boolean {
   const hasNone = !namesVersion(request);
   const { version, expired } = found;
   if (isConflict(found)) return hasNone || !readerHas(request, siblingsEtag(found));
@@ -122,10 +125,10 @@ function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
   const headers = ["ETag", etag, ...REVALIDATED, ...tokenHeaders(result)];
   headers.push("KV-Quorum", quorumText(result.quorum));
   headers.push("Vary", "Accept");
-  if (readerHas(request, etag)) return exchange.answer(304, headers);
+  if (readerHas(request, etag)) return exchange.respond(304, headers);
   const { status, type } = siblingsType(request.headers.accept);
   headers.push("Content-Type", type);
-  exchange.answer(status, headers, siblingsBody(result));
+  exchange.respond(status, headers, siblingsBody(result));
 }
 
 function respondWithVersion(
@@ -141,14 +144,14 @@ function respondWithVersion(
   headers.push(...REVALIDATED, ...tokenHeaders(result));
   const { content, stamp, expiresAt } = version;
   const modifiedMs = msOfTimestamp(stamp);
-  if (readerHas(request, etag, modifiedMs)) return exchange.answer(304, headers);
+  if (readerHas(request, etag, modifiedMs)) return exchange.respond(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
   headers.push("Last-Modified", dates.modified(modifiedMs));
   headers.push("Content-Type", content.contentType ?? DEFAULT_CONTENT_TYPE);
   if (content.contentEncoding !== undefined) {
     headers.push("Content-Encoding", content.contentEncoding);
   }
-  exchange.answer(200, headers, content.value);
+  exchange.respond(200, headers, content.value);
 }
 
 async function putKey(
@@ -158,18 +161,18 @@ async function putKey(
 ): Promise<void> {
   const { request } = exchange;
   checkWhole(request);
-  const asked = askedOf(exchange, target, "put");
+  const requested = writeRequestOf(exchange, target, "put");
   // The body is read after all other checks, so that a client waiting for `100 Continue` does not upload a value that
   // would be rejected.
-  const written = await operations.put(asked, async (bounds) => {
+  const written = await operations.put(requested, async (limits) => {
     const contentType = contentHeaderOf(request, "content-type");
     const contentEncoding = contentHeaderOf(request, "content-encoding");
     exchange.timing.begin("body");
-    const value = await readBody(exchange, bounds);
+    const value = await readBody(exchange, limits);
     checkDigests(request, value);
     exchange.timing.begin("quorum");
     const content = { value, contentType, contentEncoding };
-    return { content, timeoutMs: exchange.leftOf(bounds.timeoutMs) };
+    return { content, timeoutMs: exchange.remainingOf(limits.timeoutMs) };
   });
   respondWritten(exchange, written);
 }
@@ -179,13 +182,13 @@ async function deleteKey(
   target: KeyTarget,
   { operations }: KeyRouteModules,
 ): Promise<void> {
-  const asked = askedOf(exchange, target, "delete");
+  const requested = writeRequestOf(exchange, target, "delete");
   exchange.timing.begin("quorum");
-  respondWritten(exchange, await operations.write(asked));
+  respondWritten(exchange, await operations.write(requested));
 }
 
 /** Parses a put or delete, except for the value. */
-function askedOf(
+function writeRequestOf(
   { request, requestId, traceparent }: Exchange,
   { bucket, key, query }: KeyTarget,
   kind: "put" | "delete",
@@ -212,7 +215,7 @@ function askedOf(
 
 function respondWritten(exchange: Exchange, result: WriteResult): void {
   const { version, quorum } = result;
-  exchange.answer(204, [
+  exchange.respond(204, [
     "ETag",
     etagOf(version),
     "KV-Write-Id",

@@ -28,8 +28,8 @@ export async function handleList(
   checkAllowed(exchange.user, "reader", bucket);
   checkKvHeaders(request);
   checkConditionals(request, "read");
-  const { prefix = EMPTY_BYTES, from, cursor, ...asked } = parseQuery(query, "list");
-  const { limit = LIST_LIMIT_MAX, values: withValues, r, timeoutMs } = asked;
+  const { prefix = EMPTY_BYTES, from, cursor, ...parameters } = parseQuery(query, "list");
+  const { limit = LIST_LIMIT_MAX, values: withValues, r, timeoutMs } = parameters;
   if (from !== undefined) checkFrom(from, prefix, cursor);
   // Fail before reading values that could not be sent.
   if (withValues) exchange.checkCapacity();
@@ -55,7 +55,7 @@ export async function handleList(
     values === undefined
       ? JSON.stringify({ keys: keys.map(keyJson), ...end })
       : await listBody("keys", keys.entries(), ([at, key]) => foundJson(key, values[at]), end);
-  exchange.answer(200, headers, body);
+  exchange.respond(200, headers, body);
 }
 
 /** @throws KvError `parameter-invalid` if `from` conflicts with the cursor or the prefix */

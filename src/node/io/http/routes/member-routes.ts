@@ -8,7 +8,7 @@ import { NO_PLAN } from "../../../../core/layout/plan.ts";
 import { parseMember } from "../../../../core/layout/member-change.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import type { Parameters } from "../request/parameters.ts";
-import { sound } from "../request/plan-request.ts";
+import { asRequestError } from "../request/plan-request.ts";
 import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
 import type { ConfigRouteModules } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
@@ -36,13 +36,16 @@ export async function handleMember(exchange: Exchange, modules: ConfigRouteModul
   const { path, timeoutMs } = about;
   checkConditionals(exchange.request, "write");
   const id = path.slice(ONE.length);
-  const asked = isRemoval
+  const requested = isRemoval
     ? removalOf(
-        sound(() => parseNodeId(id)),
+        asRequestError(() => parseNodeId(id)),
         about,
       )
     : ({ kind: "add-member", member: memberOf(id, await readJson(exchange, INVALID)) } as const);
-  respondJson(exchange, membersJson(await changeConfig(exchange, modules, { asked, timeoutMs })));
+  respondJson(
+    exchange,
+    membersJson(await changeConfig(exchange, modules, { requested, timeoutMs })),
+  );
 }
 
 function removalOf(
@@ -58,7 +61,7 @@ function removalOf(
 function memberOf(id: string, body: unknown): Member {
   const fields = typeof body === "object" && body !== null ? body : {};
   const isKnown = Object.keys(fields).every((name) => FIELDS.has(name));
-  const member = isKnown ? sound(() => parseMember({ ...fields, id })) : undefined;
+  const member = isKnown ? asRequestError(() => parseMember({ ...fields, id })) : undefined;
   if (member !== undefined) return member;
   throw new KvError(
     INVALID,

@@ -22,7 +22,7 @@ export function livez(exchange: Exchange): void {
 }
 
 export function respondJson(exchange: Exchange, body: unknown): void {
-  exchange.answer(
+  exchange.respond(
     200,
     ["Content-Type", "application/json", "Cache-Control", "no-store"],
     `${JSON.stringify(body, undefined, 2)}\n`,
@@ -31,8 +31,8 @@ export function respondJson(exchange: Exchange, body: unknown): void {
 
 export function readyz(exchange: Exchange, { view }: NodeRouteModules): void {
   checkPlain(exchange);
-  const objection = notReadyReason(view);
-  if (objection !== undefined) throw objection;
+  const rejection = notReadyReason(view);
+  if (rejection !== undefined) throw rejection;
   respondJson(exchange, { state: view.state });
 }
 
@@ -40,7 +40,7 @@ export async function metrics(exchange: Exchange, { telemetry }: NodeRouteModule
   checkPlain(exchange);
   exchange.respondOverBudget();
   const { body, contentType } = await telemetry.scrape();
-  exchange.answer(200, ["Content-Type", contentType], body);
+  exchange.respond(200, ["Content-Type", contentType], body);
 }
 
 export function showCluster(exchange: Exchange, { view }: NodeRouteModules): void {

@@ -4,7 +4,7 @@ import type { NodeView } from "../../../../ports/node-view.ts";
 import type { TrafficLog } from "../../traffic/traffic-log.ts";
 import { bucketsJson } from "../response/cluster-json.ts";
 import { codingFor, compressed } from "../response/coding.ts";
-import { heardReport, nodeReport } from "../response/node-report.ts";
+import { peerReport, nodeReport } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkPlain } from "./node-routes.ts";
 
@@ -21,21 +21,21 @@ export async function showNodes(
 ): Promise<void> {
   checkPlain(exchange);
   exchange.respondOverBudget();
-  const heard = await view.reports();
+  const reports = await view.reports();
   const own = nodeReport(view, traffic.recent);
   // Only this node lists the buckets: the other lists would be identical, and there may be thousands.
   const status = { ...own.status, ...bucketsJson(view.document, exchange.user) };
   const ids = view.document.layout.members.map(({ id }) => id);
-  const nodes = [{ ...own, status }, ...heard.map(heardReport)].toSorted(
+  const nodes = [{ ...own, status }, ...reports.map(peerReport)].toSorted(
     (a, b) => placeOf(a.node, ids) - placeOf(b.node, ids),
   );
   const text = utf8(`${JSON.stringify({ node: view.id, nodes, dev: dev.all ?? null })}\n`);
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   // Open consoles poll this route, and the response compresses well.
   const coding = codingFor(exchange.request);
-  if (coding === undefined) return exchange.answer(200, headers, text);
+  if (coding === undefined) return exchange.respond(200, headers, text);
   headers.push("Content-Encoding", coding);
-  exchange.answer(200, headers, await compressed(text, coding));
+  exchange.respond(200, headers, await compressed(text, coding));
 }
 
 /** Sorts coordinator-only nodes after the members. */

@@ -18,23 +18,25 @@ export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules
   const { timeoutMs } = parseConfigRequest(exchange);
   if (method === "DELETE" || method === "POST") checkConditionals(exchange.request, "write");
   if (method === "DELETE") {
-    const asked = { kind: "take-back" } as const;
+    const requested = { kind: "take-back" } as const;
     return respondJson(
       exchange,
-      planJson(await changeConfig(exchange, modules, { asked, timeoutMs })),
+      planJson(await changeConfig(exchange, modules, { requested, timeoutMs })),
     );
   }
   if (method === "POST") {
-    const { change: asked, isDry } = parsePlanRequest(await readJson(exchange, "request-invalid"));
+    const { change: requested, isDry } = parsePlanRequest(
+      await readJson(exchange, "request-invalid"),
+    );
     if (!isDry) {
       return respondJson(
         exchange,
-        planJson(await changeConfig(exchange, modules, { asked, timeoutMs })),
+        planJson(await changeConfig(exchange, modules, { requested, timeoutMs })),
       );
     }
     await modules.operations.caughtUp("not-applied", timeoutMs);
-    checkDead(asked, modules.view);
-    return respondJson(exchange, planJson(changedConfig(modules.view.document, asked)));
+    checkDead(requested, modules.view);
+    return respondJson(exchange, planJson(changedConfig(modules.view.document, requested)));
   }
   await modules.operations.caughtUp("not-applied", timeoutMs);
   respondJson(exchange, planJson(modules.view.document));

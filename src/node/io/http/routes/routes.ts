@@ -71,10 +71,10 @@ export const ROUTES: readonly Route[] = [
   { path: "/metrics", methods: READ, handle: metrics },
 ];
 
-const WHOLE = new Map(ROUTES.map((route) => [route.path, route]));
-const BEGINNINGS = ROUTES.filter((route) => route !== LIST && route.path.includes("{")).map(
+const BY_PATH = new Map(ROUTES.map((route) => [route.path, route]));
+const PREFIXES = ROUTES.filter((route) => route !== LIST && route.path.includes("{")).map(
   (route) => ({
-    beginning: route.path.slice(0, route.path.indexOf("{")),
+    prefix: route.path.slice(0, route.path.indexOf("{")),
     route,
   }),
 );
@@ -82,9 +82,9 @@ const BEGINNINGS = ROUTES.filter((route) => route !== LIST && route.path.include
 /** The route of a request target. The route itself checks whether the rest of the target is well formed. */
 export function routeOf(url: string): Route | undefined {
   // A plain loop: every request passes here.
-  for (const { beginning, route } of BEGINNINGS) {
-    if (url.startsWith(beginning)) return isListTarget(url) ? LIST : route;
+  for (const { prefix, route } of PREFIXES) {
+    if (url.startsWith(prefix)) return isListTarget(url) ? LIST : route;
   }
   const queryAt = url.indexOf("?");
-  return WHOLE.get(queryAt < 0 ? url : url.slice(0, queryAt));
+  return BY_PATH.get(queryAt < 0 ? url : url.slice(0, queryAt));
 }

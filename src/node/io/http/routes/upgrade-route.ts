@@ -33,9 +33,9 @@ export async function handleUpgrade(
     throw new KvError("request-invalid", detail);
   }
   const { document, upgrade } = modules.view;
-  const asked = finaliseChange(randomBytes(IDENTITY_BYTES), release);
+  const requested = finaliseChange(randomBytes(IDENTITY_BYTES), release);
   const final = isFinal(document, release)
     ? document
-    : await changeConfig(exchange, modules, { asked, timeoutMs });
+    : await changeConfig(exchange, modules, { requested, timeoutMs });
   respondJson(exchange, upgradeJson({ document: final, upgrade }));
 }
