@@ -21,6 +21,6 @@ export interface KeySequencer {
 }
 
 export function notSequenced(plan: ForwardPlan, why: string): KvError {
-  const detail = `the replica that was asked to mint the write ${why}; nothing was written`;
+  const detail = `the replica that sequences the write ${why}; nothing was written`;
   return writeFailure(plan, { outcome: "not-applied", needed: plan.w, acked: 0, detail });
 }

@@ -17,7 +17,7 @@ export class WriteIds {
   }
 
   mint(): WriteId {
-    assert(this.#prefix !== "", "ids are minted only after the start");
+    assert(this.#prefix !== "", "ids are generated only after start()");
     this.#minted += 1;
     return parseWriteId(`${this.#prefix}-${this.#minted.toString(36)}`);
   }

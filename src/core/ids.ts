@@ -64,7 +64,7 @@ export function parseBucketName(text: string): BucketName {
   if (!isBucketName(text)) {
     throw new KvError(
       "bucket-name-invalid",
-      `'${text.slice(0, 80)}' is not 1 to 63 of a-z 0-9 . _ - that begin with a letter or digit`,
+      `'${text.slice(0, 80)}' is not a bucket name: use 1 to 63 of a-z 0-9 . _ -, starting with a letter or digit`,
     );
   }
   return text as BucketName;

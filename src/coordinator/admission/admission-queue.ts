@@ -72,7 +72,12 @@ export class AdmissionQueue {
     const cameAt = clock.now();
     return new Promise((resolve, reject) => {
       if (this.#room.waiting >= WAITING_MAX) {
-        reject(this.#refusal(refused, `too many ${what} wait for their turn on this node`));
+        reject(
+          this.#refusal(
+            refused,
+            `too many ${what} are queued on this node (limit ${WAITING_MAX}); retry later`,
+          ),
+        );
         return;
       }
       const patienceMs = Math.min(timeoutMs ?? requestTimeoutMaxMs, requestTimeoutMaxMs);
@@ -81,7 +86,7 @@ export class AdmissionQueue {
         reject(
           this.#refusal(
             refused,
-            `its turn did not come in time: other ${what} are under way on this node`,
+            `timed out in the admission queue behind other ${what} on this node; retry later`,
           ),
         );
       });

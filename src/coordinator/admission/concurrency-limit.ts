@@ -27,9 +27,13 @@ export class ConcurrencyLimit {
     const { bound, max, what } = this.#options;
     if (this.#taken >= max) {
       this.#telemetry.metrics.refused.with(bound).add();
-      throw new KvError("overloaded", `too many ${what} are under way on this node`, {
-        retryAfterMs: OVERLOAD_RETRY_AFTER_MS,
-      });
+      throw new KvError(
+        "overloaded",
+        `too many ${what} are in progress on this node (limit ${max}); retry later`,
+        {
+          retryAfterMs: OVERLOAD_RETRY_AFTER_MS,
+        },
+      );
     }
     this.#taken += 1;
     try {

@@ -27,7 +27,8 @@ export function checkLease(
 ): Promise<void> | undefined {
   return rightToAct(outcome, until)?.then(() => {
     if (document().version <= version + 1) return;
-    const detail = "this node stood still while the cluster was changed";
+    const detail =
+      "this node was paused during the request while the cluster configuration changed; retry";
     throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
   });
 }

@@ -42,7 +42,7 @@ export async function batch(
       telemetry.metrics.refused.with("batchAnswerBytesMax").add();
       throw new KvError(
         "batch-too-large",
-        "the values before this one filled the answer; read this key again",
+        "earlier values filled the batch's response; read this key again",
       );
     }
     const result = await operations.read({ ...item, timeoutMs });
@@ -73,6 +73,6 @@ export function sizeOf({ version, siblings }: ReadResult): number {
 /** A bug in one item must not hide what became of the others. */
 function known(error: unknown, { log }: Telemetry): KvError {
   if (error instanceof KvError) return error;
-  log.error({ err: error }, "bug in an item of a batch");
+  log.error({ err: error }, "internal error in a batch item");
   return new KvError("internal", "see the node's log", {}, { cause: error });
 }

@@ -67,7 +67,7 @@ export class ChangeFeed {
   constructor(modules: FollowersModules) {
     this.#modules = modules;
     this.#slots = new ConcurrencyLimit(
-      { bound: "followersMax", max: FOLLOWERS_MAX, what: "followers" },
+      { bound: "followersMax", max: FOLLOWERS_MAX, what: "change feed requests" },
       modules,
     );
     this.#logPages = new SharedResponses(LOG_PAGES_MAX, modules);
@@ -149,7 +149,7 @@ export class ChangeFeed {
     }
     const cursor = parseCursor(plan, since);
     if (cursor.since !== plan.since)
-      throw cursorTooOld("the changes could not be followed for a while");
+      throw cursorTooOld("the bucket's change feed was interrupted after the cursor was issued");
     return this.#goOn(cursor, plan);
   }
 
@@ -166,7 +166,7 @@ export class ChangeFeed {
     const isBack = this.#mayComeBack(silent, plan.members);
     if (!("partitions" in page)) return page;
     if (isBack) {
-      const detail = `too few members can tell what has changed (${silent.join(", ")} cannot be reached)`;
+      const detail = `too few members can serve the change feed (${silent.join(", ")} cannot be reached)`;
       throw new KvError("read-unavailable", detail);
     }
     return this.#beginAgain(cursor, plan);
@@ -194,6 +194,7 @@ export class ChangeFeed {
     const { clock, clusterWatermark } = this.#modules;
     const kept = timestampOfMs(clock.wallMs() + FORGOTTEN_MARGIN_MS - deletesKeptMs);
     const forgotten = Math.min(clusterWatermark(), kept);
-    if (fence < forgotten) throw cursorTooOld("deletes since then may have been forgotten");
+    if (fence < forgotten)
+      throw cursorTooOld("tombstones newer than the cursor may have been garbage-collected");
   }
 }

@@ -57,7 +57,7 @@ export function planOf(
   const { bucket } = followed;
   const { changesSince: since, deletesKeptSeconds } = propertiesOf(document, bucket);
   if (since === undefined) {
-    const detail = `nobody remembers what changes in '${bucket}': its property 'changes' is off`;
+    const detail = `bucket '${bucket}' has no change feed: its property 'changes' is off`;
     throw new KvError("changes-off", detail);
   }
   const ofDocument = PLACES.get(document) ?? new Map<BucketName, Places>();

@@ -62,7 +62,10 @@ export async function resolveChanges(
       // Fewer would do for a reader, but what they agree on may be on their disks alone.
       const found = await settle(key, Math.max(outlines.length, holders));
       if (!covers(found, held)) {
-        throw new KvError("read-unconfirmed", "a replica that cannot be read has a newer version");
+        throw new KvError(
+          "read-unconfirmed",
+          "a newer version exists on a replica that could not be read",
+        );
       }
       changes.set(key, changeOf(held, found));
     } catch (error) {

@@ -165,6 +165,6 @@ async function queryGroup(
 }
 
 function tooFew(partitions: number): KvError {
-  const detail = `too few members can tell what ${partitions} of ${PARTITION_COUNT} partitions hold`;
+  const detail = `too few replicas responded for ${partitions} of ${PARTITION_COUNT} partitions`;
   return new KvError("read-unavailable", detail);
 }

@@ -85,7 +85,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const needed = this.#plan.r + this.#extra;
     return new KvError(
       end === "deadline" ? "read-timeout" : "read-unavailable",
-      `${acked} of ${needed} required replicas answered for ${this.partitions.length} partitions${failures}`,
+      `${acked} of ${needed} required replicas responded for ${this.partitions.length} partitions${failures}`,
       { needed, acked },
     );
   }

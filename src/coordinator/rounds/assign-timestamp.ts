@@ -82,7 +82,7 @@ export async function beforeAssigning<T>(
     outcome: "not-applied",
     needed: plan.w,
     acked: 0,
-    detail: `the node that mints the write could not store ${what} in time; nothing was written`,
+    detail: `the node that timestamps the write could not store ${what} in time; nothing was written`,
     lacksSpace: cause?.kind === "no-space",
     cause,
   });

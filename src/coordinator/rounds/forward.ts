@@ -104,13 +104,13 @@ function unanswered(
     outcome: facts.outcome,
     needed: plan.w,
     acked: 0,
-    detail: `the replica that was asked to mint the write did not confirm it${when(facts.end)}${facts.failures}`,
+    detail: `the replica that sequences the write did not confirm it${when(facts.end)}${facts.failures}`,
   });
 }
 
 function refused(plan: ForwardPlan, refusal: KvError | undefined): KvError {
   if (refusal !== undefined && plan.attempt === 1) return refusal;
-  const why = "no replica of the key can mint the write; nothing was written";
+  const why = "no replica of the key can sequence the write; nothing was written";
   return writeFailure(plan, {
     outcome: "not-applied",
     needed: plan.w,

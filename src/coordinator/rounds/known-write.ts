@@ -27,7 +27,7 @@ export async function confirmKnown(
   const same = witnesses.filter(({ write }) => write.contentHash === contentHash);
   const newest = same.toSorted((a, b) => b.write.stamp - a.write.stamp)[0];
   if (newest === undefined) {
-    const detail = `'${writeId}' was already used with other content`;
+    const detail = `'${writeId}' was already used for a write with different content`;
     throw new KvError("write-id-reused", detail, { writeId });
   }
   const { stamp } = newest.write;
@@ -77,6 +77,6 @@ async function recordOfAny(
     needed: 1,
     acked: 0,
     stamp,
-    detail: "a replica knows this write, but its record could not be fetched",
+    detail: "a replica has already applied this write, but its record could not be fetched",
   });
 }

@@ -41,6 +41,6 @@ export async function queryTimestamp(
     outcome: "not-applied",
     needed,
     acked: quorum.acked,
-    detail: `${round.failure(end, { acked: quorum.acked, needed, did: "answered" })}; nothing was written`,
+    detail: `${round.failure(end, { acked: quorum.acked, needed, did: "responded" })}; nothing was written`,
   });
 }

@@ -134,7 +134,7 @@ function checkEnd(
   const { acked } = at.quorum;
   throw new KvError(
     end === "deadline" ? "read-timeout" : "read-unavailable",
-    `${acked} of ${r} required replicas answered${at.round.failures}`,
+    `${acked} of ${r} required replicas responded${at.round.failures}`,
     { needed: r, acked },
   );
 }

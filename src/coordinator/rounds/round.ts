@@ -124,7 +124,8 @@ export class Round<T> {
     { acked, needed, did }: { acked: number; needed: number; did: string },
   ): string {
     const count = `${acked} of ${needed} required replicas ${did}`;
-    if (acked >= needed) return `${count}, but this node was held up and learnt it too late`;
+    if (acked >= needed)
+      return `${count}, but this node was stalled and processed the responses after the deadline`;
     return `${count}${end === "deadline" ? " before the deadline" : ""}${this.failures}`;
   }
 

@@ -63,7 +63,7 @@ export async function writeBack(
   if (end === "met") return quorum.acked - extra;
   throw new KvError(
     "read-unconfirmed",
-    `${quorum.acked} of ${needed} required replicas hold the version that was read${round.failures}`,
+    `${quorum.acked} of ${needed} required replicas store the version that was read${round.failures}`,
     { needed, acked: quorum.acked, atDeadline: end === "deadline" },
   );
 }

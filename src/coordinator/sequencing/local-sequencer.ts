@@ -111,7 +111,7 @@ export class LocalSequencer implements Sequencer {
           ? error
           : new KvError(
               "internal",
-              "the replica that was asked to mint the write has a bug; see its log",
+              "internal error on the replica that sequences the write; see its log",
             );
         return { kind: "failed", error: failed } as const;
       })
@@ -146,7 +146,7 @@ export class LocalSequencer implements Sequencer {
       // has not heard yet that the bucket was removed.
       throw new KvError(
         "write-unavailable",
-        "the replica that was asked to mint the write does not know the bucket; nothing was written",
+        "the replica that sequences the write does not know the bucket; nothing was written",
         { needed: request.w, acked: 0, writeId: request.identity.writeId },
       );
     }
@@ -162,7 +162,7 @@ export class LocalSequencer implements Sequencer {
     // The partition has moved away, and the node that asks has not heard of it. A version minted here would not be on
     // this node's disk, and yet this actor's next version would pass for one that has seen it.
     if (!plan.preferenceList.includes(modules.replicas.self)) {
-      throw notSequenced(plan, "does not hold the key");
+      throw notSequenced(plan, "no longer owns the key's partition");
     }
     if (modules.isReadOnly() && plan.intent === "write") {
       throw notSequenced(plan, "has no disk space");

@@ -93,7 +93,7 @@ export class SiblingsSequencer implements KeySequencer {
     if (!modules.hasHeardAll()) this.#trust.doubt();
     if (!this.#trust.isTrusted) {
       const named = this.#trust.restored();
-      await beforeAssigning(plan, named, { phase: "renewal", what: "its new name" });
+      await beforeAssigning(plan, named, { phase: "renewal", what: "its new actor id" });
     }
     const { writeId } = plan.identity;
     const minted = await assignTimestamp(plan, modules.timestamps);

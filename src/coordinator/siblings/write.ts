@@ -42,5 +42,8 @@ function contextOf(
 ): CausalContext | undefined {
   if (context !== undefined) return tokens.parse(key, context);
   if (properties.blindWrites !== "refuse") return undefined;
-  throw new KvError("context-required", "read the key first and send the KV-Context of the answer");
+  throw new KvError(
+    "context-required",
+    "read the key first and send the KV-Context of the response",
+  );
 }

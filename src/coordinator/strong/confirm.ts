@@ -58,7 +58,8 @@ export async function confirmRegister(
   } as const;
   try {
     const found = await forward(asked, replicas, modules);
-    if (found.kind !== "unmet") throw new KvError("internal", "a read has written something");
+    if (found.kind !== "unmet")
+      throw new KvError("internal", "a read unexpectedly wrote a version");
     const { record, acked } = found;
     return { record, needed: w, acked };
   } catch (error) {

@@ -134,7 +134,10 @@ export class Proposal {
   }
 
   preemptedAgain(rounds: number): KvError {
-    return this.#failure(0, `other writes of the key came first ${rounds} times`);
+    return this.#failure(
+      0,
+      `the proposal was preempted by other writes of the key ${rounds} times`,
+    );
   }
 
   /**
@@ -156,7 +159,7 @@ export class Proposal {
     const known = held && findRecent(held.recent, identity.idHash);
     if (known !== undefined) {
       if (known.contentHash !== identity.contentHash) {
-        const detail = `'${identity.writeId}' was already used with other content`;
+        const detail = `'${identity.writeId}' was already used for a write with different content`;
         throw new KvError("write-id-reused", detail, { writeId: identity.writeId });
       }
       telemetry.metrics.knownWrites.with().add();
@@ -166,7 +169,7 @@ export class Proposal {
     if (this.#inDoubt !== undefined && held && hasEvicted(held.recent, this.#inDoubt)) {
       throw this.#failure(
         0,
-        "so many writes followed that nobody knows any more whether this one was applied",
+        "later writes evicted this write id from the key's history, so its outcome is unknown",
       );
     }
     const { version, hasExpired, present } = this.#presentIn(held);
@@ -236,7 +239,7 @@ export class Proposal {
       this.#outbid = quorum.outbid;
       return undefined;
     }
-    const did = name === "promise" ? "promised to take the proposal" : "accepted the proposal";
+    const did = name === "promise" ? "promised the ballot" : "accepted the proposal";
     const { acked } = quorum;
     throw this.#failure(acked, round.failure(end, { acked, needed: w, did }), quorum.lacksSpace);
   }

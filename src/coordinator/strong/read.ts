@@ -59,7 +59,7 @@ async function readRegister(
     if (end === "deadline" || told < needed) {
       throw new KvError(
         end === "deadline" ? "read-timeout" : "read-unavailable",
-        `${told} of ${needed} required replicas answered${failures}`,
+        `${told} of ${needed} required replicas responded${failures}`,
         { needed, acked: told },
       );
     }

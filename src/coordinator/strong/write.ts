@@ -51,7 +51,7 @@ async function writeRegister(
   const { version } = viewOf(record, NO_TIMESTAMP);
   const present = version?.content === undefined ? undefined : version;
   const detail =
-    present === undefined ? "the key holds nothing" : `the key holds ${etagOf(present)}`;
+    present === undefined ? "the key has no value" : `the key's current ETag is ${etagOf(present)}`;
   // Otherwise an earlier attempt may have changed the key, or may still be on its way.
   const isProven = plan.attempt === 1 || isRuledOut(condition, record?.recent ?? EMPTY_BYTES);
   throw new KvError("condition-unmet", detail, {

@@ -46,7 +46,7 @@ export async function watch<T>(
       if (found === "deadline") {
         // Earlier reads had no news, and that is an answer.
         if (before !== undefined) return before.found;
-        throw new KvError("read-timeout", "the last read did not end before the deadline");
+        throw new KvError("read-timeout", "the read did not finish before the deadline");
       }
       before = { found };
       const leftMs = deadline.at - clock.now() - LAST_READ_MS;

@@ -20,7 +20,10 @@ export function parseHostNames(text: string): readonly string[] {
   return text.split(",").map((entry) => {
     const name = entry.trim().toLowerCase();
     if (hostNameOf(name) === name && !name.includes("*")) return name;
-    throw new KvError("option-invalid", `'${entry}' is not the name of a host, without a port`);
+    throw new KvError(
+      "option-invalid",
+      `'${entry}' is not a host name: give the name without a port`,
+    );
   });
 }
 

@@ -75,14 +75,14 @@ export class Seal {
     if (bytes === undefined || macAt < 1) throw this.refusal("it is malformed");
     const isBound = bytes[0] === BOUND;
     if (!isBound && bytes[0] !== UNBOUND)
-      throw this.refusal("its format belongs to another version");
+      throw this.refusal("its format belongs to another release");
     const bodyAt = isBound ? 1 + IDENTITY_BYTES : 1;
     if (macAt < bodyAt) throw this.refusal("it is malformed");
     const body = bytes.subarray(bodyAt, macAt);
     const signed = this.#signed(bytes.subarray(0, bodyAt), aboutOf(body));
     const mac = bytes.subarray(macAt);
     if (!this.#macs.some((accepted) => equalMacs(accepted.of(signed), mac))) {
-      throw this.refusal(`it was made ${this.#options.madeFor}`);
+      throw this.refusal(`it was issued ${this.#options.madeFor}`);
     }
     if (isBound) this.#checkIdentity(hex(bytes.subarray(1, bodyAt)));
     return body;

@@ -117,7 +117,7 @@ function userOf(name: string, about: unknown): User {
   const strange = Object.keys(fields).find((field) => !FIELDS.has(field));
   if (strange !== undefined) {
     throw invalid(
-      `'${name}' has the unknown field '${strange}'; there are ${[...FIELDS].join(", ")}`,
+      `'${name}' has the unknown field '${strange}'; valid fields are ${[...FIELDS].join(", ")}`,
     );
   }
   const role = ROLES.find((known) => known === fields["role"]);

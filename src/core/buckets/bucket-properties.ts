@@ -37,21 +37,21 @@ export const PROPERTIES: {
     ...words("lww", "siblings", "strong"),
     default: () => "lww",
     fixed: true,
-    doc: "what becomes of concurrent writes: lww keeps the newest; siblings keeps all until a client merges them; strong has none, because each key is linearizable, and takes conditional writes",
+    doc: "how concurrent writes are resolved: lww keeps the newest; siblings keeps all until a client merges them; strong makes each key linearizable and supports conditional writes",
   },
   n: {
     json: "number",
     parse: replicas,
     default: ({ members }) => Math.min(N_DEFAULT, members),
     fixed: true,
-    doc: "replicas of each key, at most as many as there are members",
+    doc: "replicas of each key, at most the number of members",
   },
   r: {
     json: "number",
     parse: replicas,
     default: ({ n }) => majority(n),
     modes: ["lww", "siblings"],
-    doc: "replicas that must answer a read",
+    doc: "replicas that must respond to a read",
   },
   w: {
     json: "number",
@@ -70,45 +70,45 @@ export const PROPERTIES: {
     ...words("blocking", "background"),
     default: () => "blocking",
     modes: ["lww", "siblings"],
-    doc: "blocking: a read whose replicas disagree repairs them first; background: it answers at once",
+    doc: "blocking: a read whose replicas disagree repairs them first; background: it responds first and repairs afterwards",
   },
   ttlSeconds: {
     json: "number",
     parse: (text) => (text === "none" ? undefined : seconds(text)),
     default: () => undefined,
-    doc: "lifetime of values whose write sets none; none: they do not expire",
+    doc: "default TTL of values; none: they do not expire",
   },
   valueBytesMax: {
     json: "number",
     parse: integer({ min: 0, max: VALUE_BYTES_MAX }),
     default: () => VALUE_BYTES_MAX,
-    doc: "most bytes that a value may have",
+    doc: "maximum size of a value in bytes",
   },
   blindWrites: {
     ...words("overwrite", "sibling", "refuse"),
     default: () => "overwrite",
     modes: ["siblings"],
-    doc: "a write without a causal context: overwrite replaces what is there, sibling keeps both, refuse takes no such write",
+    doc: "a write without a causal context: overwrite replaces the stored values, sibling keeps both, refuse rejects the write",
   },
   siblingsMax: {
     json: "number",
     parse: integer({ min: 1, max: SIBLINGS_MAX }),
     default: () => SIBLINGS_MAX,
     modes: ["siblings"],
-    doc: "most siblings of a key; a write that would leave more is refused",
+    doc: "maximum siblings per key; a write that would exceed it is rejected",
   },
   changes: {
     ...words("off", "on"),
     default: () => "off",
     isLater: true,
-    doc: "on: clients can follow what changes in the bucket, which makes writes dearer",
+    doc: "on: enables the bucket's change feed, which makes writes more expensive",
   },
   deletesKeptSeconds: {
     json: "number",
     parse: integer({ min: 3_600, max: TTL_SECONDS_MAX }),
     default: () => DELETES_KEPT_SECONDS,
     isLater: true,
-    doc: "where changes are on: how long deletes are kept at least; a follower that was away for longer begins anew; raising it has all of them begin anew",
+    doc: "with changes on: minimum time that tombstones are kept; a subscriber disconnected for longer must restart from a snapshot, and raising it restarts all subscribers",
   },
 };
 
@@ -123,7 +123,7 @@ export function parseProperties(json: unknown): Partial<BucketProperties> {
   const given = Object.entries(json).map(([key, value]: [string, unknown]) => {
     const name = NAMES.find((candidate) => candidate === key);
     if (name === undefined)
-      throw invalid(`'${key.slice(0, 80)}' is unknown; there are ${NAMES.join(", ")}`);
+      throw invalid(`'${key.slice(0, 80)}' is unknown; valid properties are ${NAMES.join(", ")}`);
     return [name, parseProperty(name, value)];
   });
   return Object.fromEntries(given) as Partial<BucketProperties>;
@@ -201,7 +201,7 @@ export function changedBucket(
 function checked(bucket: BucketProperties, members: number): BucketProperties {
   const { n, r, w } = bucket;
   if (n > members) throw invalid(`n: ${n} replicas need ${n} members, but there are ${members}`);
-  if (r > n) throw invalid(`r: ${r} replicas cannot answer, because n is ${n}`);
+  if (r > n) throw invalid(`r: ${r} replicas cannot respond, because n is ${n}`);
   if (w > n) throw invalid(`w: ${w} replicas cannot acknowledge, because n is ${n}`);
   return bucket;
 }

@@ -45,7 +45,7 @@ export function decodeContext(bytes: Uint8Array): CausalContext {
   let before = "";
   while (!reader.ended) {
     const actor = reader.hex(ACTOR_BYTES) as ActorId;
-    if (actor <= before) throw new DecodeError("the actors of a context ascend");
+    if (actor <= before) throw new DecodeError("context actors out of order");
     before = actor;
     context.set(actor, reader.u64() as HlcTimestamp);
   }

@@ -50,7 +50,7 @@ export class ContextTokens {
     try {
       return decodeContext(body);
     } catch (error) {
-      if (error instanceof DecodeError) throw this.#seal.refusal("it names no actors");
+      if (error instanceof DecodeError) throw this.#seal.refusal("its list of actors is invalid");
       throw error;
     }
   }

@@ -99,7 +99,10 @@ export function parseCursor(scope: CursorScope, text: string): ChangeCursor {
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
   }
-  throw new KvError("cursor-invalid", "it was not made for the changes of this bucket and prefix");
+  throw new KvError(
+    "cursor-invalid",
+    "the cursor was not issued for the change feed of this bucket and prefix",
+  );
 }
 
 /** The error on which subscribers and backups discard what they have and read the whole bucket again. */
@@ -132,7 +135,7 @@ function decode({ followed, document, members }: CursorScope, bytes: Uint8Array)
   const positions = new Map<string, LogPosition>();
   while (!reader.ended) {
     const name = isBound ? reader.hex(MEMBER_HASH_BYTES) : reader.shortText();
-    if (!isBound && !isNodeId(name)) throw new DecodeError("no member");
+    if (!isBound && !isNodeId(name)) throw new DecodeError("invalid member");
     positions.set(name, { directory: reader.hex(DIRECTORY_BYTES), number: reader.u64() });
   }
   if (!isBound) checkDirectories(document, [...positions.values()]);
@@ -165,7 +168,7 @@ function checkDirectories(
 
 function timestampIn(reader: ByteReader): HlcTimestamp {
   const stamp = reader.u64();
-  if (!isTimestamp(stamp)) throw new DecodeError("no stamp");
+  if (!isTimestamp(stamp)) throw new DecodeError("invalid timestamp");
   return stamp;
 }
 

@@ -9,7 +9,7 @@ export function integer({ min, max }: Limits): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (!/^\d+$/.test(text) || !Number.isSafeInteger(value) || value < min || value > max) {
-      throw new KvError("option-invalid", `'${text}' is not a whole number from ${min} to ${max}`);
+      throw new KvError("option-invalid", `'${text}' is not an integer from ${min} to ${max}`);
     }
     return value;
   };

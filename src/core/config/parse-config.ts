@@ -106,14 +106,14 @@ export const UNUSED_BY_COORDINATORS: readonly OptionName[] = [
 ];
 
 function unusedOption(name: OptionName): string {
-  return `${flagOf(name)} is not for a node of ${flagOf("role")} coordinator, which holds no keys and is dialled by no member`;
+  return `${flagOf(name)} is not for a node of ${flagOf("role")} coordinator, which stores no data and accepts no peer connections`;
 }
 
 function checkRelations(config: Config): void {
   const isNamed = config.peers.some((peer) => peer.id === config.id);
   if (isNamed !== (config.role === "member")) {
     const does = isNamed ? "names" : "does not name";
-    const why = isNamed ? ", which is no member" : "";
+    const why = isNamed ? ", which is not a member" : "";
     const detail = `${flagOf("peers")} ${does} this node, '${config.id}'${why}`;
     throw new KvError("option-invalid", detail);
   }
@@ -143,7 +143,7 @@ function checkSecrets(config: Config): void {
     return config[name] ?? config[file];
   });
   if (given[0] === undefined && given[1] !== undefined) {
-    const detail = `a former secret (${flagOf("secretFormer")}) needs a present one (${flagOf("secret")})`;
+    const detail = `a previous secret (${flagOf("secretFormer")}) needs a current one (${flagOf("secret")})`;
     throw new KvError("option-invalid", detail);
   }
 }
@@ -169,7 +169,7 @@ function checkWithoutSecret(
   if (guards.length === 0) return;
   throw new KvError(
     "secret-required",
-    `${guards.join(" and ")} would guard the client port alone: without a secret, every process on this machine may read and write all keys at ${port}`,
+    `${guards.join(" and ")} would protect only the client port: without a secret, every process on this machine may read and write all keys at ${port}`,
   );
 }
 

@@ -194,7 +194,7 @@ export class ByteReader {
 
   #advance(bytes: number): number {
     const at = this.#at;
-    if (at + bytes > this.#end) throw new DecodeError("the bytes end early");
+    if (at + bytes > this.#end) throw new DecodeError("the data is truncated");
     this.#at = at + bytes;
     return at;
   }

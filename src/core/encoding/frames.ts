@@ -81,7 +81,7 @@ export class FrameSplitter {
     const checkedAt = this.#at + CHECKED_AT;
     const end = this.#at + frameBytes;
     if (crc32(head, 0, checkedAt, end) !== u32At(head, this.#at + 4)) {
-      throw new DecodeError("a frame is damaged");
+      throw new DecodeError("a frame is corrupt");
     }
     const payload = head.subarray(checkedAt + CORRELATION_BYTES, end);
     const frame = { correlation: u32At(head, checkedAt), payload };

@@ -76,7 +76,7 @@ function withBucket(
 function checkSizesKept(name: BucketName, before: Bucket, after: BucketProperties): void {
   const changed = (["r", "w"] as const).find((size) => after[size] !== before[size]);
   if (before.next === undefined || changed === undefined) return;
-  const detail = `${changed}: n of '${name}' is going from ${before.n} to ${before.next.n}; change ${changed} when that plan has ended`;
+  const detail = `${changed}: n of '${name}' is going from ${before.n} to ${before.next.n}; change ${changed} after that rebalance has finished`;
   throw new KvError("bucket-property-invalid", detail);
 }
 
@@ -91,7 +91,7 @@ function followable(document: ClusterConfig, before: Bucket | undefined, bucket:
     return bucket.changesSince === undefined ? bucket : { ...bucket, changesSince: undefined };
   }
   if (!isFinal(document, FEATURES.changes.since)) {
-    throw notFinal("changes can be followed", "changes");
+    throw notFinal("change feeds are available", "changes");
   }
   // Deletes that are to be kept for longer from now on may be forgotten already.
   const isKeptLonger =
@@ -107,7 +107,7 @@ function withoutBucket(document: ClusterConfig, name: BucketName): ClusterConfig
   if (document.removed.has(name)) return document;
   if (!document.buckets.has(name)) throw bucketNotFound(name);
   if (document.removed.size >= REMOVED_MAX) {
-    const detail = `the data of ${REMOVED_MAX} removed buckets is still to leave the disks`;
+    const detail = `the data of ${REMOVED_MAX} removed buckets has not been deleted yet; retry later`;
     throw new KvError("too-many-buckets", detail);
   }
   const buckets = new Map(document.buckets);
@@ -126,7 +126,7 @@ export function withoutNames(document: ClusterConfig, { names }: NamesChange): C
 }
 
 function removedError(name: BucketName): KvError {
-  const detail = `the name '${name}' cannot be used again until the removed bucket's data has left all disks`;
+  const detail = `the name '${name}' cannot be used again until all nodes have deleted the removed bucket's data`;
   return new KvError("bucket-removed", detail);
 }
 

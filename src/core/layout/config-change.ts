@@ -73,7 +73,7 @@ function changedLater(
   change: LaterChange,
   away: readonly NodeId[],
 ): ClusterConfig {
-  if (document.voters === undefined) throw notFinal("plans work", "majority-decides");
+  if (document.voters === undefined) throw notFinal("plans are available", "majority-decides");
   if (change.kind === "plan") {
     checkVotesWithout(change.dead, document);
     return planned(document, change, away);

@@ -216,7 +216,7 @@ function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layou
   const layout = new Layout({ number, members, kept, transfer });
   if (layout.epoch.hash === hash) return layout;
   const ids = layout.members.map(({ id }) => id).join(", ");
-  throw new KvError("directory-refused", `this version places keys differently on ${ids}`);
+  throw new KvError("directory-refused", `this release places keys differently on ${ids}`);
 }
 
 /** The hash is not of addresses. */

@@ -63,5 +63,5 @@ export function riskText(stakes: readonly DataRisk[], dead: readonly NodeId[]): 
     .slice(0, NAMED_MAX)
     .map(({ bucket, w, partitions }) => `'${bucket}' (w=${w}) in ${partitions} partitions`);
   const others = stakes.length > NAMED_MAX ? `, and ${stakes.length - NAMED_MAX} more buckets` : "";
-  return `writes that nobody but ${dead.join(", ")} acknowledged would be lost: of bucket ${named.join(", ")}${others}`;
+  return `writes acknowledged only by ${dead.join(", ")} would be lost: bucket ${named.join(", ")}${others}`;
 }

@@ -47,7 +47,7 @@ export function changedMembers(document: ClusterConfig, change: MemberChange): C
 function withMember(document: ClusterConfig, member: Member): ClusterConfig {
   if ((member.weight ?? 1) !== 1) {
     // A member of release 0.2.0 knows no weights, and would place keys on other members.
-    throw notFinal("weights work", "majority-decides");
+    throw notFinal("weights are available", "majority-decides");
   }
   const { fullMembers, transfer } = document.layout;
   const stays = (transfer?.to ?? fullMembers).find(({ id }) => id === member.id);
@@ -64,7 +64,7 @@ function withMember(document: ClusterConfig, member: Member): ClusterConfig {
     throw underWay(document);
   }
   if (fullMembers.length >= MEMBERS_MAX)
-    throw refusedMembers(`there are ${MEMBERS_MAX} members already, which is the most`);
+    throw refusedMembers(`there are ${MEMBERS_MAX} members already, which is the limit`);
   checkAddressFree(member, fullMembers);
   const to = [...fullMembers, member];
   return withLayout(document, fullMembers, { stage: "planned", to });
@@ -139,7 +139,7 @@ export function refusedMembers(why: string): KvError {
 
 function underWay({ layout }: ClusterConfig): KvError {
   const to = layout.transfer?.to.map(({ id }) => id) ?? [];
-  return refusedMembers(`a change to the members ${to.join(", ")} is under way`);
+  return refusedMembers(`a change to the members ${to.join(", ")} is in progress`);
 }
 
 /** Leaves out a weight of 1: the text is then the same as that of members that run release 0.2.0. */
@@ -172,6 +172,6 @@ export function parseWeight(given: unknown): number {
     return given;
   throw new KvError(
     "option-invalid",
-    `${JSON.stringify(given).slice(0, 80)} is not a weight: use a whole number from 1 to ${WEIGHT_MAX}`,
+    `${JSON.stringify(given).slice(0, 80)} is not a weight: use an integer from 1 to ${WEIGHT_MAX}`,
   );
 }

@@ -191,12 +191,12 @@ function adjusted(
 
 function checkMembers(present: readonly Member[], to: readonly Member[]): void {
   if (to.length > MEMBERS_MAX) {
-    throw refusedMembers(`there would be ${to.length} members, and ${MEMBERS_MAX} are the most`);
+    throw refusedMembers(`there would be ${to.length} members, and the limit is ${MEMBERS_MAX}`);
   }
   // Whoever stays knows every document, and brings the others from one stage to the next.
   if (!present.some(({ id }) => to.some((member) => member.id === id))) {
     throw refusedMembers(
-      "at least one of the present members has to stay; it can leave afterwards",
+      "at least one of the current members has to stay; it can leave afterwards",
     );
   }
 }
@@ -207,14 +207,14 @@ function checkStake(document: ClusterConfig, dead: readonly NodeId[]): void {
   if (stake.length > 0) throw new KvError("data-at-stake", riskText(stake, dead));
   if (!movesWithoutSource(document)) return;
   const detail =
-    "some partitions have no former replica left, and what was written since they began to move would be lost: wait until the present plan has ended";
+    "some partitions have no previous replica left, so writes since they started to move would be lost: wait until the current rebalance has finished";
   throw new KvError("data-at-stake", detail);
 }
 
 function checkDead(document: ClusterConfig, dead: readonly NodeId[]): void {
   const back = document.layout.transfer?.dead?.filter((id) => !dead.includes(id)) ?? [];
   if (back.length === 0 || !goesOnWithoutQuorum(document)) return;
-  const why = "partitions have gone on without a quorum of their former replicas";
+  const why = "some partitions have moved without a quorum of their previous replicas";
   throw refusedMembers(`${back.join(", ")} cannot come back: ${why}`);
 }
 

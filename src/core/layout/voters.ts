@@ -123,7 +123,7 @@ export function checkVotesWithout(
   // Members without a vote, such as one whose disk was just replaced, get it back by themselves.
   const detail =
     living >= majority(members.length)
-      ? `without ${names} too few members could decide anything at present: try again in a minute`
+      ? `without ${names} too few voters would remain to change the configuration: try again in a minute`
       : `removing ${names} needs a majority of the ${members.length} members, and only ${living} would be left. Replace ${dead.length === 1 ? "it" : "them"} instead: start a node with the same id and an empty data directory for each, then follow \`kv status\` (docs/OPERATIONS.md, "Too few replicas")`;
   throw new KvError("members-refused", detail);
 }

@@ -46,7 +46,7 @@ export class CursorTokens {
     const keyOf = (rest: Uint8Array): Uint8Array => concatBytes([listing.prefix, rest]);
     const key = keyOf(this.#seal.open(token, (rest) => about(listing, keyOf(rest))));
     if (key.length >= 1 && key.length <= KEY_BYTES_MAX) return key as Key;
-    throw this.#seal.refusal("it names no key");
+    throw this.#seal.refusal("it contains no key");
   }
 }
 

@@ -97,9 +97,10 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
         ? "end"
         : undefined;
   reader.finish();
-  if (!isBucketName(bucket) || kind === undefined) throw new DecodeError("no request for changes");
+  if (!isBucketName(bucket) || kind === undefined)
+    throw new DecodeError("invalid change log request");
   if (prefix.length > KEY_BYTES_MAX || entriesMax > LOG_ENTRIES_MAX) {
-    throw new DecodeError("no page of changes");
+    throw new DecodeError("invalid page of changes");
   }
   return { bucket, prefix, since, fence, position, entriesMax, withMetadata };
 }
@@ -139,7 +140,7 @@ export function decodeLogPage(reader: ByteReader, { bucket }: LogRequest): LogRe
   const clusterWatermark = reader.u64() as HlcTimestamp;
   const directory = reader.shortText();
   const kind = reader.u8();
-  if (kind !== LOST && kind !== ENDED && kind !== GOES_ON) throw new DecodeError("no page");
+  if (kind !== LOST && kind !== ENDED && kind !== GOES_ON) throw new DecodeError("invalid page");
   const through = kind === LOST ? undefined : reader.u64();
   const bitmap = reader.bytes(BITMAP_BYTES);
   const counts = new Set<number>();
@@ -150,7 +151,7 @@ export function decodeLogPage(reader: ByteReader, { bucket }: LogRequest): LogRe
   while (!reader.ended) {
     const number = reader.u64();
     const key = copyBytes(reader.bytes(reader.u16())) as Key;
-    if (key.length === 0 || key.length > KEY_BYTES_MAX) throw new DecodeError("no key");
+    if (key.length === 0 || key.length > KEY_BYTES_MAX) throw new DecodeError("invalid key");
     entries.push({ number, key, outline: decodeMetadata(reader, bucket, key) });
   }
   return { clock, clusterWatermark, directory, through, ended: kind === ENDED, counts, entries };
@@ -161,6 +162,6 @@ function decodeMetadata(reader: ByteReader, bucket: BucketName, key: Key): LogEn
   const kind = reader.u8();
   if (kind === ABSENT) return undefined;
   if (kind === UNKNOWN) return "unknown";
-  if (kind !== RECORD) throw new DecodeError("no record");
+  if (kind !== RECORD) throw new DecodeError("invalid record");
   return recordOf(recordKey(bucket, key), copyBytes(reader.bytes(reader.u32())));
 }

@@ -49,14 +49,15 @@ export function encodeConfigRequest(writer: ByteWriter, request: ConfigRequest):
 /** @throws DecodeError */
 export function decodeConfigRequest(reader: ByteReader): ConfigRequest {
   const json = parseJson(readSealed(reader));
-  if (typeof json !== "object" || json === null) throw new DecodeError("no document request");
+  if (typeof json !== "object" || json === null)
+    throw new DecodeError("invalid configuration request");
   const { ask, toTake, document, change } = json as Readonly<Record<string, unknown>>;
   const asked = parseVoteRequest(json);
   if (asked !== undefined) return asked;
   if (ask === "tell") return { ask, ...(toTake === true && { toTake }) };
   if (ask === "adopt") return { ask, document };
   const parsed = ask === "change" ? readable(() => parseChange(change)) : undefined;
-  if (parsed === undefined) throw new DecodeError("no document request");
+  if (parsed === undefined) throw new DecodeError("invalid configuration request");
   return { ask: "change", change: parsed };
 }
 
@@ -83,14 +84,14 @@ export function decodeConfigResponse(
   const json = parseJson(bytes);
   if (kind === DOCUMENT) return { kind: "ok", value: { kind: "document", document: json } };
   const vote = parseVote(json);
-  if (vote === undefined) throw new DecodeError("no vote");
+  if (vote === undefined) throw new DecodeError("invalid vote");
   return { kind: "ok", value: { kind: "vote", vote } };
 }
 
 /** @throws DecodeError: a newer version may have written what this one cannot read. */
 export function readClusterConfig(json: unknown, layout: Layout): ClusterConfig {
   const document = readable(() => parseClusterConfig(json, layout));
-  if (document === undefined) throw new DecodeError("no cluster document");
+  if (document === undefined) throw new DecodeError("invalid cluster configuration");
   return document;
 }
 
@@ -111,6 +112,6 @@ function writeSealed(writer: ByteWriter, bytes: Uint8Array): void {
 function readSealed(reader: ByteReader): Uint8Array {
   const stated = reader.u32();
   const bytes = reader.rest();
-  if (stated !== crc32(bytes)) throw new DecodeError("damaged on the way");
+  if (stated !== crc32(bytes)) throw new DecodeError("corrupted in transit");
   return bytes;
 }

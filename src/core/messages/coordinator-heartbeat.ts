@@ -25,10 +25,10 @@ export function encodeCoordinatorHeartbeat(
 /** @throws DecodeError */
 export function decodeCoordinatorHeartbeat(reader: ByteReader): CoordinatorHeartbeatMessage {
   const from = reader.shortText();
-  if (!isNodeId(from)) throw new DecodeError("no node id");
+  if (!isNodeId(from)) throw new DecodeError("invalid node id");
   const documentVersion = reader.u32();
   const leaving = reader.u8();
-  if (leaving > 1) throw new DecodeError("no flag");
+  if (leaving > 1) throw new DecodeError("invalid flag");
   reader.finish();
   return { from, documentVersion, isLeaving: leaving === 1 };
 }

@@ -14,7 +14,7 @@ export function parseError(bytes: Uint8Array): KvError {
   const fields = fieldsOf(parseJson(bytes));
   const [code, detail, data] = ["code", "detail", "data"].map((name) => fields?.get(name));
   if (typeof code !== "string" || !isErrorCode(code) || typeof detail !== "string") {
-    throw new DecodeError("no error");
+    throw new DecodeError("invalid error");
   }
   return new KvError(code, detail, (data ?? {}) as ErrorData);
 }
@@ -24,6 +24,6 @@ export function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(utf8Text(bytes) ?? "");
   } catch {
-    throw new DecodeError("no JSON");
+    throw new DecodeError("invalid JSON");
   }
 }

@@ -110,10 +110,10 @@ export function encodeHeartbeat(writer: ByteWriter, heartbeat: Heartbeat): void 
 /** @throws DecodeError */
 export function decodeHeartbeat(reader: ByteReader): Heartbeat {
   const from = reader.shortText();
-  if (!isNodeId(from)) throw new DecodeError("no node id");
+  if (!isNodeId(from)) throw new DecodeError("invalid node id");
   const directory = decodeDirectory(reader);
   const known = reader.u8();
-  if (known > 1) throw new DecodeError("no flag");
+  if (known > 1) throw new DecodeError("invalid flag");
   const remembered = known === 0 ? undefined : decodeRemembered(reader);
   reader.finish();
   return { from, directory, remembered };

@@ -86,18 +86,18 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
   const aliveAt = selection === "alive" ? (reader.u64() as HlcTimestamp) : undefined;
   const keys = selection === "keys" ? restOfKeys(reader) : undefined;
   reader.finish();
-  if (!isBucketName(bucket)) throw new DecodeError("no bucket name");
+  if (!isBucketName(bucket)) throw new DecodeError("invalid bucket name");
   if (prefix.length > KEY_BYTES_MAX || after.length > KEY_BYTES_MAX) {
-    throw new DecodeError("no key is as long");
+    throw new DecodeError("key too long");
   }
-  if (entriesMax < 1 || entriesMax > LIST_ENTRIES_MAX) throw new DecodeError("no page of entries");
-  if (withRecent > 1) throw new DecodeError("no flag");
+  if (entriesMax < 1 || entriesMax > LIST_ENTRIES_MAX) throw new DecodeError("invalid page size");
+  if (withRecent > 1) throw new DecodeError("invalid flag");
   const range = { bucket, prefix, after: after.length === 0 ? undefined : (after as Key) };
   const partitions = partitionsOf(bitmap);
   const request = { range, partitions, entriesMax, withRecent: withRecent === 1 };
   if (aliveAt !== undefined) return { ...request, aliveAt };
   if (keys === undefined) return request;
-  if (keys.length !== entriesMax) throw new DecodeError("not all keys are there");
+  if (keys.length !== entriesMax) throw new DecodeError("wrong number of keys");
   for (const key of keys) addressIn({ range, partitions: new Set(partitions) }, key);
   return { ...request, keys };
 }
@@ -106,7 +106,7 @@ function partitionsOf(bitmap: Uint8Array): readonly number[] {
   const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition).filter(
     (partition) => ((bitmap[partition >> 3] ?? 0) >> (partition & 7)) & 1,
   );
-  if (partitions.length === 0) throw new DecodeError("no partition is asked for");
+  if (partitions.length === 0) throw new DecodeError("no partitions requested");
   return partitions;
 }
 
@@ -139,26 +139,28 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   const clock = reader.u64() as HlcTimestamp;
   const kind = reader.u8();
   const reaches = kind === PAGE_REACHES && request.aliveAt !== undefined;
-  if (kind !== PAGE_ENDS && kind !== PAGE_GOES_ON && !reaches) throw new DecodeError("no page");
+  if (kind !== PAGE_ENDS && kind !== PAGE_GOES_ON && !reaches)
+    throw new DecodeError("invalid page");
   const asked = { range: request.range, partitions: new Set(request.partitions) };
   const through = reaches ? readKey(reader) : undefined;
-  if (through !== undefined && !isWithin(asked.range, through)) throw new DecodeError("no reach");
+  if (through !== undefined && !isWithin(asked.range, through))
+    throw new DecodeError("page end outside the range");
   const entries: PageEntry<KvRecord>[] = [];
   while (!reader.ended) {
     const entry = decodeEntry(reader, asked);
     const before = entries.at(-1)?.key;
     if (before !== undefined && compareBytes(before, entry.key) >= 0) {
-      throw new DecodeError("keys ascend");
+      throw new DecodeError("keys out of order");
     }
     entries.push(entry);
   }
   const ended = kind === PAGE_ENDS;
   const last = entries.at(-1)?.key;
   if (through !== undefined && last !== undefined && compareBytes(last, through) > 0) {
-    throw new DecodeError("a key beyond the reach of its page");
+    throw new DecodeError("key beyond the end of its page");
   }
   if (!ended && (through ?? last) === undefined) {
-    throw new DecodeError("a page without entries goes on");
+    throw new DecodeError("empty page that is not the last");
   }
   return { clock, entries, ended, through };
 }
@@ -179,7 +181,7 @@ function decodeEntry(reader: ByteReader, asked: Asked): PageEntry<KvRecord> {
 function addressIn({ range, partitions }: Asked, key: Key): RecordKey {
   const address = recordKey(range.bucket, key);
   if (partitions.has(partitionOfRecordKey(address)) && isWithin(range, key)) return address;
-  throw new DecodeError("a key that was not asked for");
+  throw new DecodeError("key that was not requested");
 }
 
 function writeKey(writer: ByteWriter, key: Key): void {
@@ -190,7 +192,7 @@ function writeKey(writer: ByteWriter, key: Key): void {
 /** @throws DecodeError */
 function readKey(reader: ByteReader): Key {
   const key = copyBytes(reader.bytes(reader.u16())) as Key;
-  if (key.length === 0 || key.length > KEY_BYTES_MAX) throw new DecodeError("no key");
+  if (key.length === 0 || key.length > KEY_BYTES_MAX) throw new DecodeError("invalid key");
   return key;
 }
 

@@ -27,12 +27,12 @@ export function encodeMissed(writer: ByteWriter, { replica, keys }: MissedWrites
 /** @throws DecodeError */
 export function decodeMissed(reader: ByteReader): MissedWrites {
   const replica = reader.shortText();
-  if (!isNodeId(replica)) throw new DecodeError("no node id");
+  if (!isNodeId(replica)) throw new DecodeError("invalid node id");
   const count = reader.u16();
   if (count > MISSED_KEYS_MAX) throw new DecodeError("too many keys");
   const keys = Array.from({ length: count }, () => {
     const key = parseRecordKey(reader.bytes(reader.u16()));
-    if (key === undefined) throw new DecodeError("no record key");
+    if (key === undefined) throw new DecodeError("invalid record key");
     return key;
   });
   reader.finish();

@@ -25,7 +25,7 @@ export function encodePeerReport(writer: ByteWriter, { from, report }: PeerRepor
 /** @throws DecodeError */
 export function decodePeerReport(reader: ByteReader): PeerReportMessage {
   const from = reader.shortText();
-  if (!isNodeId(from)) throw new DecodeError("no node id");
+  if (!isNodeId(from)) throw new DecodeError("invalid node id");
   const report = copyBytes(reader.bytes(reader.u32()));
   reader.finish();
   return { from, report };

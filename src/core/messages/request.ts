@@ -289,7 +289,7 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
 
 function decodeKey(reader: ByteReader): RecordKey {
   const key = parseRecordKey(reader.bytes(reader.u16()));
-  if (key === undefined) throw new DecodeError("no record key");
+  if (key === undefined) throw new DecodeError("invalid record key");
   return key;
 }
 
@@ -303,7 +303,7 @@ function decodePromise(reader: ByteReader, purpose: WritePurpose): PeerRequest {
 function decodeAccept(reader: ByteReader, purpose: WritePurpose): PeerRequest {
   const key = decodeKey(reader);
   const record = lastRecord(reader, key);
-  if (record.mode !== "strong") throw new DecodeError("no proposal");
+  if (record.mode !== "strong") throw new DecodeError("invalid proposal");
   return { kind: "accept", key, record, purpose };
 }
 

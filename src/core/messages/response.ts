@@ -260,7 +260,7 @@ function decodeFailure(reader: ByteReader, kind: number): Failure {
     const reason = DOUBTS[index];
     if (reason !== undefined) return whole(reader, { kind: "unknown", reason });
   }
-  throw new DecodeError(`no answer of this request: kind ${kind}, ${index}`);
+  throw new DecodeError(`invalid response for this request: kind ${kind}, ${index}`);
 }
 
 /** The answer, once nothing is left over. */

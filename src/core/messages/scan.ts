@@ -45,7 +45,7 @@ export function decodeScan(reader: ByteReader): ScanRequest {
   const bucket = told === partition ? undefined : reader.shortText();
   reader.finish();
   if (bucket === undefined) return { partition, after };
-  if (!isBucketName(bucket)) throw new DecodeError("no bucket name");
+  if (!isBucketName(bucket)) throw new DecodeError("invalid bucket name");
   return { partition, after, bucket };
 }
 
@@ -65,14 +65,14 @@ export function encodeScanPage(writer: ByteWriter, { entries, ended }: ScanPage)
 /** Keys and records are views of what is read. @throws DecodeError; the answer then counts as unknown. */
 export function decodeScanPage(reader: ByteReader): ScanPage {
   const kind = reader.u8();
-  if (kind !== PAGE_ENDS && kind !== PAGE_GOES_ON) throw new DecodeError("no page");
+  if (kind !== PAGE_ENDS && kind !== PAGE_GOES_ON) throw new DecodeError("invalid page");
   const entries: { key: RecordKey; record: KvRecord }[] = [];
   while (!reader.ended) {
     const key = keyOf(decodeBytes(reader));
     entries.push({ key, record: recordOf(key, decodeBytes(reader)) });
   }
   const ended = kind === PAGE_ENDS;
-  if (!ended && entries.length === 0) throw new DecodeError("a page without entries goes on");
+  if (!ended && entries.length === 0) throw new DecodeError("empty page that is not the last");
   return { entries, ended };
 }
 
@@ -87,6 +87,6 @@ function decodeBytes(reader: ByteReader): Uint8Array {
 
 function keyOf(bytes: Uint8Array): RecordKey {
   const key = parseRecordKey(bytes);
-  if (key === undefined) throw new DecodeError("no record key");
+  if (key === undefined) throw new DecodeError("invalid record key");
   return key;
 }

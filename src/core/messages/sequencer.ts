@@ -107,7 +107,7 @@ export function encodeSequencerRequest(writer: ByteWriter, mint: SequencerReques
 
 /** @throws DecodeError */
 export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): SequencerRequest {
-  if (!isSound(key, bytes)) throw new DecodeError("mint damaged");
+  if (!isSound(key, bytes)) throw new DecodeError("corrupt sequencer request");
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
   const w = reader.u8();

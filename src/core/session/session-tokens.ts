@@ -57,7 +57,7 @@ export class SessionTokens {
     try {
       return decode(body);
     } catch (error) {
-      if (error instanceof DecodeError) throw this.#seal.refusal("it tells of no session");
+      if (error instanceof DecodeError) throw this.#seal.refusal("it contains no session");
       throw error;
     }
   }

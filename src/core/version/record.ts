@@ -94,7 +94,7 @@ function decodeChecked(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRec
 /** @throws DecodeError */
 export function recordOf(key: RecordKey, bytes: Uint8Array): KvRecord {
   const record = decodeRecord(key, bytes);
-  if (record.kind === "newer") throw new NewerFormatError("a newer version wrote the record");
+  if (record.kind === "newer") throw new NewerFormatError("a newer release wrote the record");
   if (record.kind === "damaged") throw new DecodeError(`record damaged: ${record.reason}`);
   return record;
 }

@@ -113,7 +113,7 @@ describe("--config", () => {
 
   test.for([
     [{ ...REQUIRED, colour: "red" }, "there is no option 'colour'"],
-    [{ ...REQUIRED, operationsMax: 0 }, "'operationsMax' in the file: '0' is not a whole number"],
+    [{ ...REQUIRED, operationsMax: 0 }, "'operationsMax' in the file: '0' is not an integer"],
     [{ id: "n1" }, "--peers (or KV_PEERS) is required"],
   ] as const)("kv serve refuses %j: exit code 2", async ([content, message]) => {
     const folder = temporaryFolder();

@@ -29,7 +29,7 @@ test("an error says of each replica that failed why it did", async () => {
   cluster.cut([cluster.node(1)], [cluster.node(2), cluster.node(3)]);
   const read = await cluster.errorOf(cluster.node(1).get(key));
   expect(read.message).toMatch(
-    /required replicas answered \(n2 cannot be reached, n3 cannot be reached\)$/,
+    /required replicas responded \(n2 cannot be reached, n3 cannot be reached\)$/,
   );
   const write = await cluster.errorOf(cluster.node(1).put(key, "v"));
   expect(write.message).toContain(

@@ -114,7 +114,7 @@ export function decodeSiblings(bytes: Uint8Array, reader: ByteReader): SiblingsR
   const entries: ActorEntry[] = [];
   for (let left = reader.u16(); left > 0; left--) {
     const entry = decodeEntry(bytes, reader);
-    if (entry.actor <= (entries.at(-1)?.actor ?? "")) throw new DecodeError("actors ascend");
+    if (entry.actor <= (entries.at(-1)?.actor ?? "")) throw new DecodeError("actors out of order");
     entries.push(entry);
   }
   reader.finish();
@@ -148,7 +148,8 @@ function decodeEntry(bytes: Uint8Array, reader: ByteReader): ActorEntry {
   let before = discarded;
   for (let left = reader.u16(); left > 0; left--) {
     const sibling = Sibling.decode(actor, bytes, reader);
-    if (sibling.stamp <= before) throw new DecodeError("stamps ascend, above what is discarded");
+    if (sibling.stamp <= before)
+      throw new DecodeError("timestamps out of order, or already discarded");
     before = sibling.stamp;
     siblings.push(sibling);
   }

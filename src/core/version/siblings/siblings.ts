@@ -77,7 +77,7 @@ export function supersede(
   const own = known.find(({ actor }) => actor === version.actor);
   assert(
     own === undefined || version.stamp > newestOf(own),
-    "a dot is minted once, above all of its actor",
+    "a new dot is above all earlier dots of its actor",
   );
   const remembered = mergeRecent(before?.recent ?? recent, recent);
   const leavesValues = known.some(({ siblings }) => siblings.length > 0);

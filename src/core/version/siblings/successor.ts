@@ -61,7 +61,7 @@ export function checkSiblings(
   if (beside.length < siblingsMax) return;
   throw new KvError(
     "too-many-siblings",
-    `${beside.length} siblings would stay beside the new value, but the bucket allows ${siblingsMax} in all`,
+    `${beside.length} siblings would remain in addition to the new value, but the bucket allows ${siblingsMax} in total`,
     { writeId, siblings: beside.map(dotText) },
   );
 }
@@ -92,7 +92,7 @@ export function successor(
   if (content === undefined) return record;
   if (count > VERSIONS_MAX) {
     throw refuse(
-      `${count - 1} versions would stay beside the new value, most of them dead but written after one that lives`,
+      `${count - 1} versions would remain in addition to the new value, mostly tombstones or expired values that are newer than a live one`,
     );
   }
   if (record.bytes.length > SIBLINGS_BYTES_MAX && count > 1) {

@@ -106,9 +106,10 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
 export function decodeStrong(bytes: Uint8Array, reader: ByteReader): StrongRecord {
   const promised = readBallot(reader);
   const accepted = readBallot(reader);
-  if (promised < accepted) throw new DecodeError("what is accepted was promised");
+  if (promised < accepted) throw new DecodeError("accepted ballot exceeds the promised ballot");
   const held = reader.ended ? undefined : heldIn(reader.rest());
-  if (held !== undefined && accepted === NO_BALLOT) throw new DecodeError("nothing was accepted");
+  if (held !== undefined && accepted === NO_BALLOT)
+    throw new DecodeError("value without an accepted ballot");
   return new StrongRecord(bytes, { promised, accepted, held });
 }
 

@@ -77,7 +77,7 @@ export class FakeBucket {
     const from = Number(number);
     if (own !== this.#id || from >= this.tooOldAfter) {
       this.tooOldAfter = Infinity;
-      throw cursorTooOld("deletes since then may have been forgotten");
+      throw cursorTooOld("tombstones newer than the cursor may have been garbage-collected");
     }
     const told = this.#log.slice(from, from + PAGE);
     const changes = [...new Set(told)].map((key) => this.#read(key) as ChangedValue);

@@ -35,10 +35,10 @@ describe("properties of a bucket", () => {
   test.each([
     [[], /^the properties must be a JSON object/],
     ["r", /^the properties must be a JSON object/],
-    [{ replicas: 3 }, /^'replicas' is unknown; there are mode, n, r, w/],
+    [{ replicas: 3 }, /^'replicas' is unknown; valid properties are mode, n, r, w/],
     [{ __proto__x: 3 }, /^'__proto__x'/],
     [{ r: "2" }, /^r must be a number/],
-    [{ r: null }, /^r: 'none' is not a whole number/],
+    [{ r: null }, /^r: 'none' is not an integer/],
     [{ w: 0 }, /^w: '0' is not/],
     [{ w: 1.5 }, /^w: '1.5' is not/],
     [{ mode: "raft" }, /^mode: 'raft' is not one of/],

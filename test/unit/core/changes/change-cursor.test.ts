@@ -72,7 +72,7 @@ describe.each(["0.5.0", "0.6.0"])("a cursor of a cluster that is final at %s", (
       const text = cursorText(scope, one);
       const at = drawn % (text.length - 1);
       const changed = text.slice(0, at) + (text[at] === "A" ? "B" : "A") + text.slice(at + 1);
-      expect(() => parseCursor(scope, changed)).toThrow("it was not made for the changes");
+      expect(() => parseCursor(scope, changed)).toThrow("was not issued for the change feed");
     });
   });
 
@@ -83,7 +83,7 @@ describe.each(["0.5.0", "0.6.0"])("a cursor of a cluster that is final at %s", (
   ])("is refused for %s", (_, followed) => {
     const text = cursorText(scope, SIMPLE);
     expect(() => parseCursor({ ...scope, followed }, text)).toThrow(
-      "it was not made for the changes",
+      "was not issued for the change feed",
     );
   });
 

@@ -332,8 +332,8 @@ describe("relations", () => {
 
   test.each([
     [{ secret: "new", secretFormer: "old", secretFormerFile: "/etc/old" }, /both given/],
-    [{ secretFormer: "old" }, /a former secret .* needs a present one/],
-    [{ secretFormerFile: "/etc/old" }, /a former secret .* needs a present one/],
+    [{ secretFormer: "old" }, /a previous secret .* needs a current one/],
+    [{ secretFormerFile: "/etc/old" }, /a previous secret .* needs a current one/],
   ])("former secrets that are given wrongly are refused, and not told: %j", (given, why) => {
     const error = thrownBy(() => config({ flags: { ...REQUIRED, ...given } }));
     expect(error).toMatchObject({ code: "option-invalid" });
@@ -418,7 +418,7 @@ describe("a node without data", () => {
     [{ peerListen: "127.0.0.1:7180" }, "--peer-listen is not for a node of --role coordinator"],
     [{ forgetAfterMs: "0" }, "--forget-after-ms is not for a node of --role coordinator"],
     [{ recordCacheBytes: "0" }, "--record-cache-bytes is not for a node of --role coordinator"],
-    [{ id: "n2" }, "--peers names this node, 'n2', which is no member"],
+    [{ id: "n2" }, "--peers names this node, 'n2', which is not a member"],
     [{ tlsCert: "cert", tlsKey: "key" }, "--tls-cert needs --tls-ca"],
   ])("is refused with %o", (given, why) => {
     const error = thrownBy(() => config({ flags: { ...COORDINATOR, ...given } }));

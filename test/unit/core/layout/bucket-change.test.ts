@@ -78,13 +78,13 @@ test("the name of a removed bucket can be used again once it is forgotten", () =
   expect(changedConfig(free, CREATE).buckets.has(NAME)).toBe(true);
 });
 
-test("changes can be followed once the upgrade is final, and anew each time they are turned on", () => {
+test("change feeds are available once the upgrade is final, and anew each time they are turned on", () => {
   const turn = (document: ClusterConfig, changes: "on" | "off") =>
     changedConfig(document, { ...CREATE, given: { changes }, expect: "present" });
   expect(() => turn(CREATED, "on")).toThrow(
     expect.objectContaining({
       code: "upgrade-incomplete",
-      message: "changes can be followed once the upgrade to 0.4.0 or a later release is final",
+      message: "change feeds are available once the upgrade to 0.4.0 or a later release is final",
     }),
   );
   const identity = "0".repeat(16);
@@ -149,6 +149,6 @@ test("while a plan lowers N below the members that stay, all but R and W can be 
   const changed = changedConfig(shrinking, { ...put, given: { valueBytesMax: 100 } });
   expect(changed.buckets.get(DEFAULT_BUCKET)).toMatchObject({ valueBytesMax: 100, next: { n: 2 } });
   expect(() => changedConfig(shrinking, { ...put, given: { r: 1 } })).toThrow(
-    "r: n of 'default' is going from 3 to 2; change r when that plan has ended",
+    "r: n of 'default' is going from 3 to 2; change r after that rebalance has finished",
   );
 });

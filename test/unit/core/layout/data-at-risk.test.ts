@@ -19,7 +19,9 @@ function moving(n: number): ClusterConfig {
 
 test("no other plan begins while a partition moves that only the dead held (N=1), unless its loss is accepted", () => {
   const document = moving(1);
-  expect(() => planned(document, HEAVIER)).toThrowError(/wait until the present plan has ended/);
+  expect(() => planned(document, HEAVIER)).toThrowError(
+    /wait until the current rebalance has finished/,
+  );
   expect(() => planned(document, { ...NO_PLAN, leave: [N2] })).toThrowError(/would be lost/);
   const accepted = planned(document, { ...HEAVIER, acceptsLoss: true });
   expect(accepted.layout.transfer?.stage).toBe("planned");

@@ -82,8 +82,8 @@ describe("is refused:", () => {
   });
   const peers = Array.from({ length: MEMBERS_MAX }, (_, i) => `m${i}=h:${i + 1}`).join();
   test.each([
-    ["a second change at a time", PLANNED, add("n5=h5:5"), "under way"],
-    ["to remove another one meanwhile", MOVING, remove("n2"), "under way"],
+    ["a second change at a time", PLANNED, add("n5=h5:5"), "in progress"],
+    ["to remove another one meanwhile", MOVING, remove("n2"), "in progress"],
     ["an id that is taken", THREE, add("n3=elsewhere:3"), "n3 is a member already, at h3:3"],
     ["the same in another zone", THREE, add("n3@z=h3:3"), "n3 is a member already"],
     ["fewer members than replicas", THREE, remove("n2"), "'default' keeps 3 replicas"],
@@ -187,7 +187,7 @@ describe("a weight", () => {
 
   test.each([0, 101, 1.5, -1, "2", null])("is not %j", (weight) => {
     expect(() => parseChange({ kind: "add-member", member: { ...json, weight } })).toThrow(
-      "is not a weight: use a whole number from 1 to 100",
+      "is not a weight: use an integer from 1 to 100",
     );
   });
 });

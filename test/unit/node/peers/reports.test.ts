@@ -83,6 +83,6 @@ test("nodes that coordinate only tell how they are while somebody wants to know"
   cluster.silence([c2]);
   expect(await heard(cluster, cluster.node(1))).toMatchObject({
     c1: "c1 itself",
-    c2: "unreachable: it did not answer in time",
+    c2: "unreachable: it did not respond in time",
   });
 });

@@ -29,7 +29,7 @@ describe("a bucket as it is typed", () => {
 
   test.each(["2h", "7,200", "1e3", "0x10", "-1"])("ttlSeconds %s is refused and quoted", (text) => {
     expect(givenBy({ ttlSeconds: text }, bucket("visits", { ttlSeconds: 3_600 }))).toContain(
-      `ttlSeconds: '${text}' is not a whole number`,
+      `ttlSeconds: '${text}' is not an integer`,
     );
   });
 

@@ -107,7 +107,7 @@ describe("/v1/members/{id}", () => {
     ["n4", { address: "h4" }, /'h4' is not HOST:PORT/],
     ["n4", { address: "h4:4", zone: "a b" }, /'a b' is not a zone/],
     ["n4", { address: "h4:4", zone: 3 }, /"zone": "NAME" or null/],
-    ["n4", { address: "h4:4", weight: 0 }, /0 is not a weight: use a whole number from 1 to 100/],
+    ["n4", { address: "h4:4", weight: 0 }, /0 is not a weight: use an integer from 1 to 100/],
     ["n4", { address: "h4:4", zones: "a" }, /"zone": "NAME" or null/],
     ["N4", { address: "h4:4" }, /'N4' is not a node id/],
   ])("PUT of %s with %j is refused by name", async (id, body, detail) => {

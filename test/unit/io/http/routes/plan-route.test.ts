@@ -118,7 +118,7 @@ describe("POST names what is wrong in", () => {
     [{ join: [{ id: "n5" }] }, /join: \{"id":"n5"\} is not .*"address": "HOST:PORT"/],
     [{ join: [{ id: "n5", adress: "h:1" }] }, /not "adress"/],
     [{ join: [{ id: "n5", address: "h" }] }, /'h' is not HOST:PORT/],
-    [{ adjust: [{ id: "n1", weight: 0 }] }, /0 is not a weight: use a whole number from 1 to 100/],
+    [{ adjust: [{ id: "n1", weight: 0 }] }, /0 is not a weight: use an integer from 1 to 100/],
     [{ adjust: [{ id: "n1", weight: "2" }] }, /"2" is not a weight/],
     [{ adjust: [{ id: "n1" }] }, /n1 needs a zone or a weight/],
     [{ sizes: { default: 5 } }, /sizes of default takes the fields n, r, w: 5 is not an object/],
