@@ -56,7 +56,7 @@ import { Watcher } from "./watching/watcher.ts";
 import type { Watches } from "./watching/watches.ts";
 import { WriteIds } from "./write-ids.ts";
 
-/** How the keys of a bucket are decided, by its mode. */
+/** The replication protocol for each bucket mode. */
 const PROTOCOLS: Readonly<Record<Mode, Protocol>> = {
   lww: LWW,
   siblings: SIBLINGS,
@@ -179,7 +179,7 @@ export class Coordinator implements Operations {
     );
   }
 
-  /** By the cluster document of this moment: the value may have taken long to arrive, or to get its turn. */
+  /** Uses the current cluster configuration, because receiving the value or queueing may have taken a long time. */
   async #write(
     request: Omit<WriteRequest, "content">,
     { content, timeoutMs }: Received,
@@ -214,7 +214,11 @@ export class Coordinator implements Operations {
     });
   }
 
-  /** By the cluster document of this moment. @throws KvError as {@link targetOf} and {@link quorumOf} */
+  /**
+   * Resolves replicas and quorum size from the current configuration.
+   *
+   * @throws KvError as {@link targetOf} and {@link quorumOf}
+   */
   #aim(
     request: Parameters<typeof targetOf>[1],
     name: "r" | "w",
@@ -225,7 +229,7 @@ export class Coordinator implements Operations {
     return { target, size: quorumOf(name, choice, target), version: document.version };
   }
 
-  /** Called when the operation has ended. @returns undefined, or as {@link checkLease} */
+  /** Checks the configuration lease after an operation whose quorum depends on it. @returns as {@link checkLease} */
   #doubt(
     { target, size, version }: Aim,
     outcome: Outcome,
@@ -284,10 +288,10 @@ export class Coordinator implements Operations {
   }
 
   /**
-   * Reads the key from this many replicas, which repairs those that lack something, and takes out of all what expired
-   * long ago. No client asked for the read, so it is neither admitted nor counted as an operation.
+   * Reads the key from this many replicas, repairs the stale ones, and removes long-expired values from all. This is
+   * not a client request, so it bypasses admission control and the request metrics.
    *
-   * @returns how many bytes its record has
+   * @returns the size of the record in bytes
    * @throws KvError as a read does
    */
   async repair(key: RecordKey, replicas: number): Promise<number> {
@@ -301,7 +305,7 @@ export class Coordinator implements Operations {
     const { mode } = bucket;
     const set = document().layout.replicaSet(partitionOfRecordKey(key), bucket);
     const { extra, list: preferenceList, w } = set;
-    // Where N has fallen since they were counted, there are fewer replicas now.
+    // N may have been lowered since the caller counted the replicas.
     const r = Math.min(set.n, Math.max(1, replicas - extra));
     const deadline = new Deadline(clock, this.#admission.timeoutMs(undefined));
     try {
@@ -312,7 +316,9 @@ export class Coordinator implements Operations {
     }
   }
 
-  /** Where there are no siblings, `version` is a dead one, and no value was read. */
+  /**
+   * Records value sizes. In `siblings` mode without siblings, `version` is deleted or expired, so no value was read.
+   */
   #measure(mode: Mode, { version, siblings }: ReadResult): void {
     const { valueSize } = this.#modules.telemetry.metrics;
     for (const one of mode === "siblings" ? siblings : [version]) {
@@ -320,7 +326,7 @@ export class Coordinator implements Operations {
     }
   }
 
-  /** Operations of clients are in flight. */
+  /** Whether client operations are in flight. */
   get isServing(): boolean {
     return this.#admission.inFlight > 0;
   }
@@ -330,15 +336,17 @@ export class Coordinator implements Operations {
   }
 }
 
-/** Which replicas a request needs, and how many. */
+/** The replicas of a request and its quorum size. */
 interface Aim {
   readonly target: Target;
   readonly size: number;
-  /** Of the cluster document that says so. */
+  /** The version of the cluster configuration from which they were taken. */
   readonly version: number;
 }
 
-/** What is certain when this attempt does nothing: an earlier one may have been applied. */
+/**
+ * The outcome to report if this attempt does nothing: `unknown` for a retry, as an earlier attempt may have applied.
+ */
 function refusedOutcome({ attempt }: Pick<WriteRequest, "attempt">): Outcome {
   return attempt === 1 ? "not-applied" : "unknown";
 }

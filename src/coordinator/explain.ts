@@ -13,8 +13,8 @@ interface ExplainModules extends RoundModules {
 }
 
 /**
- * Asks all N replicas for their records and explains those that arrive by the deadline. No quorum
- * vouches for the result, so this is not a read. Nothing is repaired, so it shows the replicas as they are.
+ * Requests the record from all N replicas and explains those that arrive by the deadline. This is not a read: no quorum
+ * backs the result. It repairs nothing, so it shows the replicas as they are.
  */
 export async function explainKey(
   target: Target,

@@ -6,16 +6,18 @@ import { writeFailure } from "./rounds/replicate.ts";
 
 export interface SequencerPlan extends ForwardPlan {
   readonly properties: BucketProperties;
-  /** Version of the cluster document that names the bucket and the replicas of this plan. */
+  /** The version of the cluster configuration from which this plan's bucket and replicas were taken. */
   readonly documentVersion: number;
 }
 
-/** What a protocol leaves to one replica of the key, which does it for all nodes. */
+/**
+ * The part of a protocol that runs on the key's sequencer: the one replica that performs writes for all coordinators.
+ */
 export interface KeySequencer {
   /**
-   * To be called for one operation of a key at a time.
+   * Runs one operation. The caller must hold the key's lock.
    *
-   * @param endTurn is called exactly once, when the next operation of the key may begin: perhaps after this one has ended
+   * @param endTurn releases the lock; called exactly once, possibly after the operation has ended
    */
   mint(plan: SequencerPlan, endTurn: () => void): Promise<SequencerResponse>;
 }

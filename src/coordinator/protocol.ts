@@ -14,21 +14,20 @@ import type { WriteBackPlan } from "./rounds/write-back.ts";
 import type { Target } from "./target.ts";
 
 /**
- * How the replicas of a key decide what it holds. The mode of a bucket stands for one of these, and nothing else in the
- * coordinator depends on it.
+ * The replication protocol of a bucket mode. All mode-specific behaviour of the coordinator is behind this interface.
  */
 export interface Protocol {
   /** @throws KvError `session-invalid`, `read-unavailable`, `read-timeout`, `read-unconfirmed` */
   read(operation: ReadOperation, modules: ProtocolModules): Promise<ReadResult>;
   /**
-   * @throws KvError `write-unavailable`, `no-space` when it is proven that nothing was applied, else `write-unknown`;
-   * and what only this protocol refuses
+   * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`; also
+   * protocol-specific errors
    */
   write(operation: WriteOperation, modules: ProtocolModules): Promise<WriteResult>;
   /**
-   * Reads the key from R replicas and brings them together, for nobody but the cluster.
+   * Reads the key from R replicas and repairs those that differ. For background use, not for clients.
    *
-   * @returns what they hold then
+   * @returns the record after the repair
    * @throws KvError as `read` does
    */
   repair(plan: WriteBackPlan, modules: ProtocolModules): Promise<KvRecord | undefined>;

@@ -9,13 +9,13 @@ import { partitionOfRecordKey, recordKey } from "../core/record-key.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import type { Placement, QuorumChoice } from "../ports/operations.ts";
 
-/** What the coordinator knows of a key before it asks any replica. */
+/** A key's bucket and replicas, resolved from the cluster configuration. */
 export interface Target {
   readonly properties: Bucket;
   readonly key: RecordKey;
   readonly replicas: ReplicaSet;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N, while the partition moves. R, W and other quorum sizes are given without them. */
+  /** Replicas beyond N while the partition is moving. R, W and other quorum sizes exclude them. */
   readonly extra: number;
   readonly epoch: number;
 }
@@ -51,7 +51,7 @@ export function placementOf(document: ClusterConfig, bucket: BucketName, key: Ke
 }
 
 /**
- * The request's bucket, if it can do all that the request asks for.
+ * Looks up the request's bucket and checks that its mode supports the request.
  *
  * @throws KvError `bucket-not-found`, `bucket-mode-unfit`, `conditional-needs-strong-bucket`
  */

@@ -6,12 +6,12 @@ import type { Rng } from "../ports/rng.ts";
 
 const PREFIX_BYTES = 12;
 
-/** Names writes whose clients gave them no id, as no other node and no other run of this node does. */
+/** Generates ids for writes that have none. They are unique across nodes and restarts. */
 export class WriteIds {
   #prefix = "";
   #minted = 0;
 
-  /** To be called before the first id is minted. */
+  /** Must be called before the first id is generated. */
   start(rng: Rng): void {
     this.#prefix = hex(rng.bytes(PREFIX_BYTES));
   }

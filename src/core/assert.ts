@@ -3,7 +3,7 @@ export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
 
-/** Stays on in production: a node that knows it is wrong must not go on answering. */
+/** Stays on in production: a node with a broken invariant must not keep serving requests. */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
 }

@@ -4,14 +4,14 @@ export type Outcome = "not-applied" | "unknown";
 export type Retry = "no" | "same-write-id" | "after";
 
 interface ErrorSpec {
-  /** HTTP status; `undefined`: no node answers with this error, which arises when a process starts, or in a client. */
+  /** HTTP status; undefined for errors that occur at startup or in the client and are never returned by a node. */
   readonly status: number | undefined;
-  /** The outcome, unless the error itself carries one from the tally of its operation. */
+  /** The default outcome. An individual error may override it based on the replicas' responses. */
   readonly outcome: Outcome;
   readonly retry: Retry;
 }
 
-/** The one table of error codes, from which HTTP problems and exit codes derive. ERROR_DOCS explains them. */
+/** The error codes. HTTP problem documents and exit codes derive from this table; ERROR_DOCS explains each code. */
 export const ERRORS = {
   "request-invalid": { status: 400, outcome: "not-applied", retry: "no" },
   "bucket-name-invalid": { status: 400, outcome: "not-applied", retry: "no" },
@@ -103,20 +103,20 @@ export interface ErrorData {
   readonly writeId?: string;
   readonly needed?: number;
   readonly acked?: number;
-  /** The stamp of an attempt whose outcome is unknown. For sessions and checkers; no client needs it. */
+  /** The timestamp of an attempt whose outcome is unknown. Used by sessions and checkers; clients do not need it. */
   readonly stamp?: number;
   readonly retryAfterMs?: number;
   readonly allow?: string;
-  /** Status 504 instead of the table's: the deadline, not a refusal, ended the operation. */
+  /** Use status 504 instead of the code's own, because the operation timed out rather than being rejected. */
   readonly atDeadline?: boolean;
   readonly deleted?: boolean;
-  /** Dots of the siblings that the refused write does not supersede. */
+  /** Dots of the siblings that the rejected write does not supersede. */
   readonly siblings?: readonly string[];
-  /** ETag of the version that the key holds instead of the expected one. */
+  /** The key's current ETag, after a failed precondition. */
   readonly etag?: string;
   /** The causal context that covers what the error says about the key. */
   readonly context?: string;
-  /** The session's new token: the session goes on after the error. */
+  /** The session's new token; the session continues after the error. */
   readonly session?: string;
 }
 
@@ -144,7 +144,7 @@ export class KvError extends Error {
   }
 }
 
-/** Anything can be thrown, not only errors. */
+/** The message of any thrown value, which need not be an Error. */
 export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }

@@ -7,7 +7,7 @@ import { assert } from "./assert.ts";
 export type HlcTimestamp = number & { readonly __brand: "Stamp" };
 
 export const TIMESTAMPS_PER_MS = 2048;
-/** Below every stamp that a clock mints; the answer of a replica that holds nothing. */
+/** Lower than every assigned timestamp. A replica without a record reports this. */
 export const NO_TIMESTAMP = 0 as HlcTimestamp;
 
 export function timestampOfMs(ms: number): HlcTimestamp {
@@ -26,7 +26,9 @@ export function isTimestamp(value: number): value is HlcTimestamp {
 export class Hlc {
   #last: HlcTimestamp;
 
-  /** @param notBefore the last stamp that an earlier run of this node may have used; only later ones are minted */
+  /**
+   * @param notBefore the last timestamp that an earlier run of this node may have used; only later ones are assigned
+   */
   constructor(notBefore: HlcTimestamp = NO_TIMESTAMP) {
     this.#last = notBefore;
   }
@@ -38,15 +40,15 @@ export class Hlc {
   mint(wallMs: number): HlcTimestamp {
     const wall = timestampOfMs(wallMs);
     this.#last = (wall > this.#last ? wall : this.#last + 1) as HlcTimestamp;
-    assert(Number.isSafeInteger(this.#last), "stamps are exhausted");
+    assert(Number.isSafeInteger(this.#last), "timestamps are exhausted");
     return this.#last;
   }
 }
 
 /**
- * The stamp of a write whose learn round saw `newest`: always above that, so that non-overlapping acknowledged
- * writes are ordered as they happened under any clock skew. If `newest` is ahead of the node's own clock,
- * the next stamp after it is used for this key only, and does not drag the clock along.
+ * The timestamp of a write whose query phase found `newest`. It is always above `newest`, so that non-overlapping
+ * acknowledged writes keep their real-time order under any clock skew. If `newest` is ahead of the node's clock, its
+ * successor is used for this key only, and the clock is not advanced.
  */
 export function timestampAfter({
   own,
@@ -55,6 +57,6 @@ export function timestampAfter({
   own: HlcTimestamp;
   newest: HlcTimestamp;
 }): HlcTimestamp {
-  assert(newest < Number.MAX_SAFE_INTEGER, "stamps are exhausted");
+  assert(newest < Number.MAX_SAFE_INTEGER, "timestamps are exhausted");
   return own > newest ? own : ((newest + 1) as HlcTimestamp);
 }

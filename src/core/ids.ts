@@ -8,9 +8,9 @@ export type NodeId = string & { readonly __brand: "NodeId" };
 export type ClusterId = string & { readonly __brand: "ClusterId" };
 export type Zone = string & { readonly __brand: "Zone" };
 export type BucketName = string & { readonly __brand: "BucketName" };
-/** Who minted a stamp: a directory's random 64-bit id and its start epoch, 24 hex digits. */
+/** A writer's identity: a data directory's random 64-bit id and its start epoch, as 24 hex digits. */
 export type ActorId = string & { readonly __brand: "ActorId" };
-/** Identity of one logical write, the same on every attempt. */
+/** The idempotency key of one logical write, the same on every attempt. */
 export type WriteId = string & { readonly __brand: "WriteId" };
 /** 1 to {@link KEY_BYTES_MAX} bytes, any bytes. */
 export type Key = Uint8Array & { readonly __brand: "Key" };
@@ -18,7 +18,7 @@ export type Key = Uint8Array & { readonly __brand: "Key" };
 export const KEY_BYTES_MAX = 1024;
 export const BUCKET_NAME_LENGTH_MAX = 63;
 export const WRITE_ID_LENGTH_MAX = 64;
-/** Of the random identity that tells a cluster from others of the same name. */
+/** Length of the random cluster identity, which distinguishes clusters of the same name. */
 export const IDENTITY_BYTES = 8;
 
 const NODE_ID = /^[a-z0-9][a-z0-9-]{0,30}$/;

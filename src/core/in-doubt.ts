@@ -1,8 +1,8 @@
 import { KvError } from "./errors.ts";
 
 /**
- * The error of a repeated write: whatever this attempt was refused for, an earlier one may have been applied, so
- * the outcome is `unknown`. The outcome of `condition-unmet` stays, because it covers all attempts already.
+ * Sets the outcome of a retried write's error to `unknown`: however this attempt failed, an earlier one may have been
+ * applied. `condition-unmet` is left unchanged, because its outcome already covers all attempts.
  */
 export function inDoubt<T>(error: T): T | KvError {
   if (!(error instanceof KvError) || error.outcome === "unknown") return error;

@@ -33,7 +33,7 @@ export function recordKey(bucket: BucketName, key: Key): RecordKey {
   return bytes as RecordKey;
 }
 
-/** The address of a key in this partition. For the beginning of keys, it returns the beginning of their addresses. */
+/** The address of a key in this partition. For a key prefix, it returns the prefix of the matching addresses. */
 export function recordKeyIn(partition: number, bucket: BucketName, key: Uint8Array): Uint8Array {
   const bytes = allocateBytes(BUCKET_OFFSET + bucket.length + 1 + key.length);
   bytes.set(recordKeyPrefix(partition));
@@ -43,7 +43,7 @@ export function recordKeyIn(partition: number, bucket: BucketName, key: Uint8Arr
   return bytes;
 }
 
-/** Where the addresses of a bucket lie within a partition, both ends left out. */
+/** The exclusive bounds of a bucket's addresses within a partition. */
 export function recordKeysOf(
   partition: number,
   bucket: BucketName,
@@ -64,7 +64,7 @@ export function keyHash(address: RecordKey): string {
   return hash32(address).toString(16).padStart(8, "0");
 }
 
-/** Whether records are stored under such keys. Damage elsewhere in it is for {@link parseRecordKey} to find. */
+/** Checks only the kind byte. {@link parseRecordKey} detects corruption in the rest. */
 export function isRecordKey(bytes: Uint8Array): bytes is RecordKey {
   return bytes[0] === KIND_RECORD;
 }
@@ -82,7 +82,7 @@ export function parseRecordKey(bytes: Uint8Array): RecordKey | undefined {
   return stated === partition ? (bytes as RecordKey) : undefined;
 }
 
-/** Judges the bytes where they stand: a view and a text of them would cost more than all else that is checked. */
+/** Validates the bytes in place, because decoding them to a string would cost more than all other checks together. */
 function namesBucket(bytes: Uint8Array, end: number): boolean {
   if (end - BUCKET_OFFSET > BUCKET_NAME_LENGTH_MAX) return false;
   for (let at = BUCKET_OFFSET; at < end; at++) {
@@ -107,7 +107,7 @@ export function bucketOfRecordKey(address: RecordKey): BucketName {
   return latin1Text(address.subarray(BUCKET_OFFSET, end)) as BucketName;
 }
 
-/** The same without making a text of what the address says. */
+/** Compares the bucket name without decoding it to a string. */
 export function isInBucket(address: RecordKey, bucket: BucketName): boolean {
   if (address[BUCKET_OFFSET + bucket.length] !== 0) return false;
   for (let i = 0; i < bucket.length; i++) {

@@ -1,4 +1,4 @@
-/** Why a replica did not do what it was asked, or was never asked. Nothing was applied. */
+/** Reasons for which a replica rejected a request or never received it. Each proves that nothing was applied. */
 export const REFUSALS = [
   /** The request was never sent: no connection, a full queue. */
   "not-sent",
@@ -10,40 +10,37 @@ export const REFUSALS = [
   "epoch-mismatch",
   /** The replica is stopping. */
   "stopping",
-  /** What the replica stored for this key is damaged and not repaired yet; it counts for nothing. */
+  /** The replica's record for this key is corrupt and not yet repaired, so it counts in no quorum. */
   "damaged-record",
-  /** The message arrived damaged. */
+  /** The message was corrupted in transit. */
   "damaged-message",
-  /** The replica's disk is full, or nearly so: it takes no client writes. */
+  /** The replica's disk is full or nearly full, so it accepts no client writes. */
   "no-space",
-  /** The replica's data directory may lack what it once acknowledged, so its answer would prove nothing. */
+  /** The replica's data directory may be missing acknowledged writes, so its response would prove nothing. */
   "resynchronising",
-  /** The replica could not mint the write, and applied nothing: perhaps another one can. */
+  /** The replica could not sequence the write and applied nothing; another replica may succeed. */
   "not-minted",
   /** The replica has promised a higher ballot to another proposal. */
   "outbid",
-  /** A newer version wrote the record that the replica stores for this key. It is kept, and counts for nothing. */
+  /** A newer release wrote the replica's record for this key. It is kept, but counts in no quorum. */
   "newer-record",
-  /** The message, or the record in it, is of a newer version. */
+  /** The message, or the record in it, is in the format of a newer release. */
   "newer-message",
 ] as const;
 export type Refusal = (typeof REFUSALS)[number];
 
-/** Why nobody knows what a replica did. */
+/** Reasons for which a request's outcome on a replica is unknown. */
 export const DOUBTS = [
   "connection-lost",
   "deadline",
   "damaged-answer",
   "storage-error",
-  /** The record in the answer is of a newer version. */
+  /** The record in the response is in the format of a newer release. */
   "newer-answer",
 ] as const;
 export type Doubt = (typeof DOUBTS)[number];
 
-/**
- * The text for each reason in messages to people, after the replica's name. Logs, metrics and peer messages
- * carry the bare reason.
- */
+/** The text that follows the replica's name in error messages. Logs, metrics and peer messages use the bare reason. */
 const REASON_TEXTS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     "not-sent": "cannot be reached",
@@ -72,7 +69,7 @@ export function reasonText(reason: string): string {
   return REASON_TEXTS.get(reason) ?? reason;
 }
 
-/** What one replica said. Only `refused` proves that nothing was applied there. */
+/** One replica's response. Only `refused` proves that nothing was applied there. */
 export type ReplicaResponse<T> =
   | { readonly kind: "ok"; readonly value: T }
   | { readonly kind: "refused"; readonly reason: Refusal }
@@ -86,10 +83,10 @@ const FIRST_WORDS: ReadonlyMap<Refusal | Doubt, Failure> = new Map<Refusal | Dou
   ["newer-answer", { kind: "unknown", reason: "damaged-answer" }],
 ]);
 
-/** The same answer in the words of release 0.1.0, for a peer without the feature `newer-formats`. */
+/** Maps the response to reasons that release 0.1.0 knows, for a peer without the feature `newer-formats`. */
 export function inLegacyFormat<T>(answer: ReplicaResponse<T>): ReplicaResponse<T> {
   return answer.kind === "ok" ? answer : (FIRST_WORDS.get(answer.reason) ?? answer);
 }
 
-/** Called once with the answer, at once or later. */
+/** Called exactly once with the response, synchronously or later. */
 export type OnResponse<T> = (answer: ReplicaResponse<T>) => void;

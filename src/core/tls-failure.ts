@@ -1,14 +1,14 @@
-/** Why no TLS connection came about. */
+/** Why a TLS connection failed. */
 export interface TlsFailure {
   /** `untrusted`: the other side's certificate; `own`: this side's files; `protocol`: all else. */
   readonly kind: "untrusted" | "own" | "protocol";
   readonly detail: string;
 }
 
-/** OpenSSL's names of what can be wrong with a certificate, as Node.js hands them on. */
+/** Matches OpenSSL's certificate error codes, as Node.js reports them. */
 const UNTRUSTED = /CERT|SIGNATURE|CRL|INVALID_CA|INVALID_PURPOSE|PATH_LENGTH/;
 
-/** Sorts the errors of node:tls by their codes. @returns undefined for any other error. */
+/** Classifies an error of node:tls by its code. @returns undefined for any other error */
 export function tlsFailureOf(error: Error): TlsFailure | undefined {
   const code = "code" in error ? String(error.code) : "";
   if (/^ERR_O?SSL_/.test(code)) {

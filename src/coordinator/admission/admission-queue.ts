@@ -5,13 +5,13 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 
-/** How many may wait: each holds its request in memory. */
+/** Limit on queued requests, each of which stays in memory. */
 const WAITING_MAX = 4_096;
 
 interface TurnsOptions {
-  /** The bound's name in metrics. */
+  /** The limit's label in metrics. */
   readonly bound: string;
-  /** What waits here, as the error message calls it. */
+  /** What is queued here, as a plural noun for error messages. */
   readonly what: string;
   readonly requestTimeoutMaxMs: number;
 }
@@ -22,19 +22,19 @@ export interface AdmissionQueueModules {
 }
 
 export interface Waits {
-  /** How much of the room it needs. */
+  /** How much of the budget the work needs. */
   readonly size: number;
-  /** As the client asked for it. */
+  /** The client's timeout; undefined if it set none. */
   readonly timeoutMs: number | undefined;
-  /** The outcome when this attempt did nothing. */
+  /** The outcome to report if this attempt is rejected. */
   readonly refused: Outcome;
 }
 
 /**
- * Lets work of one kind begin as soon as there is room for it, first come, first served.
+ * A FIFO admission queue that starts work as soon as the budget has capacity for it.
  *
- * A timeout that the client has set includes the wait. The node's own begins with the work: whoever sets none wants it
- * done.
+ * A timeout set by the client includes the time in the queue. The node's default timeout starts with the work, because
+ * a client that sets none prefers waiting to failing.
  */
 export class AdmissionQueue {
   readonly #options: TurnsOptions;
@@ -48,9 +48,9 @@ export class AdmissionQueue {
   }
 
   /**
-   * Calls `work` with what is left of the client's timeout.
+   * Calls `work` with the remainder of the client's timeout.
    *
-   * @throws KvError `overloaded`: the turn did not come in time
+   * @throws KvError `overloaded` if the queue is full or the wait times out
    */
   async run<T>(waits: Waits, work: (timeoutMs: number | undefined) => Promise<T>): Promise<T> {
     const { size, timeoutMs } = waits;

@@ -23,37 +23,37 @@ export interface AdmissionModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
   readonly telemetry: Telemetry;
-  /** @throws KvError `clock-unsafe`: the clock is wrong, so nothing is coordinated. */
+  /** @throws KvError `clock-unsafe` if clock skew is too large to coordinate requests */
   readonly checkClock: () => void;
   /**
-   * Waits for a newer cluster document that this node knows of but does not have yet.
+   * Waits for a newer cluster configuration that this node knows of but has not received yet.
    *
-   * @returns undefined when there is none to wait for.
+   * @returns undefined if there is nothing to wait for
    * @throws KvError `starting-or-draining` with this outcome when it has not arrived by `until`
    */
   readonly caughtUp: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
   /**
-   * Waits until a majority confirms that this node's cluster document is the newest.
+   * Waits for the configuration lease: a majority's confirmation that this node's cluster configuration is current.
    *
-   * @returns undefined while that is so.
-   * @throws KvError `starting-or-draining` with this outcome when none has confirmed it by `until`
+   * @returns undefined if the lease is valid
+   * @throws KvError `starting-or-draining` with this outcome if the lease is not renewed by `until`
    */
   readonly rightToAct: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
 }
 
-/** What a client wants of a bucket, which may not be known yet. */
+/** Identifies a request before its bucket has been looked up. */
 export interface AdmissionRequest {
   readonly op: "read" | "write" | "delete" | "explain" | "list" | "changes";
   readonly bucket: BucketName;
 }
 
-/** What is known of an operation before it begins. */
+/** The parameters of an operation to be admitted. */
 interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   readonly mode: Mode;
   /** undefined: the operation concerns many keys. */
   readonly key: RecordKey | undefined;
   readonly request: Traced & { readonly bucket: BucketName };
-  /** As the client asked for it. */
+  /** The client's timeout; undefined if it set none. */
   readonly timeoutMs: number | undefined;
   /** The operation's timeout counts from this instant. */
   readonly begun: Instant;
@@ -61,7 +61,7 @@ interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   readonly refused: Outcome;
 }
 
-/** Admits client operations to this node and keeps account of those that are in flight. */
+/** Admits client operations to this node and counts those in flight. */
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #modules: AdmissionModules;
@@ -75,26 +75,29 @@ export class Admission {
     this.#log = new OperationLog(options, modules);
   }
 
-  /** A timeout over the node's limit is cut, not refused: clients do not know the limit, and ending early is safe. */
+  /**
+   * A timeout above the node's limit is capped, not rejected: clients do not know the limit, and ending early is safe.
+   */
   timeoutMs(asked: number | undefined): number {
     const { requestTimeoutMs, requestTimeoutMaxMs } = this.#options;
     return Math.min(asked ?? requestTimeoutMs, requestTimeoutMaxMs);
   }
 
-  /** When a request has to have ended that began then. All that it waits for comes out of its one timeout. */
+  /** The deadline of a request that started at `begun`. All of its waits share this one timeout. */
   endOf(begun: Instant, asked: number | undefined): Instant {
     return begun + this.timeoutMs(asked);
   }
 
   /**
-   * Waits for the newest buckets as {@link AdmissionModules.caughtUp} does.
-   * @param wanted undefined: what waits is no operation on keys
+   * Waits for the current cluster configuration; see {@link AdmissionModules.caughtUp}.
+   *
+   * @param wanted the request to count in metrics if the wait fails; undefined if it is not an operation on keys
    */
   caughtUp(outcome: Outcome, until: Instant, wanted?: AdmissionRequest): Promise<void> | undefined {
     return this.#counted(this.#modules.caughtUp(outcome, until), wanted);
   }
 
-  /** Waits for the right to act as {@link AdmissionModules.rightToAct} does. */
+  /** Waits for the configuration lease; see {@link AdmissionModules.rightToAct}. */
   rightToAct(
     outcome: Outcome,
     until: Instant,
@@ -103,7 +106,7 @@ export class Admission {
     return this.#counted(this.#modules.rightToAct(outcome, until), wanted);
   }
 
-  /** An operation that may not even begin has failed like any other. */
+  /** Counts a failed wait in the request metrics, like any other failed operation. */
   #counted(wait: Promise<void> | undefined, wanted?: AdmissionRequest): Promise<void> | undefined {
     if (wait === undefined || wanted === undefined) return wait;
     return wait.catch((error: unknown) => {
@@ -118,7 +121,7 @@ export class Admission {
     return this.#inflight;
   }
 
-  /** Resolves when no operation is in flight. Keeping new ones out is up to the edge. */
+  /** Resolves when no operation is in flight. The HTTP layer is responsible for rejecting new ones. */
   idle(): Promise<void> {
     if (this.#inflight === 0) return Promise.resolve();
     return new Promise((resolve) => {
@@ -126,7 +129,7 @@ export class Admission {
     });
   }
 
-  /** Admits the operation, gives it its deadline and counts how it ended. */
+  /** Admits the operation, creates its deadline and records its result in metrics and the log. */
   async run<T>(
     { op, mode, key, request, timeoutMs: asked, begun, refused }: OperationFacts,
     operation: (deadline: Deadline) => Promise<T>,
@@ -149,7 +152,7 @@ export class Admission {
     metrics.inflightRequests.with().set(this.#inflight);
     let failure: unknown;
     try {
-      // Operators ask for an explanation when something is wrong, and that may be the clock.
+      // `explain` is a diagnostic, so it must also work while the clock is unsafe.
       if (op !== "explain") this.#modules.checkClock();
       return await operation(deadline);
     } catch (error) {

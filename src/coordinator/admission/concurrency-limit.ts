@@ -4,14 +4,14 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 export const OVERLOAD_RETRY_AFTER_MS = 1_000;
 
 interface SlotsOptions {
-  /** The bound's name in metrics. */
+  /** The limit's label in metrics. */
   readonly bound: string;
   readonly max: number;
-  /** What runs here, as the error message calls it. */
+  /** What is limited, as a plural noun for error messages. */
   readonly what: string;
 }
 
-/** Bounds how much work of one kind is under way at a time. */
+/** Limits the number of concurrent operations of one kind. Excess operations are rejected, not queued. */
 export class ConcurrencyLimit {
   readonly #options: SlotsOptions;
   readonly #telemetry: Telemetry;
@@ -22,7 +22,7 @@ export class ConcurrencyLimit {
     this.#telemetry = telemetry;
   }
 
-  /** @throws KvError `overloaded` while all are taken */
+  /** @throws KvError `overloaded` if the limit is reached */
   async run<T>(work: () => Promise<T>): Promise<T> {
     const { bound, max, what } = this.#options;
     if (this.#taken >= max) {

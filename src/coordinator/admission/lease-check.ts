@@ -5,18 +5,19 @@ import type { Instant } from "../../ports/clock.ts";
 import type { AdmissionModules } from "./admission.ts";
 
 interface Ended {
-  /** Of the cluster document by which the operation was begun. */
+  /** The version of the cluster configuration with which the operation started. */
   readonly version: number;
   readonly outcome: Outcome;
   readonly until: Instant;
 }
 
 /**
- * Whether this node still has the right to act. Otherwise its machine may have been suspended amidst the operation, which
- * then went on by a document of long ago.
+ * Checks at the end of an operation that this node still has its configuration lease. If it does not, the machine may
+ * have been suspended mid-operation, and the operation may have used an outdated configuration.
  *
- * @returns undefined if it has
- * @throws KvError `starting-or-draining` if the cluster was changed meanwhile
+ * @returns undefined if the lease is valid
+ * @throws KvError `starting-or-draining` if the lease is not renewed, or the configuration has advanced by more than
+ * one version
  */
 export function checkLease(
   { version, outcome, until }: Ended,

@@ -31,8 +31,8 @@ export interface EndedOperation {
 }
 
 /**
- * Logs one line for each operation that was slow, or that failed through no mistake of its client, and
- * tells where its time went. Other operations are not logged. The rate of lines is bounded.
+ * Logs one line, with a breakdown of its time, for each operation that was slow or failed for a server-side reason. The
+ * lines are rate-limited.
  */
 export class OperationLog {
   readonly #slowOperationMs: number;

@@ -4,16 +4,16 @@ import { AdmissionQueue } from "./admission-queue.ts";
 import type { AdmissionQueueModules, Waits } from "./admission-queue.ts";
 
 const MiB = 1024 * 1024;
-/** Bytes of values in one answer. Reads that are in flight when this is reached still add theirs. */
+/** Limit on the value bytes in one batch response. Reads in flight when it is reached may exceed it. */
 export const RESPONSE_BYTES_MAX = 8 * MiB;
-/** Of all batches that are under way. As JSON their answers take several times as much. */
+/** The budget shared by all batches in flight. Their JSON responses are several times larger. */
 const ROOM_BYTES = 4 * RESPONSE_BYTES_MAX;
-/** How much of the expected size is left after a read of something smaller. */
+/** Factor by which the expected value size decays with each smaller read. */
 const MEMORY = 0.9;
 
 /**
- * Lets batches of reads begin as long as there is room for their answers. Nobody knows before how long the values are,
- * so they are expected to be as long as the longest of late.
+ * Admits read batches while the byte budget has capacity for their responses. Value sizes are unknown in advance, so
+ * each is estimated as the largest recent one.
  */
 export class ResponseBudget {
   readonly #turns: AdmissionQueue;
@@ -24,7 +24,7 @@ export class ResponseBudget {
     this.#turns = new AdmissionQueue({ ...options, ...about }, new ByteBudget(ROOM_BYTES), modules);
   }
 
-  /** @throws KvError `overloaded`: the turn did not come in time */
+  /** @throws KvError `overloaded` if the queue is full or the wait times out */
   run<T>(
     { reads, ...waits }: Omit<Waits, "size"> & { readonly reads: number },
     work: (timeoutMs: number | undefined) => Promise<T>,
@@ -34,7 +34,7 @@ export class ResponseBudget {
     return this.#turns.run({ ...waits, size }, work);
   }
 
-  /** A batch has read this many bytes from one key. */
+  /** Updates the estimate with the bytes that a batch read from one key. */
   learn(bytes: number): void {
     this.#expectedBytes = Math.max(bytes, this.#expectedBytes * MEMORY);
   }

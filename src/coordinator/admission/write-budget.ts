@@ -4,13 +4,15 @@ import { AdmissionQueue } from "./admission-queue.ts";
 import type { AdmissionQueueModules, Waits } from "./admission-queue.ts";
 
 const MiB = 1024 * 1024;
-/** Writes of fewer bytes never wait here: `operationsMax` bounds them. */
+/** Writes up to this size bypass the budget; only `operationsMax` limits them. */
 const SMALL_BYTES_MAX = 16 * 1024;
-/** Half of what a peer's queue takes by default, so that a replica may lag behind the others by as much again. */
+/**
+ * Half the default size of a peer's send queue, so that a replica can lag by one full budget without overflowing it.
+ */
 const ROOM_BYTES_MAX = 16 * MiB;
 const ROOM_BYTES_MIN = MiB;
 const ROOM_BYTES_FIRST = 2 * MiB;
-/** The share of the default timeout that a large write may take before there is less room. */
+/** A large write that takes more than this fraction of the default timeout shrinks the budget. */
 const SLOW_SHARE = 0.25;
 
 interface WriteBudgetOptions {
@@ -19,16 +21,16 @@ interface WriteBudgetOptions {
 }
 
 /**
- * Lets so many bytes of large values be written at a time that all of them are stored well before their deadline; the
- * others wait for their turn. How many that is depends on the disks and on what else goes on, so it is found out as TCP
- * finds its window: more room after each write that was quick, half of it after a slow one.
+ * Limits the bytes of large values being written concurrently, so that each write finishes well before its deadline;
+ * the rest are queued. The right limit depends on the disks and the load, so it adapts like TCP's congestion window: it
+ * grows after each fast write and halves after a slow one.
  */
 export class WriteBudget {
   readonly #options: WriteBudgetOptions;
   readonly #clock: Clock;
   readonly #room = new ByteBudget(ROOM_BYTES_FIRST);
   readonly #turns: AdmissionQueue;
-  /** Writes that began before this tell nothing new. */
+  /** When the budget was last halved. Slow writes that started earlier do not halve it again. */
   #shrunkAt: Instant = Number.NEGATIVE_INFINITY;
 
   constructor(options: WriteBudgetOptions, modules: AdmissionQueueModules) {
@@ -39,9 +41,9 @@ export class WriteBudget {
   }
 
   /**
-   * Calls `write` with what is left of the client's timeout, as soon as there is room for its bytes.
+   * Calls `write` with the remainder of the client's timeout, as soon as the budget has capacity for its bytes.
    *
-   * @throws KvError `overloaded`: the turn did not come in time
+   * @throws KvError `overloaded` if the queue is full or the wait times out
    */
   run<T>(waits: Waits, write: (timeoutMs: number | undefined) => Promise<T>): Promise<T> {
     if (waits.size <= SMALL_BYTES_MAX) return write(waits.timeoutMs);
@@ -65,9 +67,10 @@ export class WriteBudget {
     const now = this.#clock.now();
     const { bytesMax } = this.#room;
     if (now - begunAt <= SLOW_SHARE * this.#options.requestTimeoutMs) {
-      // A quick refusal says nothing of the disks.
+      // A fast failure says nothing about disk throughput.
       if (!isDone) return;
-      // Until the first slow write the room doubles with each round of writes, then it grows by one of them.
+      // Slow start: until the first slow write, the budget doubles with each round of writes. After that it grows by
+      // one write per round.
       const isFirstRise = this.#shrunkAt === Number.NEGATIVE_INFINITY;
       const more = isFirstRise ? bytes : bytes * Math.min(1, bytes / bytesMax);
       this.#room.resize(Math.min(ROOM_BYTES_MAX, bytesMax + more));

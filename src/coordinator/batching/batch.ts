@@ -5,7 +5,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
 import type { ResponseBudget } from "../admission/response-budget.ts";
 
-/** How many items of one batch run at a time, so that the node's other clients are served too. */
+/** Concurrency limit within one batch, so that it does not starve other clients. */
 const ITEMS_AT_ONCE = 16;
 
 interface BatchPlan {
@@ -21,8 +21,8 @@ interface BatchModules {
 }
 
 /**
- * Runs the items concurrently, each as an operation of its own with what is left of the batch's time.
- * An item that fails yields a result like the others and does not affect them.
+ * Runs the items concurrently, each as a separate operation with the batch's remaining time. A failed item yields an
+ * error result and does not affect the others.
  */
 export async function batch(
   { items, deadline }: BatchPlan,
@@ -33,7 +33,7 @@ export async function batch(
   const left = items.entries();
   let bytes = 0;
   const run = async (item: BatchItem): Promise<BatchResult> => {
-    // At least 1, so that the operation itself refuses an item that is too late, without doing any work.
+    // At least 1 ms, so that a late item is rejected by the operation itself, without doing any work.
     const timeoutMs = Math.max(1, deadline - clock.now());
     if (item.kind === "write") {
       return { kind: "write", result: await operations.write({ ...item, timeoutMs }) };
@@ -64,13 +64,15 @@ export async function batch(
   return results;
 }
 
-/** Bytes of all values that a read has found. */
+/** Total bytes of the values in a read result. */
 export function sizeOf({ version, siblings }: ReadResult): number {
   const versions = siblings.length > 0 ? siblings : [version];
   return versions.reduce((sum, one) => sum + (one?.content?.value.length ?? 0), 0);
 }
 
-/** A bug in one item must not hide what became of the others. */
+/**
+ * Converts an unexpected exception to `internal`, so that a bug in one item does not hide the results of the others.
+ */
 function known(error: unknown, { log }: Telemetry): KvError {
   if (error instanceof KvError) return error;
   log.error({ err: error }, "internal error in a batch item");

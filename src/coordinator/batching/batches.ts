@@ -8,21 +8,21 @@ import { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { WriteBudget } from "../admission/write-budget.ts";
 import { batch } from "./batch.ts";
 
-/** How many batches this node runs at a time: each holds its request and its answers in memory. */
+/** Limit on concurrent batches, each of which keeps its request and responses in memory. */
 const BATCHES_MAX = 32;
 
 interface BatchesModules {
   readonly admission: Pick<Admission, "timeoutMs">;
   readonly clock: Clock;
-  /** Their writes do not wait for room: the batch has waited for all of them. */
+  /** These writes bypass the write budget, because the batch has already reserved it for all of them. */
   readonly operations: Pick<Operations, "read" | "write">;
   readonly telemetry: Telemetry;
   readonly writeBudget: WriteBudget;
 }
 
 /**
- * Runs batches as soon as there is room for them. A batch waits as a whole: if its writes waited one by one, they would
- * use up each other's time.
+ * Admits and runs batches. A batch is queued as a unit: if its writes were queued individually, they would use up each
+ * other's time.
  */
 export class Batches {
   readonly #modules: BatchesModules & { readonly responseBudget: ResponseBudget };

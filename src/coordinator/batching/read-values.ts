@@ -9,7 +9,7 @@ import type { Batches } from "./batches.ts";
 const FIRST_READS = 4;
 
 interface PageLimits {
-  /** The page ends before the value that would exceed this, unless that is its first one. */
+  /** The page ends before the value that would exceed this size, but always includes its first value. */
   readonly bytesMax: number;
   /** No further batch starts after this: a short page is a success, a late one is a failure. */
   readonly lastBatchAt: Instant;
@@ -22,10 +22,10 @@ export interface ReadValuesModules {
 }
 
 /**
- * Reads the values of one page, as many at a time as will probably fit. It stops at the first value that does not fit,
+ * Reads the values of one page, in batches sized to what will probably fit. Stops at the first value that does not fit
  * or cannot be read in time.
  *
- * @returns the results of the first reads, in order; at least one, unless there are no reads
+ * @returns the results for a prefix of `reads`, in order; at least one, unless `reads` is empty
  * @throws KvError when the first read fails
  */
 export async function readValues(

@@ -26,20 +26,20 @@ import { readLogs } from "./read-logs.ts";
 import { SharedResponses } from "./shared-responses.ts";
 import { LogTailers } from "./log-tailers.ts";
 
-/** How many followers may wait on this node. */
+/** Limit on concurrent change feed requests on this node. */
 const FOLLOWERS_MAX = 10_000;
-/** Pages made at a time: each may ask every member for a thousand keys. Other subscribers wait. */
+/** Limit on log pages built concurrently, since each may request a thousand keys from every member. */
 const LOG_PAGES_MAX = 64;
 /**
- * Pages of snapshots have a queue of their own. A replica lists four pages at a time, so further ones would only use up
+ * Snapshot pages have a separate queue. A replica lists four pages at a time, so additional ones would only use up
  * their timeout waiting there.
  */
 const SNAPSHOT_PAGES_MAX = 4;
-/** All replicas get a write within moments. Who waits for them hears of it once. */
+/** Delay after a wake-up, so that the write reaches all replicas and the subscriber receives it only once. */
 const GATHER_MS = 20;
-/** A member that restarts is back by then. One that is away for longer is done without. */
+/** How long to wait for an unreachable member to restart before the feed continues without it. */
 const RESTART_MS_MAX = 60_000;
-/** Nodes may disagree by so much on what has been forgotten. */
+/** Safety margin for nodes that disagree on which tombstones have been garbage-collected. */
 const FORGOTTEN_MARGIN_MS = 60_000;
 
 interface FollowersModules extends Omit<ChangesModules, "settle">, ReadValuesModules {
@@ -53,7 +53,7 @@ interface FollowersModules extends Omit<ChangesModules, "settle">, ReadValuesMod
   readonly isEnding: () => boolean;
 }
 
-/** Tells clients what changes in a bucket, and remembers nothing from one answer to the next: they carry the cursor. */
+/** Serves the change feeds of buckets. It keeps no state per subscriber between responses: clients carry the cursor. */
 export class ChangeFeed {
   readonly #modules: FollowersModules;
   readonly #slots: ConcurrencyLimit;
@@ -61,7 +61,7 @@ export class ChangeFeed {
   readonly #snapshotPages: SharedResponses;
   readonly #tails: LogTailers;
   readonly #values: ChangeValues;
-  /** Since when members have been silent. */
+  /** When each unresponsive member first failed to respond. */
   readonly #silentSince = new Map<NodeId, Instant>();
 
   constructor(modules: FollowersModules) {
@@ -90,7 +90,7 @@ export class ChangeFeed {
     let gatherMs = 0;
     try {
       for (;;) {
-        // Before the logs are read, which may not show what changes meanwhile.
+        // Reset before reading the logs, because the read may miss changes made while it runs.
         heard.reset();
         const asked = { ...request, since };
         const isSnapshot = since === undefined || (since !== "now" && isSnapshotCursor(since));
@@ -104,7 +104,7 @@ export class ChangeFeed {
         since = result.cursor;
         if (!result.isCurrent) continue;
         this.#tails.wake(bucket);
-        // Whatever changed in the last second is told when the client asks again.
+        // On a timeout, changes from the last second are delivered with the client's next request.
         if (!(await heard.wait(clock, leftMs))) return result;
         gatherMs = GATHER_MS;
       }
@@ -158,7 +158,7 @@ export class ChangeFeed {
     if (anew !== undefined) {
       if (anew.hasCopy) this.#checkAge(cursor, plan);
       if (canSnapshot(cursor, plan)) return snapshotPage({ ...cursor, anew }, plan, this.#modules);
-      // Partitions have moved away from those that were asked so far.
+      // Partitions have moved away from the members in the cursor, so the snapshot must restart.
       return this.#beginAgain(anew.hasCopy ? cursor : { ...cursor, fence: anew.fence }, plan);
     }
     const page = await readLogs(cursor, plan, this.#modules);
@@ -172,14 +172,16 @@ export class ChangeFeed {
     return this.#beginAgain(cursor, plan);
   }
 
-  /** The follower keeps its fence until it has heard everything, because deletes are forgotten meanwhile. */
+  /**
+   * Restarts with a snapshot. The cursor keeps its old fence until that ends, because tombstone GC continues meanwhile.
+   */
   async #beginAgain(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     this.#checkAge(cursor, plan);
     const again = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
     return this.#goOn({ ...again, fence: cursor.fence }, plan);
   }
 
-  /** Whether one of the silent members was there a moment ago. */
+  /** Whether any unresponsive member has been down so briefly that it may just be restarting. */
   #mayComeBack(silent: readonly NodeId[], members: readonly NodeId[]): boolean {
     const now = this.#modules.clock.now();
     for (const node of members) if (!silent.includes(node)) this.#silentSince.delete(node);
@@ -189,7 +191,11 @@ export class ChangeFeed {
     return silent.some((node) => now - (this.#silentSince.get(node) ?? now) < RESTART_MS_MAX);
   }
 
-  /** Whoever has a copy has to hear of every delete since. @throws KvError `cursor-too-old` */
+  /**
+   * A subscriber with a copy must receive every tombstone above its fence.
+   *
+   * @throws KvError `cursor-too-old` if some may have been garbage-collected
+   */
   #checkAge({ fence }: ChangeCursor, { deletesKeptMs }: ChangesPlan): void {
     const { clock, clusterWatermark } = this.#modules;
     const kept = timestampOfMs(clock.wallMs() + FORGOTTEN_MARGIN_MS - deletesKeptMs);

@@ -3,14 +3,14 @@ import type { Change, ChangesRequest, ReadResult } from "../../ports/operations.
 import { readValues } from "../batching/read-values.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
 
-/** Bytes of the values in one page, which has at least one value. */
+/** Limit on the value bytes in one page. A page always has at least one value. */
 const VALUES_BYTES_MAX = 2 * 1024 * 1024;
-/** A page weighs as many values as it reads, up to this. */
+/** A page's weight is the number of values that it reads, capped at this. */
 const PAGE_WEIGHT_MAX = 32;
-/** Four full pages at a time, or many small ones. More would only make all their reads time out together. */
+/** Allows four full pages at a time, or many small ones. With more, all of their reads would time out together. */
 const WEIGHT_MAX = 4 * PAGE_WEIGHT_MAX;
 
-/** Reads the values for pages of changes. Its queue is no longer than the number of pages made at a time. */
+/** Reads the values for change feed pages. The limit on concurrent pages also limits the length of its queue. */
 export class ChangeValues {
   readonly #modules: ReadValuesModules;
   readonly #room = new ByteBudget(WEIGHT_MAX);
@@ -22,7 +22,7 @@ export class ChangeValues {
   /**
    * Adds each key's current value, which may be newer than its change.
    *
-   * @param timeoutMs how long the reads may take once it is their turn
+   * @param timeoutMs timeout of the reads, excluding the time in the queue
    * @returns the first changes, as many as fit into a page and could be read in time
    * @throws KvError when the first value cannot be read
    */

@@ -8,7 +8,7 @@ import { Deadline } from "../rounds/deadline.ts";
 import { queryMembers } from "./query-members.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 
-/** How soon a follower hears of a change that this node's own replica does not have. */
+/** Polling interval, and therefore the delay for a change that this node's own replica does not receive. */
 const ASK_EVERY_MS = 1_000;
 const NAMES_MAX = 256;
 
@@ -19,7 +19,7 @@ interface TailsModules {
   readonly replicas: Replicas;
 }
 
-/** Asks the other members what has changed, once for all followers of a bucket on this node. */
+/** Polls the other members' change logs, with one loop per bucket for all of its subscribers on this node. */
 export class LogTailers {
   readonly #modules: TailsModules;
   readonly #running = new Set<BucketName>();
@@ -28,7 +28,7 @@ export class LogTailers {
     this.#modules = modules;
   }
 
-  /** Called when somebody waits for a change of the bucket. */
+  /** Starts polling, if necessary, when a subscriber waits for a change in the bucket. */
   wake(bucket: BucketName): void {
     if (this.#running.has(bucket)) return;
     this.#running.add(bucket);
@@ -41,7 +41,7 @@ export class LogTailers {
     while (news.isAwaited(bucket)) {
       const { buckets, layout } = document();
       const since = buckets.get(bucket)?.changesSince;
-      // Whoever follows it has to hear of this.
+      // The bucket was removed or its feed disabled: wake the subscribers so that they get the error.
       if (since === undefined) return news.tell(bucket, undefined);
       const deadline = new Deadline(clock, ASK_EVERY_MS);
       const range = { bucket, prefix: new Uint8Array(), since, fence: NO_TIMESTAMP };

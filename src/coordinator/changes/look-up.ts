@@ -12,12 +12,12 @@ import type { Deadline } from "../rounds/deadline.ts";
 import { queryMembers } from "./query-members.ts";
 
 export interface LookedUp {
-  /** By node and key, for as many as the node could tell; undefined: it holds nothing. */
+  /** Record metadata by node and key, for the keys that the node's response covers; undefined: it has no record. */
   readonly outlines: ReadonlyMap<NodeId, ReadonlyMap<string, KvRecord | undefined>>;
   readonly clock: HlcTimestamp;
 }
 
-/** Asks nodes what they hold of some keys. */
+/** Queries the given nodes for the record metadata of specific keys. */
 export async function lookUp(
   bucket: BucketName,
   wanted: ReadonlyMap<NodeId, readonly RecordKey[]>,
@@ -38,7 +38,7 @@ export async function lookUp(
         const ascending = partitions.toSorted((a, b) => a - b);
         replica.list({ ...request, partitions: ascending }, modules.deadline.at, onResponse);
       },
-      // The keys of those who say nothing are read.
+      // Never wait for stragglers: their keys fall back to a quorum read.
       isEnough: () => true,
     },
     modules,
@@ -52,7 +52,7 @@ export async function lookUp(
   };
 }
 
-/** An answer may end before the last key. */
+/** The metadata of the keys that the response covers; it may end before the last requested key. */
 function toldBy(
   { entries, ended }: ListResponse,
   keys: readonly Key[],

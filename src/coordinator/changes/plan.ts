@@ -14,13 +14,13 @@ import type { Deadline } from "../rounds/deadline.ts";
 import { propertiesOf } from "../target.ts";
 import type { ResolveModules } from "./resolve-changes.ts";
 
-/** One answer to a follower. */
+/** The parameters for building one change feed page. */
 export interface ChangesPlan extends CursorScope {
-  /** The version of the cluster document since which the bucket can be followed. */
+  /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly limit: number;
-  /** Deletes are remembered for so long. */
+  /** Minimum time for which tombstones are kept. */
   readonly deletesKeptMs: number;
   readonly deadline: Deadline;
   /** Adds values if they were requested. Returns the first changes, as many as fit into the page: at least one. */
@@ -29,7 +29,7 @@ export interface ChangesPlan extends CursorScope {
 
 export interface ChangesModules extends ResolveModules {
   readonly clock: Clock;
-  /** Up to this stamp all replicas hold the same. */
+  /** The cluster GC watermark: all replicas agree up to this timestamp. */
   readonly clusterWatermark: () => HlcTimestamp;
   readonly replicas: Replicas;
   readonly timestamps: Pick<Timestamps, "latest">;
@@ -40,13 +40,13 @@ export interface ChangesPage {
   readonly cursor: ChangeCursor;
   /** The cursor before the changes, if the request had none. */
   readonly start?: ChangeCursor | undefined;
-  /** Nothing else had changed when the page was begun. */
+  /** The page includes every change made before it was started. */
   readonly isCurrent: boolean;
 }
 
 type Places = Pick<ChangesPlan, "replicasOf" | "members">;
 
-/** Many followers ask by the same document. */
+/** Caches replica sets, since many subscribers use the same cluster configuration. */
 const PLACES = new WeakMap<ClusterConfig, Map<BucketName, Places>>();
 
 /** @throws KvError `bucket-not-found`, `changes-off` */

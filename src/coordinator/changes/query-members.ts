@@ -16,23 +16,27 @@ interface Asked<T> {
     node: NodeId,
     onResponse: (answer: ReplicaResponse<T>) => void,
   ) => void;
-  /** A member that is silent for longer is not waited for, if the others are enough. */
+  /** After this long, stop waiting for slow members if the responses so far are enough. */
   readonly stragglerMs?: number;
-  /** Whether a member that fails like this is asked again. Until it responds, it counts as silent. */
+  /** Whether to retry a member after this failure. Until it responds, it counts as unresponsive. */
   readonly isRetried?: (failure: Failure) => boolean;
-  /** Whether these answers would do. */
+  /** Whether these responses are sufficient. */
   readonly isEnough: (answers: ReadonlyMap<NodeId, T>) => boolean;
 }
 
 /**
- * A member refuses to read its change log until it has the configuration that switched `changes` on, and has synced
- * the start of the log. That may be a moment after the change was acknowledged.
+ * A member rejects reads of its change log until it has the configuration that switched `changes` on and has synced the
+ * start of the log. That may be shortly after the configuration change was acknowledged.
  */
 export function isLogStarting({ reason }: Failure): boolean {
   return reason === "epoch-mismatch";
 }
 
-/** Asks all of these members at once. @returns what they told until the deadline, or until the rest may be left out */
+/**
+ * Queries all the given members concurrently.
+ *
+ * @returns the responses received by the deadline, or by the time that stragglers can be skipped
+ */
 export function queryMembers<T>(
   { nodes, deadline, stragglerMs = STRAGGLER_MS, ask, isRetried, isEnough }: Asked<T>,
   { clock, replicas }: { readonly clock: Clock; readonly replicas: Replicas },

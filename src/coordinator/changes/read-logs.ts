@@ -18,23 +18,24 @@ import { lookUp } from "./look-up.ts";
 import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
 import { resolveChanges } from "./resolve-changes.ts";
 
-/** Too few members can tell what has changed in some partitions. */
+/** The partitions whose changes too few members can report. */
 export interface Missed {
   readonly partitions: readonly number[];
-  /** Members that said nothing. */
+  /** Members that did not respond. */
   readonly silent: readonly NodeId[];
 }
 
 /**
- * Tells what the members have logged behind the cursor's positions.
- * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed` if nothing at all can be told
+ * Builds a page from the members' log entries after the cursor's positions.
+ *
+ * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed` if none of the changes can be resolved
  */
 export async function readLogs(
   cursor: ChangeCursor,
   plan: ChangesPlan,
   modules: ChangesModules,
 ): Promise<ChangesPage | Missed> {
-  // Whatever is below it is on all replicas by now, and therefore in their logs.
+  // Everything below the watermark is already on all replicas, and therefore in their logs.
   const clusterWatermark = modules.clusterWatermark();
   const answers = await requestLogs(cursor, plan, modules);
   const partitions = partitionsMissed(plan.replicasOf, countsIn(answers));
@@ -95,7 +96,9 @@ function requestLogs(
   );
 }
 
-/** Members that are away keep their place, and those that cannot go on there lose it. */
+/**
+ * The new log positions. Members that did not respond keep theirs; those that cannot resume from theirs are dropped.
+ */
 function positionsAfter(
   cursor: ChangeCursor,
   answers: ReadonlyMap<NodeId, LogResponse>,
@@ -115,7 +118,7 @@ interface Known {
   readonly outlines: Map<NodeId, KvRecord | undefined>;
 }
 
-/** What the members hold of all keys that one of them names. */
+/** Collects the replicas' record metadata for every key that appears in any of the logs. */
 async function holdings(
   shares: ReadonlyMap<NodeId, LogShare>,
   given: {
@@ -127,7 +130,7 @@ async function holdings(
   const { answers, plan, modules } = given;
   const { bucket } = plan.followed;
   const known = new Map<string, Known>();
-  // The logs take turns, so that a page that is cut short advances in all of them.
+  // Interleave the logs, so that a truncated page advances in all of them.
   const interleaved = [...shares]
     .flatMap(([node, { entries }]) => entries.map((entry, rank) => ({ node, entry, rank })))
     .toSorted((a, b) => a.rank - b.rank);
@@ -136,7 +139,7 @@ async function holdings(
     const id = latin1Text(key);
     const one = known.get(id) ?? { key: recordKey(bucket, key), outlines: new Map() };
     known.set(id, one);
-    // A node that held the partition once may still have what is out of date.
+    // A previous owner of the partition may still have a stale record.
     const isReplica = plan.replicasOf(partitionOfRecordKey(one.key)).list.includes(node);
     if (isReplica && outline !== "unknown") one.outlines.set(node, outline);
   }

@@ -11,27 +11,30 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { needsValues, viewOf } from "../../core/version/view.ts";
 import type { Change } from "../../ports/operations.ts";
 
-/** Keys read at a time because their replicas differ. */
+/** Limit on concurrent reads of keys whose replicas differ. */
 const READS_MAX = 16;
 
 export interface ResolveModules {
-  /** Reads the key from this many replicas, which brings them together. @throws KvError as a read does */
+  /** Reads the key from this many replicas, with read repair. @throws KvError as a read does */
   readonly settle: (key: RecordKey, replicas: number) => Promise<KvRecord | undefined>;
 }
 
 interface TellPlan {
   readonly replicasOf: (partition: number) => ReplicaSet;
-  /** The greatest reading of the clocks of those who told. */
+  /** The highest clock reading among the responding replicas. */
   readonly now: HlcTimestamp;
 }
 
 export interface ResolvedChanges {
   readonly changes: readonly Change[];
-  /** Keys of which nobody can say at present what they hold, and why. */
+  /** Keys whose state cannot be determined at the moment, with the cause. */
   readonly open: ReadonlyMap<RecordKey, KvError>;
 }
 
-/** Finds out what the keys hold, so that it stays true: as a reader would find it, and never older than any replica told. */
+/**
+ * Determines a state for each key that later reads will not contradict: what a read would return, and at least as new
+ * as anything that a replica reported.
+ */
 export async function resolveChanges(
   helds: readonly ReplicaVersions[],
   { replicasOf, now }: TellPlan,
@@ -59,7 +62,7 @@ export async function resolveChanges(
   const read = async (held: (typeof due)[number]): Promise<void> => {
     const { key, holders, outlines } = held;
     try {
-      // Fewer would do for a reader, but what they agree on may be on their disks alone.
+      // A normal read could use fewer replicas, but the version that they agree on might exist only on their disks.
       const found = await settle(key, Math.max(outlines.length, holders));
       if (!covers(found, held)) {
         throw new KvError(

@@ -5,8 +5,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 
 /**
- * Makes the answers for followers. Most of them follow alike, and a change wakes them all. Whoever asks the same as another
- * one whose answer has yet to begin gets that answer too.
+ * Coalesces identical change feed requests, which are common because one change wakes all subscribers. A request shares
+ * the response of an identical one, provided that work on it has not started yet.
  */
 export class SharedResponses {
   readonly #clock: Clock;
@@ -18,7 +18,7 @@ export class SharedResponses {
     this.#room = new ByteBudget(concurrencyMax);
   }
 
-  /** @param gatherMs how long others may join */
+  /** @param gatherMs how long to wait for identical requests before starting */
   answer(
     request: ChangesRequest,
     gatherMs: number,

@@ -21,13 +21,14 @@ import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
 import { countsIn } from "./read-logs.ts";
 import { resolveChanges } from "./resolve-changes.ts";
 
-/** A group is asked for more entries than its share, because keys are spread by hash. */
+/** Minimum entries requested per replica group. Keys are spread by hash, so a group may have more than its share. */
 const ENTRIES_MIN = 16;
-/** A member that is left out is heard again later, but tells some things twice. */
+/** Wait longer for stragglers here: a skipped member rejoins later, but then causes duplicate deliveries. */
 const STRAGGLER_MS = 1_000;
 
 /**
- * The cursor of a follower that is to be told everything, or that wants to hear only of what changes from now on.
+ * Creates the cursor for the start of an initial snapshot or, with `isNow`, for future changes only.
+ *
  * @throws KvError `read-unavailable`
  */
 export async function snapshotStart(
@@ -69,10 +70,10 @@ export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPl
 }
 
 /**
- * The next keys of a follower that is being told everything. All members in its cursor are asked for each key, and one that
- * fails is left out from then on.
+ * The next page of an initial snapshot. Each key is requested from all of its replicas in the cursor; a member that
+ * fails is dropped from the cursor.
  *
- * @throws KvError `read-unavailable`, or why a key could not be read
+ * @throws KvError `read-unavailable`, or the error of a key that could not be read
  */
 export async function snapshotPage(
   cursor: ChangeCursor & { readonly anew: SnapshotProgress },
@@ -98,7 +99,7 @@ export async function snapshotPage(
   const helds = some.flatMap(({ key, values }) =>
     values.map((outlines): ReplicaVersions => ({ key: recordKey(bucket, key), outlines })),
   );
-  // To somebody who has nothing a key that is gone is no news.
+  // A subscriber without a copy does not need deleted or expired keys.
   const isNews = (held: ReplicaVersions): boolean => {
     const merged = mergedOf(held);
     return anew.hasCopy || (merged !== undefined && isLive(merged, now));

@@ -10,19 +10,19 @@ interface Waiting {
   readonly prefix: string;
 }
 
-/** Followers on this node that wait for something to change. */
+/** The change feed subscribers on this node that are waiting for a change. */
 export class WaitingSubscribers {
   readonly #byBucket = new Map<BucketName, Set<Waiting>>();
 
   /** Called when this node's record of the key has changed. */
   changed(key: RecordKey): void {
-    // Every commit passes here, so the common case has to be quick.
+    // This runs on every commit, so the common case must be fast.
     if (this.#byBucket.size === 0) return;
     const bucket = bucketOfRecordKey(key);
     if (this.#byBucket.has(bucket)) this.tell(bucket, keyOfRecordKey(key));
   }
 
-  /** The key has changed on some node. undefined: nobody knows which. */
+  /** Wakes the subscribers of a key that changed on any node; all subscribers of the bucket if `key` is undefined. */
   tell(bucket: BucketName, key: Key | undefined): void {
     const name = key && latin1Text(key);
     for (const { watch, prefix } of this.#byBucket.get(bucket) ?? []) {
@@ -46,7 +46,7 @@ export class WaitingSubscribers {
     return this.#byBucket.has(bucket);
   }
 
-  /** The node is stopping: nobody may wait any longer. */
+  /** Wakes all subscribers because the node is stopping. */
   end(): void {
     for (const bucket of this.#byBucket.keys()) this.tell(bucket, undefined);
   }

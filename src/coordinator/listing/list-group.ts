@@ -21,22 +21,22 @@ export interface GroupPlan {
   readonly n: number;
   readonly r: number;
   readonly deadline: Deadline;
-  /** What is dead at this reading of a clock need not be told. */
+  /** Replicas may omit keys that are deleted or expired at this timestamp. */
   readonly aliveAt: HlcTimestamp;
 }
 
 /**
- * What R replicas have told of the keys in their partitions, merged. It is kept until the page gets there, so that no
- * replica is asked twice for the same keys.
+ * The merged listing from R replicas of one group of partitions. Entries are buffered until the page consumes them, so
+ * that no replica is queried twice for the same keys.
  */
 export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   readonly partitions: readonly number[];
-  /** Keys that the page has not dealt with yet, each with what the replicas hold. */
+  /** Keys that the page has not consumed yet, each with the replicas' records. */
   entries: readonly PageEntry<readonly KvRecord[]>[] = [];
   ended = false;
-  /** At least this many of the key's own replicas vouch for each key. */
+  /** The minimum number of its own replicas that responded for each key. */
   acked = Infinity;
-  /** The greatest reading of the answering replicas' clocks. */
+  /** The highest clock reading among the responding replicas. */
   clock: HlcTimestamp = NO_TIMESTAMP;
   /** All keys up to this one are known. */
   through: Key | undefined;
@@ -50,7 +50,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     this.through = plan.range.after;
   }
 
-  /** Asks for the next keys. @throws KvError `read-unavailable`, `read-timeout` */
+  /** Fetches the next keys. @throws KvError `read-unavailable`, `read-timeout` */
   async ask(entriesMax: number, modules: RoundModules): Promise<void> {
     const { range } = this.#plan;
     const told =
@@ -70,7 +70,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     this.entries = this.entries.filter(({ key }) => isWithin(rest, key));
   }
 
-  /** Replicas beyond N, which partitions have while they move. They can only add to what the others hold. */
+  /** Replicas beyond N while the partitions are moving. They can only add to what the others store. */
   get #extra(): number {
     return this.#replicas.length - this.#plan.n;
   }
@@ -91,8 +91,9 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 
   /**
-   * Asks only for what is alive, and then for the keys on which the replicas do not agree.
-   * @returns undefined: too few replicas can tell.
+   * Requests only live keys, then looks up the keys on which the replicas disagree.
+   *
+   * @returns undefined if too few replicas support or complete this request
    */
   async #requestLiveKeys(entriesMax: number, modules: RoundModules): Promise<Told | undefined> {
     const { aliveAt, deadline } = this.#plan;
@@ -100,7 +101,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const isUp = (node: NodeId): boolean => replicas.isPrompt(node);
     const able = this.#replicas.filter((node) => replicas.knows(node, "live-lists"));
     const others = this.#replicas.filter((node) => !able.includes(node) && isUp(node));
-    // The others can stand in for one that is silent, so it is not waited for until the end.
+    // If other replicas can serve a full listing instead, keep half the time for that fallback.
     const hasOthers = others.length > 0;
     const asked = hasOthers ? able.filter(isUp) : able;
     if (asked.length < this.#plan.r + this.#extra) return undefined;
@@ -131,7 +132,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const quorum = new ListQuorum({ replicas: order, needed });
     const range = { ...this.#plan.range, after: this.through };
     const request = { range, partitions, withRecent: false, ...asked };
-    // Each round has a deadline of its own: they run concurrently here, and a deadline can tell only one.
+    // Rounds run concurrently here, and a deadline can notify only one round, so each gets its own.
     const deadline = new Deadline(modules.clock, until - modules.clock.now());
     try {
       const round = new Round<ListResponse>(
@@ -159,7 +160,7 @@ interface Asked {
   readonly failures: string;
 }
 
-/** What a quorum has told of the next keys. */
+/** A quorum's merged response for the next keys. */
 interface Told extends MergedPages<KvRecord> {
   readonly acked: number;
   readonly clock: HlcTimestamp;

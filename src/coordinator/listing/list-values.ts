@@ -5,7 +5,7 @@ import { readValues } from "../batching/read-values.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
 import type { Listings } from "./listings.ts";
 
-/** A page ends before the key that would bring its values to more, unless that is its first one. */
+/** Limit on the value bytes in one page. A page always includes its first value. */
 const VALUES_BYTES_MAX = 4 * 1024 * 1024;
 
 interface ListValuesModules extends ReadValuesModules {
@@ -15,8 +15,8 @@ interface ListValuesModules extends ReadValuesModules {
 }
 
 /**
- * A page of keys with what they hold. The keys are listed first, and then read like any others. What does not fit, or
- * cannot be read in time, is left to the next page.
+ * Returns a page of keys with their values. The keys are listed first and then read normally. Keys that do not fit, or
+ * cannot be read in time, are left for the next page.
  *
  * @throws KvError when not even the first key could be read
  */

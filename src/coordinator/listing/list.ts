@@ -14,21 +14,21 @@ import { ListGroup } from "./list-group.ts";
 import type { GroupPlan } from "./list-group.ts";
 import type { RoundModules } from "../rounds/round.ts";
 
-/** For a page a replica reads a little of each of its partitions, which takes longer than reading one key. */
+/** Longer than the hedging delay of reads, because a replica reads from each of its partitions for one page. */
 const SPARE_DELAY_MS = 250;
 const SPARE_DELAY_MIN_MS = 25;
 /** A page ends with the key that brings its keys to this many bytes. */
 const PAGE_BYTES_MAX = 256 * 1024;
-/** How often replicas are asked for one page. Dead keys fill no page, so it may end short of its limit. */
+/** Limit on request rounds per page. Tombstones do not fill a page, so it may end with fewer keys than its limit. */
 const ROUNDS_MAX = 16;
-/** A page asks for at least this many entries: a few dead keys must not cost another round. */
+/** Minimum entries per request, so that a few tombstones do not cost another round. */
 const ENTRIES_MIN = 16;
 
 export interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r"> {
   readonly limit: number;
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly rOf: (replicas: ReplicaSet) => number;
-  /** What has expired by this reading of a clock is not listed, whatever the clocks of the replicas show. */
+  /** Values expired at this timestamp are not listed, regardless of the replicas' clocks. */
   readonly clock: HlcTimestamp;
 }
 
@@ -39,24 +39,24 @@ export interface ListModules extends RoundModules {
 export interface ListedPage {
   /** In byte order. */
   readonly keys: readonly Key[];
-  /** The last key that was dealt with, listed or not; undefined: the range ends here. */
+  /** The last key examined, whether listed or not; undefined at the end of the range. */
   readonly last: Key | undefined;
-  /** At least this many replicas vouch for each key. */
+  /** The minimum number of replicas that responded for each key. */
   readonly acked: number;
 }
 
-/** All listings of a node share one delay and one budget, apart from those of its other operations. */
+/** Listings share one hedging delay and budget per node, separate from those of other operations. */
 export function listHedging(): Hedging {
   return new Hedging({ spareDelayMs: SPARE_DELAY_MS, spareDelayMinMs: SPARE_DELAY_MIN_MS });
 }
 
 /**
- * One page of the live keys of a range. R replicas of every partition tell what they hold from the start
- * of the range on. Their records are merged like those of a read, up to the last key that all answers
- * cover. So no page misses a key that W replicas acknowledged, or its delete (R + W > N). Nothing is
- * written back: a write in doubt may be in one listing and not in the next.
+ * Returns one page of the live keys in a range. R replicas of every partition list their records from the start of the
+ * range. The records are merged as in a read, up to the last key that all responses cover, so with R + W > N no page
+ * misses an acknowledged write or delete. There is no read repair: a write with an unknown outcome may appear in one
+ * listing and not in the next.
  *
- * @throws KvError `read-unavailable`, `read-timeout`: never a page that lacks a partition.
+ * @throws KvError `read-unavailable`, `read-timeout`; a page never omits a partition
  */
 export async function list(plan: ListPlan, modules: ListModules): Promise<ListedPage> {
   const { clock } = modules;
@@ -79,7 +79,7 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   }
 }
 
-/** Asks the groups that hold less than their share of the wanted entries, all at once. */
+/** Concurrently queries the groups that have buffered less than their share of the requested entries. */
 async function queryFurther(
   groups: readonly ListGroup[],
   wanted: number,
@@ -104,7 +104,7 @@ class Page implements ListedPage {
   acked = Infinity;
   isOver = false;
   #bytes = 0;
-  /** Keys dealt with, live or dead. */
+  /** Keys examined, including deleted and expired ones. */
   #seen = 0;
   readonly #plan: ListPlan;
   readonly #timestamps: Timestamps;
@@ -114,14 +114,14 @@ class Page implements ListedPage {
     this.#timestamps = timestamps;
   }
 
-  /** As many as are missing, and as many dead ones between them as there were so far. */
+  /** The number of keys still missing, scaled by the proportion of deleted and expired keys seen so far. */
   get entriesWanted(): number {
     const missing = this.#plan.limit - this.keys.length;
     const perKey = Math.max(1, this.#seen / Math.max(1, this.keys.length));
     return Math.min(LIST_ENTRIES_MAX, Math.max(ENTRIES_MIN, Math.ceil(missing * perKey)));
   }
 
-  /** Takes what is certain of all groups together. */
+  /** Adds keys up to the last one that all groups cover. */
   add(groups: readonly ListGroup[]): void {
     const { clock, limit } = this.#plan;
     this.acked = Math.min(...groups.map(({ acked }) => acked));

@@ -14,7 +14,7 @@ import { bucketFor, quorumOf } from "../target.ts";
 import { list, listHedging } from "./list.ts";
 import type { ListModules } from "./list.ts";
 
-/** How many pages of listings this node assembles at a time: each takes much memory and many reads. */
+/** Limit on listing pages built concurrently, since each needs much memory and many reads. */
 const LISTS_MAX = 16;
 
 interface ListingsModules extends ListModules {
@@ -24,7 +24,7 @@ interface ListingsModules extends ListModules {
   readonly sessions: SessionTokens;
 }
 
-/** Lists buckets page by page, and remembers nothing from one page to the next: the client carries the cursor. */
+/** Lists buckets page by page. It keeps no state between pages: the client carries the cursor. */
 export class Listings {
   readonly #modules: ListingsModules;
   readonly #slots: ConcurrencyLimit;

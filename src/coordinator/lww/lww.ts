@@ -3,5 +3,5 @@ import { readForClient } from "../sessions/client-read.ts";
 import { repair } from "./repair.ts";
 import { write } from "./write.ts";
 
-/** The last write wins: the one with the newest stamp, which any node may mint. */
+/** Last write wins: the version with the highest timestamp is kept. Any node can assign timestamps. */
 export const LWW: Protocol = { read: readForClient, write, repair };

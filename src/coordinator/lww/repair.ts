@@ -3,7 +3,7 @@ import { read } from "../rounds/quorum-read.ts";
 import type { ReadModules } from "../rounds/quorum-read.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
 
-/** A read repairs the replicas that it asks. */
+/** Repairs by reading with blocking read repair. */
 export async function repair(
   plan: WriteBackPlan,
   modules: ReadModules,

@@ -17,7 +17,7 @@ import type { WritePlan, Written } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
-/** @throws KvError `write-id-reused`, and as every protocol does */
+/** @throws KvError `write-id-reused`, and the errors of {@link Protocol.write} */
 export async function write(
   operation: WriteOperation,
   modules: ProtocolModules,
@@ -37,8 +37,8 @@ export async function write(
 }
 
 /**
- * Writes a version that supersedes all that the session has seen of the key. If the write is in doubt, the error carries
- * a session token, with which the client's next write supersedes this one even if it is applied late.
+ * Writes a version that supersedes everything the session has seen of the key. If the outcome is unknown, the error
+ * carries a session token, so that the client's next write supersedes this one even if it is applied late.
  */
 async function writeInSession(
   session: KeySession,
@@ -56,13 +56,16 @@ async function writeInSession(
 }
 
 /**
- * Learn → mint → write. The learn round finds the newest stamp that any acknowledged write or returned
- * read can have, and whether the write is known already. Then one stamp is minted, above that one and
- * this node's clock. The record goes to all N replicas, and the write succeeds with W durable
- * acknowledgements. The stamp never changes during the attempt: a protocol that stamps first and
- * re-stamps on conflict lets readers see v, z, v.
+ * Writes in three steps:
+ * - The timestamp query phase finds the highest timestamp of any acknowledged write or returned read, and whether this
+ *   write id has already been applied.
+ * - One timestamp is assigned, above both that timestamp and this node's clock.
+ * - The record is sent to all N replicas, and the write succeeds with W durable acknowledgements.
  *
- * @param newestSeen the client's session has seen nothing newer of the key, and the write is stamped above it
+ * The timestamp never changes during an attempt. Assigning it first and reassigning it on a conflict would let readers
+ * see v, z, v.
+ *
+ * @param newestSeen the highest timestamp that the client's session has seen for the key; the write goes above it
  */
 async function writeAbove(
   newestSeen: HlcTimestamp,
@@ -80,7 +83,8 @@ async function writeAbove(
   const stamp = timestampAfter({ own: minted.stamp, newest: above });
   const { writeId } = plan.identity;
   const version = versionOf(plan, { stamp, actor: minted.actor, latest: minted.latest });
-  // With the writes that this node's own replica remembers: replicas that remember the same store these very bytes.
+  // Include the recent writes from the local replica, so that replicas with the same history can store these bytes
+  // unchanged.
   const remembered = mergeRecent(recentOf(stamp, plan.identity), recent);
   const record = encodeRecord(plan.key, version, remembered);
   const acked = await replicate(plan, order, { record, stamp, purpose: "client" }, modules);

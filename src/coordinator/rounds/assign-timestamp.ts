@@ -15,14 +15,14 @@ export interface WriteModules extends RoundModules {
 
 export interface AssignedTimestamp {
   readonly stamp: HlcTimestamp;
-  /** The latest stamp that a right clock can have shown then. */
+  /** The highest timestamp that a correct clock could have shown at that moment. */
   readonly latest: HlcTimestamp;
 }
 
 const END_OF_TIME = Number.MAX_SAFE_INTEGER as HlcTimestamp;
 
 /**
- * Mints the stamp of a write. This may have to wait for this node's disk, which may be slow or fail.
+ * Assigns a write's timestamp. This may wait for the local disk, which can be slow or fail.
  *
  * @throws KvError `clock-unsafe`, and as {@link beforeAssigning}
  */
@@ -37,7 +37,8 @@ export async function assignTimestamp(
 }
 
 /**
- * Mints for a version that need not follow others of its actor. A sick disk of this node holds it up for a moment only.
+ * Assigns a timestamp to a version that need not be ordered after others of its actor. A failing local disk delays this
+ * only briefly.
  *
  * @throws as {@link assignTimestamp}
  */
@@ -60,10 +61,10 @@ async function minted<T>(plan: WritePlan, mint: () => T | Promise<T>): Promise<T
 }
 
 /**
- * Waits for what this node must have on its disk before it mints.
+ * Waits for state that this node must persist before it assigns a timestamp.
  *
- * @throws KvError `write-unavailable`, `no-space`, or `write-unknown` for a further attempt, when the
- * disk fails or is too slow. Nothing has been sent by then.
+ * @throws KvError `write-unavailable`, `no-space`, or `write-unknown` for a retry, if the disk fails or is too slow.
+ * Nothing has been sent at that point.
  */
 export async function beforeAssigning<T>(
   plan: WritePlan,
@@ -89,8 +90,8 @@ export async function beforeAssigning<T>(
 }
 
 /**
- * What a write stores, once its stamp is minted. Its time to live begins with the stamp. But after a clock was set
- * back, stamps are ahead of the time, perhaps by days, and then count only as far as a right clock can be ahead.
+ * Builds the version that a write stores. Its TTL counts from its timestamp, capped at `latest`: after a clock was set
+ * back, timestamps can be days ahead of real time.
  */
 export function versionOf(
   { content, identity, ttlSeconds, bucketTtlSeconds }: WritePlan,

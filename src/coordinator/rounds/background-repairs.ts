@@ -4,7 +4,7 @@ import type { RoundModules } from "./round.ts";
 import { writeBack } from "./write-back.ts";
 import type { WriteBack, WriteBackPlan } from "./write-back.ts";
 
-/** Runs write-backs that their reads do not wait for. Beyond the bound they are left to later reads. */
+/** Runs read repairs that their reads do not wait for. Above the limit, they are skipped and left to later reads. */
 export class BackgroundRepairs {
   readonly #backgroundRepairsMax: number;
   readonly #timeoutMs: number;
@@ -15,7 +15,7 @@ export class BackgroundRepairs {
     this.#timeoutMs = options.requestTimeoutMs;
   }
 
-  /** The write-back has a deadline of its own, because the read's deadline ends with the read. */
+  /** The repair gets its own deadline, because it outlives the read. */
   start(plan: WriteBackPlan, action: WriteBack, modules: RoundModules): void {
     const { clock, telemetry } = modules;
     if (this.#running >= this.#backgroundRepairsMax) {
@@ -26,7 +26,7 @@ export class BackgroundRepairs {
     const deadline = new Deadline(clock, this.#timeoutMs);
     writeBack({ ...plan, deadline }, action, modules)
       .catch((error: unknown) => {
-        // The failure is counted already, and no client was promised anything.
+        // The failure is already counted in metrics, and no client depends on the repair.
         if (!(error instanceof KvError)) telemetry.log.error({ err: error }, "bug");
       })
       .finally(() => {

@@ -1,27 +1,27 @@
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
-/** One stretch of an operation's time, for the log. */
+/** One phase of an operation, for the log. */
 export interface Phase {
   readonly phase: string;
   readonly ms: number;
   readonly end?: string;
-  /** Milliseconds until the replica's answer, or why there was none. */
+  /** Each replica's response time in milliseconds, or the reason for its failure. */
   readonly replicas?: Readonly<Record<string, number | string>>;
 }
 
-/** Timers are no finer than this. */
+/** Timer resolution. */
 export const TIMER_GRAIN_MS = 1;
 
 /**
- * The one deadline of an operation: absolute, passed down, with a single timer. When it passes, it tells
- * the round that is under way. It also records where the operation's time went.
+ * The deadline of an operation: absolute, passed down to every step, with a single timer. When it passes, it notifies
+ * the current round. It also records the operation's phases for the log.
  */
 export class Deadline {
-  /** The end of the operation's whole time. After {@link halve} the deadline itself is earlier. */
+  /** The end of the operation's full timeout. After {@link halve}, the effective deadline is earlier. */
   readonly endsAt: Instant;
   /**
-   * A quorum that has been met counts until then. It is after the end where the operation may still take longer: a
-   * process that was held up reads answers late that came in time, and the truth is a better answer than a timeout.
+   * A quorum that is met before this instant still counts. It may be after `endsAt`: a stalled process reads responses
+   * late that arrived in time, and the real result is more useful than a timeout.
    */
   readonly countsUntil: Instant;
   readonly #clock: Clock;
@@ -52,7 +52,7 @@ export class Deadline {
     this.#timer = this.#passAfter(leftMs);
   }
 
-  /** Restores the whole time. The timer is not reset until it fires: most operations have ended by then. */
+  /** Restores the full timeout. The timer is only reset when it fires, since most operations end before that. */
   extend(): void {
     this.#at = this.endsAt;
   }
@@ -78,12 +78,12 @@ export class Deadline {
     this.#onPass = action;
   }
 
-  /** Records a phase. It is described only when the log asks for it, which is rare. */
+  /** Records a phase. The callback runs only if the operation is logged, which is rare. */
   spent(phase: () => Phase): void {
     this.#phases.push(phase);
   }
 
-  /** Each round is listed by when it ended, every other phase by when it began. */
+  /** The recorded phases. Rounds are ordered by their end, other phases by their start. */
   phases(): readonly Phase[] {
     return this.#phases.map((phase) => phase());
   }
@@ -104,7 +104,7 @@ export class Deadline {
           resolve("deadline");
         });
       }
-      // The promise is handled even when it is too late: an unhandled rejection would end the process.
+      // Handle the promise even after the deadline: an unhandled rejection would terminate the process.
       promise
         .finally(() => {
           ended();

@@ -14,7 +14,7 @@ export interface ForwardModules extends RoundModules {
   readonly sequencers: Sequencers;
 }
 
-/** What a replica has to know to do a whole operation. */
+/** Everything that a sequencer needs to run the operation. */
 export interface ForwardPlan
   extends WritePlan, Pick<SequencerRequest, "intent" | "context" | "condition"> {}
 
@@ -28,13 +28,12 @@ type Ended =
   | Extract<SequencerResponse, { kind: "unmet" }>;
 
 /**
- * Forwards a write to the first of these replicas that can be reached, which then coordinates it. The
- * next replica is asked only when it is proven that the earlier ones did nothing. A silent replica may
- * still do the write long after another one did it and the client got its answer. That late write would
- * supersede what was acknowledged in between.
+ * Forwards a write to the first reachable replica in `order`, which acts as its sequencer. The next replica is tried
+ * only if the earlier ones provably did nothing. An unresponsive replica could still perform the write long after
+ * another one had done so and the client had its response, and would then supersede writes acknowledged in between.
  *
- * @throws KvError the error that the coordinating replica met; `write-unavailable` when all refused;
- * `write-unknown` when one of them may have done the write.
+ * @throws KvError the sequencer's error; `write-unavailable` if all replicas rejected the write; `write-unknown` if one
+ * may have performed it
  */
 export async function forward(
   plan: ForwardPlan,
@@ -46,7 +45,7 @@ export async function forward(
   let refusal: KvError | undefined;
   for (const replica of order) {
     const now = clock.now();
-    // Another replica could not do it in time either, and would only get in the way of those that can.
+    // Too little time is left for another replica, which would only delay operations that can still succeed.
     if (refusal !== undefined && plan.deadline.endsAt - now < (now - begun) / 2) break;
     const asked = await ask(plan, replica, modules);
     if (asked.kind !== "refused") return asked;
@@ -57,7 +56,7 @@ export async function forward(
 
 type Asked =
   | Ended
-  /** It is proven that the replica applied nothing. */
+  /** The replica provably applied nothing. */
   | { readonly kind: "refused"; readonly refusal: KvError | undefined };
 
 async function ask(plan: ForwardPlan, replica: NodeId, modules: ForwardModules): Promise<Asked> {
@@ -88,7 +87,7 @@ async function ask(plan: ForwardPlan, replica: NodeId, modules: ForwardModules):
   }
   if (quorum.end?.kind === "unmet") return quorum.end;
   if (quorum.end !== undefined) throw quorum.end.error;
-  // A request that never writes can be repeated: another replica may be asked, whatever this one did.
+  // A read or repair is safe to repeat on another replica, whatever this one did.
   const outcome = intent === "write" ? quorum.failedOutcome() : "not-applied";
   if (outcome === "unknown" || end === "deadline") {
     throw unanswered(plan, { outcome, end, failures: round.failures });

@@ -1,25 +1,24 @@
 import { RecentTimes } from "../../core/limits/recent-times.ts";
 
 export interface HedgingOptions {
-  /** The longest delay; also the delay until enough answers have been timed. */
+  /** The maximum hedging delay, also used until there are enough samples. */
   readonly spareDelayMs: number;
   readonly spareDelayMinMs: number;
 }
 
-/** The share of first requests that take longer than the delay when nothing is wrong. */
+/** The fraction of initial requests that exceed the delay in a healthy cluster. */
 const SLOW_SHARE = 0.01;
 const WINDOW = 512;
 const SAMPLES_LEAST = 100;
-/** The delay is computed anew after this many answers. */
+/** The delay is recomputed after this many responses. */
 const SAMPLES_PER_LOOK = 32;
-/** Spares that each round adds to the budget: they must not double the load of a slow cluster. */
+/** Hedged requests that each round adds to the budget. Hedging must not double the load on a slow cluster. */
 const BUDGET_PER_ROUND = 0.05;
 const BUDGET_MAX = 10;
 
 /**
- * Decides when a round asks a spare replica beside a silent one, and how often a node may do so. The
- * delay follows the answers to first requests alone: answers of spares are quick by construction and
- * would draw it ever further down.
+ * Decides when a round sends a hedged request, and limits how often a node does so. The delay is derived from initial
+ * requests only: responses to hedged requests are biased towards fast ones and would keep lowering it.
  */
 export class Hedging {
   readonly #options: HedgingOptions;
@@ -33,7 +32,7 @@ export class Hedging {
     this.#delayMs = options.spareDelayMs;
   }
 
-  /** How long a replica may be silent before a spare is asked too. */
+  /** How long to wait for a replica before sending a hedged request. */
   get delayMs(): number {
     return this.#delayMs;
   }
@@ -43,12 +42,12 @@ export class Hedging {
     return this.#options.spareDelayMs;
   }
 
-  /** Called when a round begins that has spares. */
+  /** Called at the start of a round that can hedge. */
   begun(): void {
     this.#budget = Math.min(BUDGET_MAX, this.#budget + BUDGET_PER_ROUND);
   }
 
-  /** Called when a remote replica has answered a first request, however late. */
+  /** Called when a remote replica responds to an initial request, however late. */
   answered(tookMs: number): void {
     this.#times.add(tookMs);
     this.#looksIn -= 1;
@@ -59,7 +58,7 @@ export class Hedging {
     this.#delayMs = Math.min(spareDelayMs, Math.max(spareDelayMinMs, slowMs));
   }
 
-  /** Takes one spare from the budget. @returns false: none was left. */
+  /** Takes one hedged request from the budget. @returns false if the budget is exhausted */
   take(): boolean {
     if (this.#budget < 1) return false;
     this.#budget -= 1;

@@ -12,10 +12,10 @@ import { Round } from "./round.ts";
 import type { RoundModules } from "./round.ts";
 
 /**
- * Acknowledges a write that a replica has merged already, whether it is live or superseded by now. The
- * record that holds it goes unchanged to a W quorum, so the write is never stored as a second version.
+ * Acknowledges a retry of a write that a replica has already merged, even if it has since been superseded. The record
+ * that contains it is sent unchanged to a W quorum, so the write is never stored as a second version.
  *
- * @throws KvError `write-id-reused` when the id stands for other content; `write-unknown`.
+ * @throws KvError `write-id-reused` if the id was used for different content; `write-unknown`
  */
 export async function confirmKnown(
   plan: WritePlan,
@@ -34,14 +34,14 @@ export async function confirmKnown(
   const holders = same.filter(({ write }) => write.stamp === stamp).map(({ node }) => node);
   modules.telemetry.metrics.knownWrites.with().add();
   const record = await recordOfAny(plan, { stamp, holders }, modules);
-  // A replica knows the write, so there was an earlier attempt, even if the client calls this one the first.
-  // A refusal of this attempt therefore does not prove that the write was not applied.
+  // A replica has the write, so there was an earlier attempt, even if the client calls this one the first. A rejection
+  // of this attempt therefore does not prove that the write was not applied.
   const further = { ...plan, attempt: 2 };
   const acked = await replicate(further, order, { record, stamp, purpose: "repair" }, modules);
   return { version: { stamp, writeId }, acked };
 }
 
-/** The record of any of the replicas that know the write. */
+/** Fetches the record from any replica that has the write. */
 async function recordOfAny(
   plan: WritePlan,
   { stamp, holders }: { readonly stamp: HlcTimestamp; readonly holders: readonly NodeId[] },
@@ -54,7 +54,7 @@ async function recordOfAny(
     add(node: NodeId, answer: ReplicaResponse<ReadResponse>): void {
       const held = answer.kind === "ok" ? answer.value.record : undefined;
       record ??= held;
-      // A replica that holds nothing has lost the record since it was asked first: as good as no answer.
+      // A replica without a record has lost it since the timestamp query, so count it as failed.
       tally.add(node, answer.kind === "ok" && held === undefined ? "refused" : answer.kind);
     },
     verdict: () => tally.verdict(),

@@ -8,10 +8,10 @@ import { Round } from "./round.ts";
 import type { RoundModules } from "./round.ts";
 
 /**
- * The first round of a write, which asks the replicas in this order. Nothing is minted before L of them
- * have told the newest stamp of the key and whether they know the write.
+ * The timestamp query phase of a write, which queries replicas in the given order. No timestamp is assigned until a
+ * query quorum (L) has reported the key's highest timestamp and whether it already has this write id.
  *
- * @throws KvError `write-unavailable`, or `write-unknown` for a further attempt.
+ * @throws KvError `write-unavailable`, or `write-unknown` for a retry
  */
 export async function queryTimestamp(
   plan: WritePlan,

@@ -17,31 +17,31 @@ export interface ReadPlan extends WriteBackPlan {
 }
 
 export interface ReadModules extends RoundModules {
-  /** Replicas are dropping the deletes and expired values up to this stamp. */
+  /** The cluster GC watermark: replicas are removing tombstones and expired values up to this timestamp. */
   readonly clusterWatermark: () => HlcTimestamp;
-  /** No replica's horizon was ever higher. */
+  /** An upper bound on every cluster GC watermark that any replica has used. */
   readonly highestWatermark: () => HlcTimestamp;
   readonly backgroundRepairs: BackgroundRepairs;
 }
 
 export interface Read {
   readonly record: KvRecord | undefined;
-  /** Replicas that had to answer, and those that did. */
+  /** The number of responses required; `acked` is the number received. */
   readonly needed: number;
   readonly acked: number;
-  /** At least this many replicas each hold all that the record tells; 1 or less where only several together may. */
+  /** The minimum number of replicas that each store the entire record; 1 or less if it may exist only as a merge. */
   readonly holders: number;
-  /** The greatest reading of the answering replicas' clocks. */
+  /** The highest clock reading among the responding replicas. */
   readonly clock: HlcTimestamp;
 }
 
 /**
- * Asks one replica for its record, preferably this node's own, and R − 1 others for digests. When they
- * agree, the record is the answer. Otherwise the records behind the digests are fetched, and their merge
- * is written back before it is returned, so that a value once read is never unread.
+ * A quorum read. Requests the record from one replica, preferably the local one, and digests from R − 1 others. If they
+ * agree, that record is the result. Otherwise the differing records are fetched, and their merge is written back before
+ * it is returned, so that later reads cannot return an older value.
  *
- * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed`: never a value or an
- * absence that fewer than R replicas vouch for.
+ * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed`; neither a value nor its absence is reported
+ * with fewer than R responses
  */
 export async function read(plan: ReadPlan, modules: ReadModules): Promise<Read> {
   const order = queryOrder(modules.replicas, plan.preferenceList);
@@ -83,7 +83,7 @@ async function requestDigests(
       deadline,
       ask: (replica, onResponse) => {
         asked += 1;
-        // A spare is asked for its record: it may stand in for the one replica that was to send one.
+        // A hedged or fallback request fetches the full record, because it may replace the one request that did.
         if (asked === 1 || asked > r) replica.read(key, deadline.at, onResponse);
         else replica.digest(key, deadline.at, onResponse);
       },
@@ -94,7 +94,7 @@ async function requestDigests(
   return quorum;
 }
 
-/** Fetches the records behind digests that differ, and asks spares in place of replicas that fail now. */
+/** Fetches the records whose digests differ, falling back to other replicas if any fail. */
 async function fetchRecords(
   plan: ReadPlan,
   at: { quorum: ReadQuorum; from: readonly NodeId[]; order: readonly NodeId[] },

@@ -16,7 +16,7 @@ import type { RoundEnd, RoundModules } from "./round.ts";
 export interface WritePlan {
   readonly key: RecordKey;
   readonly content: Content | undefined;
-  /** As the client asked for it; undefined: that of the bucket. */
+  /** The TTL set by the client; undefined: use the bucket's. */
   readonly ttlSeconds: number | undefined;
   readonly bucketTtlSeconds?: number | undefined;
   readonly identity: WriteIdentity;
@@ -27,7 +27,7 @@ export interface WritePlan {
   readonly extra: number;
   readonly r: number;
   readonly w: number;
-  /** The client leaves W to the bucket. */
+  /** The client did not set W, so the bucket's applies. */
   readonly isUsualW?: boolean;
   readonly deadline: Deadline;
 }
@@ -39,12 +39,12 @@ export interface Written {
 
 export interface Replicated {
   readonly record: KvRecord;
-  /** Stamp of this write. The record may hold a newer version that superseded it. */
+  /** The timestamp of this write. The record may contain a newer version that superseded it. */
   readonly stamp: HlcTimestamp;
   readonly purpose: ReplicaWrite["purpose"];
   /**
-   * Receives the answer of this node's own replica. That replica is then asked first, because after failures no
-   * further replica may be asked.
+   * Receives the local replica's response. If set, the local replica is sent the write first, because failures may end
+   * the round before later replicas are contacted.
    */
   readonly watchOwn?: (answer: Promise<ReplicaResponse<"applied">>) => void;
 }
@@ -52,9 +52,8 @@ export interface Replicated {
 /**
  * Sends the record to all N replicas, in this order, and waits for W durable acknowledgements.
  *
- * @returns how many of any N replicas acknowledged, at least.
- * @throws KvError `write-unavailable` or `no-space` when it is proven that nothing was applied, else
- * `write-unknown`.
+ * @returns the number of acknowledgements, not counting the extra replicas of a moving partition
+ * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`
  */
 export async function replicate(
   plan: WritePlan,
@@ -84,7 +83,7 @@ export async function replicate(
         if (watchOwn === undefined || replica !== own) {
           return replica.write(write, deadline.at, onResponse);
         }
-        // No deadline: without this answer the node would have to become a new actor.
+        // No deadline: without this response, the node would have to become a new actor.
         watchOwn(
           new Promise((resolve) => {
             replica.write(write, Number.POSITIVE_INFINITY, (answer) => {
@@ -110,7 +109,7 @@ export async function replicate(
 }
 
 /**
- * Refuses a write that cannot even be sent to W replicas: half done, it would be in doubt.
+ * Rejects a write up front if fewer than W replicas are connected. Sending it anyway would leave its outcome unknown.
  *
  * @throws KvError `write-unavailable`
  */

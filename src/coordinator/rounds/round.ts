@@ -21,16 +21,16 @@ type RoundName =
   | "write-back"
   | "explain"
   | "list";
-/** After these the operation sends more, which it must not begin after its deadline. */
+/** Rounds that are followed by further requests, which must not be sent after the deadline. */
 const GOES_ON: ReadonlySet<RoundName> = new Set<RoundName>(["learn", "promise"]);
 export type RoundEnd = "met" | "unreachable" | "deadline";
 
 interface Quorum<T> {
   add(node: NodeId, answer: ReplicaResponse<T>): void;
   verdict(): Verdict;
-  /** Called just before each replica is asked. */
+  /** Called just before each request is sent. */
   send?(): void;
-  /** False: no further replica is to be asked. */
+  /** Returns false to stop sending to further replicas. */
   wantsMore?(): boolean;
   /** Called after the longest delay of {@link Hedging}; it may change the verdict. */
   hurry?(): void;
@@ -38,9 +38,9 @@ interface Quorum<T> {
 
 export interface RoundPlan<T> {
   readonly name: RoundName;
-  /** In the order in which they are asked. */
+  /** In the order in which they are contacted. */
   readonly replicas: readonly NodeId[];
-  /** How many are asked at once; the others are spares. */
+  /** How many replicas are contacted initially. The rest are for hedged and fallback requests. */
   readonly first: number;
   readonly quorum: Quorum<T>;
   readonly deadline: Deadline;
@@ -55,32 +55,32 @@ export interface RoundModules {
   readonly telemetry: Telemetry;
 }
 
-/** One replica that was asked. */
+/** A request to one replica. */
 interface Ask {
   readonly node: NodeId;
   readonly askedAt: Instant;
-  /** It was asked beside a silent replica, not as one of the first or in place of one that failed. */
+  /** True for a hedged request; false for an initial or fallback request. */
   readonly isBeside: boolean;
-  /** Time until its answer, if that was ok. */
+  /** The response time, if the request succeeded. */
   tookMs: number | undefined;
-  /** Why it did not do what it was asked. */
+  /** The reason, if the request failed. */
   failure: string | undefined;
 }
 
-/** This node's own replica is suspect after this much silence. The failure detector watches only peers. */
+/** The local replica is suspect after this long without a response. The failure detector covers only peers. */
 const OWN_SILENCE_MS_MAX = 300;
 
 /**
- * Asks replicas until their quorum has a verdict or the deadline passes. A replica that fails is
- * replaced by a spare at once. Beside a silent replica a spare is asked too, after the delay of
- * {@link Hedging} and within its budget. If the silent replica is suspect and the spare is not, the
- * spare costs no budget, because asking it is no guess. So one dead or slow replica costs a pause and
- * never the operation.
+ * One round of requests to replicas, which runs until the quorum has a verdict or the deadline passes.
+ *
+ * A failed request is immediately replaced by a fallback request to the next replica. A slow one triggers a hedged
+ * request, after the delay and within the budget of {@link Hedging}. Hedging is free if the slow replica is suspect and
+ * the next one is not. One dead or slow replica therefore delays an operation but does not fail it.
  */
 export class Round<T> {
   readonly #plan: RoundPlan<T>;
   readonly #modules: RoundModules;
-  /** In the order of the plan's replicas. */
+  /** In the order of `plan.replicas`. */
   readonly #asks: Ask[] = [];
   #failed = 0;
   #begunAt: Instant = 0;
@@ -107,7 +107,7 @@ export class Round<T> {
         this.#count(end, endedAt);
         resolve(end);
       };
-      // If this process was held up, answers that came in time are read in this turn of the event loop.
+      // If this process was stalled, let this iteration of the event loop read the responses that arrived in time.
       deadline.onPass(() => clock.soon(() => this.#finish?.("deadline", clock.now())));
       if (first < replicas.length || quorum.hurry !== undefined) {
         hedging.begun();
@@ -118,7 +118,7 @@ export class Round<T> {
     });
   }
 
-  /** How many replicas did what was needed, and why others did not, for the error of a round that failed. */
+  /** The error detail for a failed round: how many replicas succeeded, and why the others failed. */
   failure(
     end: RoundEnd,
     { acked, needed, did }: { acked: number; needed: number; did: string },
@@ -129,7 +129,7 @@ export class Round<T> {
     return `${count}${end === "deadline" ? " before the deadline" : ""}${this.failures}`;
   }
 
-  /** Why replicas did not do what they were asked, for the error of a round that failed. */
+  /** The replicas' failure reasons in parentheses, for an error detail; empty if there are none. */
   get failures(): string {
     const each = this.#asks.flatMap(({ node, failure }) =>
       failure === undefined ? [] : [`${node} ${reasonText(failure)}`],
@@ -141,7 +141,7 @@ export class Round<T> {
     this.#hedgeTimer = this.#modules.clock.after(delayMs, () => this.#look());
   }
 
-  /** Replicas are silent. A spare that neither the budget nor a suspicion allows now may be allowed later. */
+  /** Runs when responses are overdue. It reschedules itself, because a hedge that is not allowed now may be later. */
   #look(): void {
     const { quorum, replicas } = this.#plan;
     const { clock, hedging } = this.#modules;
@@ -159,8 +159,8 @@ export class Round<T> {
   }
 
   /**
-   * Asks one spare for each silent replica, first for the suspect ones. Those spares cost no budget, unless they are
-   * suspect too: where all replicas are slow because they are busy, free requests would keep them busy for ever.
+   * Sends one hedged request per unresponsive replica, suspect ones first. Hedging for a suspect replica is free unless
+   * the target is suspect too: if all replicas are slow from overload, free requests would keep them overloaded.
    */
   #sendHedges(now: Instant): void {
     const { hedging, replicas } = this.#modules;
@@ -177,13 +177,13 @@ export class Round<T> {
     }
   }
 
-  /** Whether a spare stands in for a silent replica: not once it has been silent itself for the same delay. */
+  /** Whether a hedged request covers for a slow replica: it succeeded, or has been pending for less than the delay. */
   #covers({ isBeside, askedAt, failure, tookMs }: Ask, now: Instant): boolean {
     if (!isBeside || failure !== undefined) return false;
     return tookMs !== undefined || now - askedAt < this.#modules.hedging.delayMs - TIMER_GRAIN_MS;
   }
 
-  /** Replicas that have not answered yet, without the spares that were asked beside them. */
+  /** Pending requests, excluding hedged ones. */
   #silent(): readonly Ask[] {
     return this.#asks.filter(
       ({ isBeside, tookMs, failure }) => !isBeside && tookMs === undefined && failure === undefined,
@@ -195,7 +195,7 @@ export class Round<T> {
     return node === replicas.self ? now - askedAt < OWN_SILENCE_MS_MAX : replicas.isPrompt(node);
   }
 
-  /** Asks replicas until `first` of them have not failed, or there are no spares left. */
+  /** Sends requests until `first` of them have not failed, or no replicas are left. */
   #queryEnough(now: Instant): void {
     const { first, quorum, replicas } = this.#plan;
     while (
@@ -219,7 +219,7 @@ export class Round<T> {
     this.#plan.ask(this.#modules.replicas.of(node), (answer) => this.#take(ask, answer));
   }
 
-  /** The clock is read once per answer: reading it costs more than most of what its time is used for. */
+  /** Handles a response. The clock is read only once, because that costs more than most uses of the reading. */
   #take(ask: Ask, answer: ReplicaResponse<T>): void {
     const { name, quorum } = this.#plan;
     const { clock, telemetry } = this.#modules;
@@ -238,9 +238,9 @@ export class Round<T> {
   }
 
   /**
-   * The delay is learnt from reads, learn rounds, which are reads too, and lists, which have a delay of their
-   * own. Writes and mints do not count, because they wait for disks. Nor do this node's own replica, whose times say
-   * nothing about the others, and spares asked beside a silent replica, whose times say little.
+   * Records a response time. The hedging delay is derived from reads, timestamp queries, and listings (which have their
+   * own delay). Writes and sequencer requests are excluded because they wait for disks. The local replica and hedged
+   * requests are excluded because their times are not representative.
    */
   #time(ask: Ask, now: Instant): void {
     const { name } = this.#plan;
@@ -278,8 +278,8 @@ export class Round<T> {
   }
 
   /**
-   * After a long pause of this process not even a quorum that was met counts. Replicas rely on this when they repair
-   * what they have lost.
+   * Ends the round if the quorum has a verdict. After a long process pause, even a met quorum counts as a timeout.
+   * Replicas rely on this when they resync lost data.
    */
   #decide(now: Instant): void {
     const { deadline, name, quorum } = this.#plan;
@@ -292,8 +292,8 @@ export class Round<T> {
 }
 
 /**
- * The order of the preference list, with the replicas first that can be reached and mint. So a single node proposes for
- * a key as long as it can: several proposers would outbid each other.
+ * The preference list, with responsive replicas that can act as sequencer first. This keeps a single proposer per key
+ * where possible, since several would preempt each other.
  */
 export function proposingOrder(replicas: Replicas, list: readonly NodeId[]): readonly NodeId[] {
   const isUp = (node: NodeId): boolean => replicas.isPrompt(node) && replicas.mints(node);

@@ -23,10 +23,10 @@ export interface WriteBackPlan {
 export type WriteBack = Extract<ReadAction, { kind: "write-back" }>;
 
 /**
- * Writes the merge of a read's answers to every replica that does not hold it. Waits until so many
- * replicas hold it, or something newer, that no later read can miss it.
+ * Read repair: writes the merged record to every replica that is not known to have it. Waits until enough replicas have
+ * it, or something newer, that no later read can miss it.
  *
- * @returns how many of any N replicas hold it, at least.
+ * @returns the number of replicas that have it, not counting the extra replicas of a moving partition
  * @throws KvError `read-unconfirmed`
  */
 export async function writeBack(

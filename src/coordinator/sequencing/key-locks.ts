@@ -2,23 +2,23 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
-/** A turn takes two rounds and two fsyncs. One that lasts longer than this is stuck, even on a slow disk. */
+/** A lock is held for two rounds and two fsyncs. A holder that takes longer than this is stuck, even on a slow disk. */
 const TURN_MS_MAX = 2_000;
 
 interface Patience {
-  /** Any one turn before the caller's may last as long as it is from the start of the wait until this instant. */
+  /** Give up if any single holder keeps the lock longer than the time from the start of the wait to this instant. */
   readonly halfAt: Instant;
   readonly until: Instant;
 }
 
 interface Turns {
-  /** When the present turn began. */
+  /** When the current holder acquired the lock. */
   begunAt: Instant;
   /** In order of arrival. */
   readonly waiting: Set<() => void>;
 }
 
-/** Lets one operation at a time work on a key. How many may wait is bounded by the caller. */
+/** Per-key FIFO locks. The caller must limit the number of waiters. */
 export class KeyLocks {
   readonly #clock: Clock;
   readonly #turns = new Map<string, Turns>();
@@ -28,11 +28,10 @@ export class KeyLocks {
   }
 
   /**
-   * Waits for the caller's turn, if another operation has the key. The caller stays in a long queue as long as
-   * the queue moves: if it left, it would be the last in the queue of another replica.
+   * Acquires the key's lock. The caller stays in a long queue as long as it advances, because leaving would only put
+   * the operation at the end of another replica's queue.
    *
-   * @returns the function that ends the turn, to be called exactly once; undefined when the turn does not come
-   * in time, or an earlier turn is stuck.
+   * @returns the release function, to be called exactly once; undefined if the wait times out or the holder is stuck
    */
   take(key: RecordKey, patience: Patience): (() => void) | Promise<(() => void) | undefined> {
     const id = latin1Text(key);

@@ -22,11 +22,11 @@ import { dependsOnConfig } from "../../core/layout/replica-set.ts";
 import type { KeySequencer, SequencerPlan } from "../key-sequencer.ts";
 import { KeyLocks } from "./key-locks.ts";
 
-/** Longest wait of a node that stops for writes that it mints for others. */
+/** How long a stopping node waits for the writes that it is sequencing. */
 const CLOSE_MS_MAX = 2_000;
-/** A node that stops leaves its last answers this time to arrive, before it ends its connections. */
+/** Time for a stopping node's last responses to arrive before it closes its connections. */
 const LAST_RESPONSES_MS = 50;
-/** Of the time that an operation has waited for its turn, so much must be left for the operation itself. */
+/** An operation proceeds only if its remaining time is at least this fraction of its wait for the lock. */
 const LEFT_SHARE_LEAST = 0.25;
 
 interface MinterModules extends SiblingsSequencerModules, ProposerModules {
@@ -34,19 +34,18 @@ interface MinterModules extends SiblingsSequencerModules, ProposerModules {
   readonly checkClock: () => void;
   readonly caughtUp: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
   readonly rightToAct: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
-  /** This node's disk is too full for client writes, so it would not store what this node mints. */
+  /** Whether the local disk is too full for client writes, and so would reject the versions created here. */
   readonly isReadOnly: () => boolean;
 }
 
 /**
- * Coordinates writes to siblings and strong buckets on this node, which is a replica of their keys, one operation
- * of a key at a time.
+ * Sequences writes to `siblings` and `strong` keys of which this node is a replica, one operation per key at a time.
  */
 export class LocalSequencer implements Sequencer {
   readonly #operationsMax: number;
   readonly #modules: MinterModules;
   readonly #siblings: SiblingsSequencer;
-  /** By the modes whose keys are written by one of their replicas. */
+  /** Only for the modes that use a sequencer. */
   readonly #sequencers: Readonly<Partial<Record<Mode, KeySequencer>>>;
   readonly #turns: KeyLocks;
   readonly #log: OperationLog;
@@ -67,8 +66,8 @@ export class LocalSequencer implements Sequencer {
   }
 
   /**
-   * Leaves all further writes to other replicas. Resolves when whoever asked for one has its answer, or soon: the node
-   * has waited for its clients already, and other replicas may hang.
+   * Rejects further writes, so that other replicas take them. Resolves when the writes in flight have finished, or
+   * after a short timeout: the node has already drained its clients, and other replicas may hang.
    */
   async close(): Promise<void> {
     this.#isStopping = true;
@@ -81,7 +80,7 @@ export class LocalSequencer implements Sequencer {
     await sleep(this.#modules.clock, LAST_RESPONSES_MS);
   }
 
-  /** Every version that this node's actor minted is on its disk. */
+  /** Whether every version created by this node's actor is on its disk. */
   get isTrusted(): boolean {
     return this.#siblings.isTrusted;
   }
@@ -101,7 +100,7 @@ export class LocalSequencer implements Sequencer {
     this.#inflight += 1;
     const begun = clock.now();
     const until = new Deadline(clock, deadline - begun);
-    // If no write has begun after half of the time, the rest is left for another replica: this node's disk may hang.
+    // The local disk may hang. If the write has not started after half the time, leave the rest for another replica.
     until.halve();
     void this.#run(request, until)
       .catch((error: unknown) => {
@@ -142,8 +141,8 @@ export class LocalSequencer implements Sequencer {
     const properties = document.buckets.get(bucketOfRecordKey(request.key));
     const sequencer = properties && this.#sequencers[properties.mode];
     if (properties === undefined || sequencer === undefined) {
-      // The node that asked knows the bucket. Either a new bucket has not reached this node yet, or the other node
-      // has not heard yet that the bucket was removed.
+      // The coordinator knows the bucket. Either it is new and has not reached this node yet, or it was removed and the
+      // coordinator does not know that yet.
       throw new KvError(
         "write-unavailable",
         "the replica that sequences the write does not know the bucket; nothing was written",
@@ -159,8 +158,8 @@ export class LocalSequencer implements Sequencer {
       await unsure;
       return this.#run(request, deadline);
     }
-    // The partition has moved away, and the node that asks has not heard of it. A version minted here would not be on
-    // this node's disk, and yet this actor's next version would pass for one that has seen it.
+    // The partition has moved away, and the coordinator does not know that yet. A version created here would not be on
+    // the local disk, yet this actor's next version would appear to supersede it.
     if (!plan.preferenceList.includes(modules.replicas.self)) {
       throw notSequenced(plan, "no longer owns the key's partition");
     }
@@ -173,7 +172,7 @@ export class LocalSequencer implements Sequencer {
   }
 }
 
-/** @param properties those of the bucket, by this document */
+/** @param properties the bucket's properties in this cluster configuration */
 function planOf(
   {
     key,
@@ -197,8 +196,8 @@ function planOf(
     content,
     ttlSeconds,
     bucketTtlSeconds: properties.ttlSeconds,
-    // The node that asked accounts for earlier attempts itself. It must hear what this one alone did, because it may
-    // ask another replica next.
+    // The coordinator accounts for earlier attempts. It needs the outcome of this attempt alone, because it may try
+    // another replica next.
     attempt: 1,
     durability,
     r: replicas.r,
@@ -214,15 +213,15 @@ function planOf(
   };
 }
 
-/** Whoever asks for a repair has counted the replicas by its own document, in which N may be another. */
+/** For a repair, the requester counted replicas using its own configuration, in which N may differ. */
 function wOf({ w, intent }: Pick<SequencerRequest, "w" | "intent">, replicas: ReplicaSet): number {
   if (w === USUAL_W) return replicas.w;
   return intent === "repair" ? Math.min(replicas.n, Math.max(w, replicas.w)) : w;
 }
 
 /**
- * Waits for the turn. Of the time that is left then, half is again reserved for another replica. Whoever has waited for
- * most of its time gives the turn up: it would fail halfway, and so would all those behind it, one after the other.
+ * Waits for the key's lock, then again reserves half of the remaining time for another replica. An operation that has
+ * spent most of its time waiting releases the lock: it would time out halfway, and so would each one behind it.
  */
 async function inTime(
   turn: Promise<(() => void) | undefined>,

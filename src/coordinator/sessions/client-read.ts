@@ -7,9 +7,9 @@ import { read } from "../rounds/quorum-read.ts";
 import { KeySession } from "./key-session.ts";
 
 /**
- * Reads what a quorum of replicas holds together, and no less than the client's session has seen.
+ * A quorum read for a client, which returns nothing older than its session has seen.
  *
- * @param contextOf makes the causal context of what is found, in a bucket where clients need one
+ * @param contextOf creates the causal context of the result, in modes that need one
  */
 export async function readForClient(
   { request, target, r, deadline }: ReadOperation,

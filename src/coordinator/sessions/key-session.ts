@@ -9,7 +9,7 @@ import { read } from "../rounds/quorum-read.ts";
 import type { Read, ReadModules, ReadPlan } from "../rounds/quorum-read.ts";
 import type { Target } from "../target.ts";
 
-/** The client's session, as far as it concerns the key of one operation. */
+/** The client's session, applied to the key of one operation. */
 export class KeySession {
   readonly #session: Session;
   readonly #key: Fingerprint;
@@ -36,10 +36,10 @@ export class KeySession {
   }
 
   /**
-   * Returns no less than the session has seen, however few replicas the plan asks for. Those few are enough if
-   * they hold the very version that the session saw. Any other result needs a quorum: it might be on a single
-   * replica, and could not be found again without it. More than a quorum is asked where more replicas may lack
-   * what was seen, or have lost it.
+   * Returns nothing older than the session has seen, however small the requested R. R replicas suffice if they return
+   * exactly the version that the session saw. Any other result needs a quorum, because it might exist on a single
+   * replica and not be found again. More than a quorum is queried if more replicas may be missing, or have lost, what
+   * the session saw.
    *
    * @throws KvError as `read` does
    */
@@ -47,7 +47,7 @@ export class KeySession {
     const quorum = Math.min(Math.max(this.#session.reachOf(this.#key), majority(this.#n)), this.#n);
     let r = this.#session.knowsVersionOf(this.#key) ? plan.r : Math.max(plan.r, quorum);
     for (;;) {
-      // Otherwise the session would go on to ask for all replicas that lacked what it read.
+      // Repair before returning, or the session's later reads would have to make up for every stale replica.
       const found = await read({ ...plan, r, readRepair: "blocking" }, modules);
       const { record } = found;
       const isEnough =
@@ -61,17 +61,19 @@ export class KeySession {
     }
   }
 
-  /** The newest stamp that the session has seen of the key. */
+  /** The highest timestamp that the session has seen for the key. */
   get newest(): HlcTimestamp {
     return this.#session.timestampOf(this.#key);
   }
 
-  /** For a client that cannot tell whether its write took place: its next write supersedes what has this stamp. */
+  /** The token after a write with an unknown outcome: the client's next write will supersede this timestamp. */
   tokenInDoubt(stamp: HlcTimestamp): string {
     return this.#tokens.tokenOf(this.#session.at(stamp));
   }
 
-  /** @param shown what the client sees of the record at this reading of the clock: what has expired stays expired */
+  /**
+   * @param shown the client's view of the record at `clock`; a value seen as expired must stay expired in this session
+   */
   tokenAfterRead(
     { record, holders }: Read,
     { shown, clock }: { readonly shown: RecordView; readonly clock: HlcTimestamp },
@@ -80,7 +82,7 @@ export class KeySession {
     return this.#tokens.tokenOf(session.afterRead(this.#key, record, this.#n - holders));
   }
 
-  /** The unchanged token, for a key of which every client sees all that was written anyway. */
+  /** The unchanged token, for `strong` keys, whose reads see all writes anyway. */
   get token(): string {
     return this.#tokens.tokenOf(this.#session);
   }
@@ -89,7 +91,7 @@ export class KeySession {
     return this.#tokens.tokenOf(this.#session.afterWrite(this.#key, version, this.#n - acked));
   }
 
-  /** The same of a version beside which others may stay. */
+  /** The token after a write in `siblings` mode, where other versions may remain. */
   tokenAfterWriteBeside(acked: number): string {
     return this.#tokens.tokenOf(this.#session.afterWriteBeside(this.#key, this.#n - acked));
   }

@@ -1,12 +1,12 @@
 /**
- * Tracks whether this node's disk holds every version that its present actor minted. Once that is in
- * doubt, the node mints only as a new actor: to every reader, a further version of the old actor would
- * supersede the lost one.
+ * Tracks whether the local disk has every version created by this node's current actor. Once that is uncertain, the
+ * node must become a new actor before it writes: readers would take the old actor's next version to supersede the lost
+ * one.
  */
 export class ActorTrust {
   readonly #renew: () => Promise<void>;
   #lost = false;
-  /** The actor is one that no earlier run can have been. */
+  /** The actor was created by this process, so no earlier run can have used it. */
   #isNew = false;
   #renewal: Promise<void> | undefined;
 
@@ -18,17 +18,17 @@ export class ActorTrust {
     return !this.#lost && this.#renewal === undefined;
   }
 
-  /** A version may have been sent to other replicas that is not on this node's disk. */
+  /** Records that a version may have been sent to other replicas without reaching the local disk. */
   lose(): void {
     this.#lost = true;
   }
 
-  /** An earlier run may have minted as this actor what nobody has told of yet. */
+  /** Records that an earlier run may have created versions as this actor that no peer has reported yet. */
   doubt(): void {
     if (!this.#isNew) this.#lost = true;
   }
 
-  /** Resolves once the present actor can be trusted. @throws whatever storing a new one throws. */
+  /** Resolves once the actor can be trusted, creating a new one if needed. @throws if storing the new actor fails */
   restored(): Promise<void> {
     if (this.isTrusted) return Promise.resolve();
     this.#renewal ??= this.#restore().finally(() => {

@@ -3,7 +3,7 @@ import type { ReadResult } from "../../ports/operations.ts";
 import type { ProtocolModules, ReadOperation } from "../protocol.ts";
 import { readForClient } from "../sessions/client-read.ts";
 
-/** All concurrent values, and the context with which a write supersedes them. */
+/** Returns all siblings, and the causal context with which a write supersedes them. */
 export function read(operation: ReadOperation, modules: ProtocolModules): Promise<ReadResult> {
   return readForClient(operation, modules, (record, { siblings }) => {
     modules.telemetry.metrics.siblings.with().observe(siblings.length);

@@ -5,7 +5,7 @@ import { read } from "../rounds/quorum-read.ts";
 import type { ReadModules } from "../rounds/quorum-read.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
 
-/** A read repairs the replicas that it asks. What expired long ago is then taken out of all. */
+/** Repairs by reading with blocking read repair, then removes long-expired siblings from all replicas. */
 export async function repair(
   plan: WriteBackPlan,
   modules: ReadModules,
@@ -18,8 +18,8 @@ export async function repair(
 }
 
 /**
- * All replicas get the same record at once, so that none of them passes for one that lacks something. One that cannot
- * be reached gets it from the next comparison.
+ * Sends the record without its expired siblings to all replicas concurrently, so that none of them appears stale. An
+ * unreachable replica gets it in the next anti-entropy pass.
  */
 export function dropExpired(
   { key, preferenceList, deadline }: Pick<WriteBackPlan, "key" | "preferenceList" | "deadline">,
@@ -31,6 +31,6 @@ export function dropExpired(
   const answers = preferenceList.map(
     (node) => new Promise((resolve) => replicas.of(node).write(write, deadline.at, resolve)),
   );
-  // This node's own disk answers only when it has written.
+  // The local replica ignores the deadline once it is writing, so enforce it here.
   return deadline.race(Promise.all(answers), "drop expired");
 }

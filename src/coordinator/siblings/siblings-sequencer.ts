@@ -27,19 +27,20 @@ import { queryOrder } from "../rounds/round.ts";
 import { ActorTrust } from "./actor-trust.ts";
 
 export interface SiblingsSequencerModules extends WriteModules {
-  /** Why this node's disk would refuse this record now; undefined: it would not. */
+  /** Why the local disk would reject this record now; undefined if it would accept it. */
   readonly refusalOf: (record: SiblingsRecord) => Refusal | undefined;
-  /** Every peer has said what it remembers of this node's disk. */
+  /** Whether every peer has reported its history of this node's data directory. */
   readonly hasHeardAll: () => boolean;
-  /** Gives this node a new actor, as which it mints from then on. */
+  /** Gives this node a new actor for all further versions. */
   readonly renewActor: () => Promise<void>;
 }
 
 /**
- * Writes versions beside others: learn → mint → write. A replica that holds a version of this actor must hold, or
- * have discarded, every earlier version of that actor. So each record is sent whole, and the next version is minted
- * from the record that is on this node's disk by then. When that record may lack a version of this actor, the node
- * becomes a new actor first.
+ * Writes `siblings` versions: query the timestamp, create the version, replicate it.
+ *
+ * Invariant: a replica that has a version of this actor has, or has discarded, every earlier version of the actor. So
+ * the full record is always sent, and each version is built on the record on the local disk. If that record may be
+ * missing a version of this actor, the node first becomes a new actor.
  */
 export class SiblingsSequencer implements KeySequencer {
   readonly #modules: SiblingsSequencerModules;
@@ -50,12 +51,12 @@ export class SiblingsSequencer implements KeySequencer {
     this.#trust = new ActorTrust(modules.renewActor);
   }
 
-  /** Every version that this node's actor minted is on its disk. */
+  /** Whether every version created by this node's actor is on its disk. */
   get isTrusted(): boolean {
     return this.#trust.isTrusted;
   }
 
-  /** The turn ends when this node's disk has answered, which may be after the operation has ended. */
+  /** Releases the key's lock when the local write has finished, which may be after the operation has ended. */
   async mint(plan: SequencerPlan, endTurn: () => void): Promise<SequencerResponse> {
     let own: Promise<ReplicaResponse<"applied">> | undefined;
     try {
@@ -89,7 +90,7 @@ export class SiblingsSequencer implements KeySequencer {
     }
     checkConnected(plan, modules);
     if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-    // A peer that has not spoken may remember versions of this actor that the disk has lost.
+    // A peer that has not reported yet may know of versions of this actor that the local disk has lost.
     if (!modules.hasHeardAll()) this.#trust.doubt();
     if (!this.#trust.isTrusted) {
       const named = this.#trust.restored();
@@ -97,7 +98,8 @@ export class SiblingsSequencer implements KeySequencer {
     }
     const { writeId } = plan.identity;
     const minted = await assignTimestamp(plan, modules.timestamps);
-    // Minting has checked the clock. It may jump during the read, and what has expired by it is gone for good.
+    // Read the clock now, just after it was checked. It may jump during the read, and expired siblings are dropped
+    // permanently.
     const clock = modules.timestamps.reading();
     const before = await ownRecord(plan, modules);
     const context = plan.context ?? (blindWrites === "overwrite" ? seen : NOTHING_SEEN);
@@ -115,8 +117,8 @@ export class SiblingsSequencer implements KeySequencer {
     });
     const recent = recentOf(stamp, plan.identity);
     const record = successor(plan.key, before, { version, context, recent, clock });
-    // Otherwise only other replicas would hold the record, and this node would have to become a new actor. Busy keys
-    // remember every actor that has minted for them.
+    // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
+    // would have to become a new actor, which adds a permanent entry to the causal context of every key it writes.
     const reason = modules.refusalOf(record);
     if (reason !== undefined) {
       throw notSequenced(plan, reasonText(reason));
@@ -128,7 +130,7 @@ export class SiblingsSequencer implements KeySequencer {
   }
 }
 
-/** What this node holds of the key. When the node cannot vouch for that, nothing is minted here. */
+/** Reads the local record of the key. If that fails, this node cannot sequence the write. */
 async function ownRecord(
   plan: SequencerPlan,
   { replicas }: WriteModules,

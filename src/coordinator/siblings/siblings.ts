@@ -3,5 +3,5 @@ import { read } from "./read.ts";
 import { repair } from "./repair.ts";
 import { write } from "./write.ts";
 
-/** Concurrent writes stay beside each other until a client merges them. A replica of the key mints each version. */
+/** Concurrent writes are kept as siblings until a client merges them. A replica of the key creates each version. */
 export const SIBLINGS: Protocol = { read, write, repair };

@@ -9,7 +9,7 @@ import { queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
 /**
- * Has a replica of the key write a version beside those that the client has not seen.
+ * Forwards the write to a sequencer. Versions that the client has not seen remain as siblings.
  *
  * @throws KvError `context-invalid`, `context-required`; else as {@link forward}
  */

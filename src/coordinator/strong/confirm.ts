@@ -25,11 +25,10 @@ export interface RegisterRead {
 }
 
 /**
- * Has the node that proposes for the key read the register. When the read's turn comes, a majority may agree by itself.
- * Otherwise the node makes a proposal that changes nothing, after which a majority agrees, whatever state the replicas
- * were in.
+ * Reads the register through the key's proposer. If a majority agrees by the time the read gets the key's lock, that is
+ * the result. Otherwise the proposer makes a no-op proposal, after which a majority agrees.
  *
- * @param intent `repair`: it makes a proposal in any case
+ * @param intent `repair` forces a proposal
  * @throws KvError `read-unconfirmed`
  */
 export async function confirmRegister(

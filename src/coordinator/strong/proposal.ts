@@ -24,7 +24,7 @@ import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp
 import { writeFailure } from "../rounds/replicate.ts";
 import { queryOrder, Round } from "../rounds/round.ts";
 
-/** What a proposal builds on: a majority has promised this ballot, and has accepted nothing newer than `held`. */
+/** The result of the prepare phase: a majority has promised this ballot and has accepted nothing newer than `held`. */
 export interface Ground {
   readonly ballot: Ballot;
   /** undefined: the key was never written. */
@@ -35,15 +35,15 @@ export interface Ground {
 export type Decided = {
   /** What a majority has accepted. By accepting it they have also promised this node's next ballot. */
   readonly record: StrongRecord;
-  /** The replicas' votes on it. Late answers are still counted. */
+  /** The replicas' votes on the record. Late responses are still counted. */
   readonly votes: VoteQuorum;
 } & (
   | { readonly kind: "written"; readonly version: VersionIdentity }
-  /** The condition does not hold of the record. */
+  /** The record does not satisfy the condition. */
   | { readonly kind: "unmet" }
 );
 
-/** What the register is to hold next, and the version that the client is told of; undefined: none is written. */
+/** The register's next value, and the version to report to the client; undefined if none is written. */
 interface Step {
   readonly held: LwwRecord | undefined;
   readonly version: VersionIdentity | undefined;
@@ -54,21 +54,24 @@ interface Phase {
   readonly ask: (replica: PeerHandler, onResponse: Parameters<PeerHandler["promise"]>[2]) => void;
 }
 
-/** One operation on the register of a key, in as many rounds as it takes. */
+/** One CASPaxos operation on a key's register, possibly over several rounds. */
 export class Proposal {
   #plan: ForwardPlan;
   readonly #modules: WriteModules;
   readonly #order: readonly NodeId[];
-  /** An operation that never writes can only repair replicas, and a nearly full disk still takes repairs. */
+  /** Operations that do not write count as repairs, which a nearly full disk still accepts. */
   readonly #purpose: WritePurpose;
-  /** The highest ballot that has outbid this operation so far. */
+  /** The highest ballot that has preempted this operation so far. */
   #outbid: Ballot;
   /**
-   * Minted for the present ballot, and used for the version too: a proposer that already has promises and then
-   * waits for its disk in order to mint would be outbid.
+   * The timestamp of the current ballot, reused for the version. A proposer that waited for its disk to assign another
+   * one after collecting promises would risk being preempted.
    */
   #minted: AssignedTimestamp | undefined;
-  /** Stamp of the oldest version of this write that some replica may have accepted: others may still decide it. */
+  /**
+   * The timestamp of this write's oldest version that a replica may have accepted. Another proposer may still commit
+   * it.
+   */
   #inDoubt: HlcTimestamp | undefined;
 
   constructor(plan: ForwardPlan, modules: WriteModules, outbid = NO_BALLOT) {
@@ -80,10 +83,10 @@ export class Proposal {
   }
 
   /**
-   * First phase: asks the replicas to promise a new ballot.
+   * Phase 1 (prepare): requests promises for a new ballot.
    *
-   * @returns undefined: another proposal came first.
-   * @throws KvError when no majority answers
+   * @returns undefined if preempted
+   * @throws KvError if no majority responds
    */
   async prepare(): Promise<Ground | undefined> {
     const { timestamps } = this.#modules;
@@ -101,11 +104,11 @@ export class Proposal {
   }
 
   /**
-   * Second phase: proposes what the register is to hold next, even when that is no change. What was found may have
-   * been accepted by a minority alone, and the next reader might not find it again.
+   * Phase 2 (accept): proposes the register's next value, even if it is unchanged. The value found may have been
+   * accepted by only a minority, so the next reader might not find it otherwise.
    *
-   * @returns undefined: another proposal came first.
-   * @throws KvError when no majority answers
+   * @returns undefined if preempted
+   * @throws KvError if no majority responds
    */
   async decide({ ballot, held }: Ground): Promise<Decided | undefined> {
     const { buggify, clock } = this.#modules;
@@ -140,10 +143,7 @@ export class Proposal {
     );
   }
 
-  /**
-   * Whether the operation writes nothing if the key still holds `held`. False for a repair, which is there to make a
-   * proposal.
-   */
+  /** Whether the operation is a no-op if the register still contains `held`. False for a repair, which must propose. */
   changesNothing(held: LwwRecord | undefined): boolean {
     const { intent, identity } = this.#plan;
     if (intent === "repair") return false;
@@ -152,7 +152,7 @@ export class Proposal {
     return !hasExpired && !this.#writesOver(present);
   }
 
-  /** Decides what the register is to hold after `held`. */
+  /** Computes the register's value after `held`. */
   async #next(held: LwwRecord | undefined): Promise<Step> {
     const { key, identity } = this.#plan;
     const { timestamps, telemetry } = this.#modules;
@@ -174,7 +174,7 @@ export class Proposal {
     }
     const { version, hasExpired, present } = this.#presentIn(held);
     if (this.#writesOver(present)) {
-      // Minted anew where a value has expired, because that checks the clock, which may have jumped since.
+      // If a value has expired, assign a new timestamp: that checks the clock, which may have jumped since.
       const early = hasExpired ? undefined : this.#minted;
       const minted = early ?? (await assignTimestamp(this.#plan, timestamps));
       const stamp = timestampAfter({ own: minted.stamp, newest: held?.stamp ?? NO_TIMESTAMP });
@@ -188,9 +188,9 @@ export class Proposal {
       return { held: encodeRecord(key, written, recent), version: written };
     }
     if (!hasExpired || version === undefined) return { held, version: undefined };
-    // This, too, checks the clock: the value would be gone for good.
+    // Called only to check the clock, because the value is about to be deleted permanently.
     await assignTimestamp(this.#plan, timestamps);
-    // Once a client has been told that the version has expired, nobody may find it again, whatever their clock says.
+    // Write a tombstone: once a client has seen the version as expired, no node may return it, whatever its clock says.
     const stamp = (version.stamp + 1) as HlcTimestamp;
     const ended = { ...version, stamp, content: undefined, expiresAt: undefined };
     return {
@@ -213,8 +213,8 @@ export class Proposal {
   }
 
   /**
-   * @param stamp of the version that is proposed
-   * @returns the quorum; undefined: outbid.
+   * @param stamp the timestamp of the proposed version
+   * @returns the quorum; undefined if preempted
    */
   async #vote({ name, ask }: Phase, stamp?: HlcTimestamp): Promise<VoteQuorum | undefined> {
     const { deadline, extra } = this.#plan;
@@ -244,7 +244,7 @@ export class Proposal {
     throw this.#failure(acked, round.failure(end, { acked, needed: w, did }), quorum.lacksSpace);
   }
 
-  /** From now on no failure proves that the write did nothing, as if there had been an earlier attempt. */
+  /** Marks the outcome as unknown: from now on, as for a retry, no failure proves that the write was not applied. */
   #doubt(stamp: HlcTimestamp): void {
     this.#inDoubt ??= stamp;
     this.#plan = { ...this.#plan, attempt: 2 };

@@ -15,23 +15,22 @@ import { queryRegister } from "./query-register.ts";
 import { Proposal } from "./proposal.ts";
 import type { Decided, Ground } from "./proposal.ts";
 
-/** How often one operation may propose: when others outbid it, it goes on from what they wrote. */
+/** Limit on proposals per operation. A preempted operation retries on top of what the other proposer wrote. */
 const ROUNDS_MAX = 16;
-/**
- * The pause before the next round is a random part of this, which doubles each time, so that one of two competing
- * proposers gets through.
- */
+/** Base of the exponential backoff, with full jitter, that lets one of two competing proposers win. */
 const PAUSE_MS = 4;
 const PAUSE_MS_MAX = 256;
 /**
- * Memory for leads, the registers for which a majority has promised this node's next ballot. Beyond it the oldest
- * lead is forgotten, which costs the next operation on that key one more round.
+ * Memory limit for cached pre-promised ballots. Above it the oldest is evicted, which costs the next operation on that
+ * key one more round.
  */
 const LEADS_BYTES_MAX = 16 * 1024 * 1024;
-/** What a key, its votes and the bookkeeping of a Map cost beside the record's bytes. */
+/** Memory per cache entry in addition to the record's bytes: key, votes and Map overhead. */
 const LEAD_OVERHEAD_BYTES = 800;
 
-/** The last proposal of this node that was decided for a key. Its acceptors have also promised the next ballot. */
+/**
+ * A pre-promised ballot: this node's last decided proposal for a key, whose acceptors also promised the next ballot.
+ */
 type Lead = Pick<Decided, "record" | "votes">;
 
 export interface ProposerModules extends WriteModules {
@@ -41,19 +40,19 @@ export interface ProposerModules extends WriteModules {
 type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "documentVersion">;
 
 /**
- * Changes the registers of `strong` buckets by CASPaxos (Rystsov, "CASPaxos: Replicated State Machines without
- * logs", 2018). First a majority promises to accept nothing older, and tells what it has accepted. Then this node
- * proposes what is to follow, which is decided once a majority has accepted it. By accepting a proposal a replica
- * also promises the proposer's next ballot (section 2.2.1 of the paper). So a write takes one round and one fsync
- * as long as a single node proposes for its key.
+ * Updates the registers of `strong` buckets with CASPaxos (Rystsov, "CASPaxos: Replicated State Machines without logs",
+ * 2018). In the prepare phase, a majority promises to accept no lower ballot and reports what it has accepted. In the
+ * accept phase, this node proposes the next value, which is decided once a majority accepts it. Accepting also promises
+ * the proposer's next ballot (section 2.2.1 of the paper), so a write takes one round and one fsync as long as the key
+ * has a single proposer.
  */
 export class Proposer implements KeySequencer {
   readonly #modules: ProposerModules;
   readonly #leads = new Map<string, Lead>();
   #leadsBytes = 0;
   /**
-   * The version of the cluster document by which the leads were won. By another one other replicas may make up a
-   * majority, or the bucket may be a new one of the same name.
+   * The version of the cluster configuration in which the cached ballots were promised. In another version, different
+   * replicas may form a majority, or the bucket may have been recreated under the same name.
    */
   #documentVersion = 0;
 
@@ -74,10 +73,10 @@ export class Proposer implements KeySequencer {
   }
 
   /**
-   * To be called for one operation of a key at a time.
+   * Runs one operation. The caller must hold the key's lock.
    *
-   * @throws KvError `write-unavailable`, `no-space` when it is proven that nothing was applied;
-   * `write-id-reused`; else `write-unknown`.
+   * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied; `write-id-reused`; otherwise
+   * `write-unknown`
    */
   async propose(plan: ProposerPlan): Promise<Decided> {
     const modules = this.#modules;
@@ -87,8 +86,8 @@ export class Proposer implements KeySequencer {
     const lead = this.#take(plan.key);
     const outbid = lead?.votes.outbid ?? NO_BALLOT;
     const proposal = new Proposal(plan, modules, outbid);
-    // A replica that has promised a higher ballot to another proposer refuses the lead's ballot. The operation then
-    // begins with a new ballot, above that one.
+    // A replica that has promised a higher ballot to another proposer would reject the pre-promised one. In that case,
+    // start with a prepare phase above that ballot.
     let ground = lead && outbid === NO_BALLOT ? groundOf(lead) : undefined;
     if (ground !== undefined && lead !== undefined && proposal.changesNothing(ground.held)) {
       if (await isStillDecided(lead.record, plan, modules)) {
@@ -110,7 +109,7 @@ export class Proposer implements KeySequencer {
     throw proposal.preemptedAgain(ROUNDS_MAX);
   }
 
-  /** Removes the lead, so that no second proposal uses its ballot, whatever comes of the first. */
+  /** Removes and returns the pre-promised ballot, so that it is never used for two proposals. */
   #take(key: RecordKey): Lead | undefined {
     const id = latin1Text(key);
     const lead = this.#leads.get(id);
@@ -144,8 +143,8 @@ export class Proposer implements KeySequencer {
 }
 
 /**
- * Whether a majority still holds the record and has promised nothing since. Then the client can be told of it
- * without a proposal.
+ * Whether a majority still has the record and has promised nothing since, so that it can be returned without a
+ * proposal.
  */
 async function isStillDecided(
   { digest }: StrongRecord,

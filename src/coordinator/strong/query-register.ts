@@ -24,7 +24,7 @@ export interface RegisterQuery {
   readonly failures: string;
 }
 
-/** Asks the replicas of a register what they have accepted, until `w` agree or no longer can. Writes nothing. */
+/** Queries what the replicas of a register have accepted, until `w` agree or no longer can. Writes nothing. */
 export async function queryRegister(
   plan: RegisterPlan,
   modules: RoundModules,

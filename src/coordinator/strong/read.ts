@@ -15,8 +15,8 @@ import { queryRegister } from "./query-register.ts";
 import type { RegisterPlan } from "./query-register.ts";
 
 /**
- * A write that is on its way has usually arrived by the second look. A proposal would take longer: it queues behind
- * all operations that wait to write the key.
+ * Query twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
+ * behind all pending writes of the key.
  */
 const LOOKS_MAX = 2;
 
@@ -37,14 +37,13 @@ async function viewRegister(
   const { key, preferenceList, extra, epoch, replicas } = target;
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
   const { record, needed, acked } = await readRegister(plan, modules);
-  // What has expired was deleted by a proposal before a read tells of it.
+  // Ignore expiry here: a proposal has already replaced an expired value with a tombstone.
   return { view: viewOf(record, NO_TIMESTAMP), quorum: { needed, acked, epoch } };
 }
 
 /**
- * Reads the register of a key in a `strong` bucket, linearizably. If a majority has accepted the same proposal, that
- * is decided, and nothing is written. Otherwise the node that proposes for the key proposes anew what it
- * holds.
+ * A linearizable read of a `strong` key. If a majority has accepted the same proposal, it is decided and nothing is
+ * written. Otherwise the key's proposer re-proposes the register's value.
  *
  * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed`
  */

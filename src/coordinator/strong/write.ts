@@ -33,9 +33,9 @@ export async function write(
 }
 
 /**
- * Writes to a key of a `strong` bucket if the condition holds, in one step.
+ * Atomically checks the condition and writes a `strong` key.
  *
- * @throws KvError `condition-unmet` with what is there instead; else as {@link forward}
+ * @throws KvError `condition-unmet` with the current ETag; otherwise as {@link forward}
  */
 async function writeRegister(
   plan: WritePlan,
@@ -52,7 +52,7 @@ async function writeRegister(
   const present = version?.content === undefined ? undefined : version;
   const detail =
     present === undefined ? "the key has no value" : `the key's current ETag is ${etagOf(present)}`;
-  // Otherwise an earlier attempt may have changed the key, or may still be on its way.
+  // Unless this is ruled out, an earlier attempt may have changed the key or may still be in flight.
   const isProven = plan.attempt === 1 || isRuledOut(condition, record?.recent ?? EMPTY_BYTES);
   throw new KvError("condition-unmet", detail, {
     outcome: isProven ? "not-applied" : "unknown",

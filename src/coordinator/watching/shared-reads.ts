@@ -1,4 +1,4 @@
-/** Shares reads of the same thing: one runs at a time, and all callers that ask meanwhile share the next one. */
+/** Coalesces reads with the same id: one runs at a time, and all callers that arrive meanwhile share the next one. */
 export class SharedReads<T> {
   /** Reads that have not begun yet. */
   readonly #next = new Map<string, Promise<T>>();

@@ -4,14 +4,14 @@ import type { Clock } from "../../ports/clock.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import type { Watches } from "./watches.ts";
 
-/** A node that is no replica of the key, or whose replica missed the write, hears of no change: it has to look. */
+/** Polling interval. A node is not notified of a change if it is not a replica of the key, or missed the write. */
 const READ_EVERY_MS = 1_000;
 /**
- * The pause after a change that a read did not show yet; it doubles each time. In a strong bucket a majority has to
- * accept the change first.
+ * Initial delay before re-reading after a change that the read did not show yet; it doubles each time. In a `strong`
+ * bucket, a majority has to accept the change first.
  */
 const READ_AGAIN_MS = 10;
-/** Time that is left for the last read. */
+/** Time reserved for the last read. */
 const LAST_READ_MS = 250;
 
 export interface WatchPlan<T> {
@@ -27,8 +27,10 @@ interface WatchModules {
 }
 
 /**
- * Reads the key again whenever it may have changed, until that brings news or there is no time for another read.
- * @returns what was read last. @throws as a read does
+ * Re-reads the key whenever it may have changed, until `isNews` accepts the result or no time is left for another read.
+ *
+ * @returns the last result
+ * @throws as a read does
  */
 export async function watch<T>(
   { key, timeoutMs, read, isNews }: WatchPlan<T>,
@@ -40,11 +42,11 @@ export async function watch<T>(
   let before: { readonly found: T } | undefined;
   try {
     for (;;) {
-      // Before the read, which may not show what changes while it runs.
+      // Reset before the read, because it may miss changes made while it runs.
       heard.reset();
       const found = await deadline.race(read(), "read");
       if (found === "deadline") {
-        // Earlier reads had no news, and that is an answer.
+        // An earlier read found no change, which is a valid result.
         if (before !== undefined) return before.found;
         throw new KvError("read-timeout", "the read did not finish before the deadline");
       }

@@ -9,7 +9,7 @@ import { SharedReads } from "./shared-reads.ts";
 import { watch } from "./watch.ts";
 import type { Watches } from "./watches.ts";
 
-/** How many clients may wait on this node for a key to change: each has its key read once a second. */
+/** Limit on concurrent watches on this node. Each causes a read of its key once a second. */
 const WATCHES_MAX = 10_000;
 
 interface WatcherModules {
@@ -38,7 +38,7 @@ export class Watcher {
     const key = recordKey(request.bucket, request.key);
     const { r = "", session = "" } = request;
     const shared = `${r} ${session} ${latin1Text(key)}`;
-    // With the default timeout: the clients that share the read may have more or less time than the one that began it.
+    // Use the default timeout, because the clients that share the read may have different timeouts.
     const read = (): Promise<ReadResult> =>
       this.#reads.read(shared, () => operations.read({ ...request, timeoutMs: undefined }));
     return this.#slots.run(() => watch({ key, timeoutMs, read, isNews }, this.#modules));

@@ -9,7 +9,7 @@ export class Watches {
 
   /** Called when this node's record of the key has changed. */
   changed(key: RecordKey): void {
-    // Every commit passes here, so the common case has to be quick.
+    // This runs on every commit, so the common case must be fast.
     if (this.#byKey.size === 0) return;
     for (const watch of this.#byKey.get(latin1Text(key)) ?? []) watch.notify();
   }
@@ -26,7 +26,7 @@ export class Watches {
     return watch;
   }
 
-  /** The node is stopping, so no client may wait any longer. */
+  /** Whether the node is stopping, so that watches must return. */
   get isEnded(): boolean {
     return this.#isEnded;
   }
@@ -53,7 +53,7 @@ export class Watch {
     this.#wake();
   }
 
-  /** Forgets the changes so far. */
+  /** Clears any pending notification. */
   reset(): void {
     this.#isDue = false;
   }

@@ -1,6 +1,6 @@
 import { KvError } from "../errors.ts";
 
-/** Endings under which no stranger can own a name: special ones, and those that private networks use. */
+/** Top-level domains that cannot be registered publicly: special-use names and those common in private networks. */
 const PRIVATE_ENDINGS: ReadonlySet<string> = new Set(
   "arpa consul corp docker home internal intranet lan local localhost private svc test".split(" "),
 );
@@ -33,8 +33,8 @@ export function hostNameOf(host: string): string | undefined {
 }
 
 /**
- * Whether a stranger may own this name. Whoever does can let it lead to any address, also to one that only the
- * browsers of others reach.
+ * Whether a third party could own this name. The owner can point it at any address, including a private one that only a
+ * victim's browser can reach (DNS rebinding).
  */
 export function isPublicName(name: string): boolean {
   const ending = name.slice(name.lastIndexOf(".") + 1);
@@ -43,8 +43,9 @@ export function isPublicName(name: string): boolean {
 }
 
 /**
- * How a page's origin relates to the `Host` that it was sent to.
- * @returns `unknown`: the names are the same, but only the origin tells a port. Some proxies leave it out.
+ * Compares a request's `Origin` with its `Host`.
+ *
+ * @returns `unknown` if the names match but only the origin has a port; some proxies strip it from `Host`
  */
 export function relationOf(origin: string, host: string): "same" | "other" | "unknown" {
   const page = urlOf(origin);

@@ -13,39 +13,36 @@ const MAC_BYTES = 32;
 
 /** How the tokens that clients carry are bound to the cluster. */
 export interface TokenIdentity {
-  /** A token with another identity is refused; undefined: this node knows none yet, and accepts any. */
+  /** Tokens with a different identity are rejected; undefined: this node has no identity yet and accepts any. */
   readonly accepted: string | undefined;
-  /** New tokens carry it; undefined: they carry none, because they may reach a release that cannot read it. */
+  /** The identity put into new tokens; undefined: none, because they may reach a release that cannot read it. */
   readonly issued: string | undefined;
 }
 
 export interface SealOptions {
   /** Differs for each kind of token, so that one kind is never accepted as another. */
   readonly purpose: string;
-  /** Error code for a token that is refused. */
+  /** The error code for a rejected token. */
   readonly code: ErrorCode;
-  /**
-   * Follows "it was made" in the error about a well-formed token that is not valid here: what the client may
-   * have mixed up.
-   */
+  /** Completes "it was issued" in the error for a well-formed token whose MAC does not match. */
   readonly madeFor: string;
-  /** All that are accepted. */
+  /** All accepted secrets. */
   readonly secrets: readonly [string, ...string[]];
-  /** Which of them signs, asked for each token; the first unless given. */
+  /** The index of the signing secret, evaluated for each token; default 0. */
   readonly signer?: (() => number) | undefined;
-  /** Asked for each token; without it, tokens are bound to the secret alone. */
+  /** Evaluated for each token. Without it, tokens are bound only to the secret. */
   readonly identity?: (() => TokenIdentity) | undefined;
 }
 
 /**
- * Seals tokens that clients carry and must not be able to make up:
+ * Signs and verifies tokens that clients carry and must not be able to forge:
  *
  *     base64url(version 1 | body | HMAC-SHA-256 over purpose and `about`, 32)
  *     base64url(version 2 | cluster identity, 8 | body | HMAC-SHA-256 over version, identity, purpose and `about`, 32)
  *
- * The identity tells a lost cluster from its replacement, which has the same name and usually the same secret.
- * `about` holds the body and everything else that the token is bound to. Its bytes must have only one reading,
- * so that no two tokens share a code.
+ * The identity distinguishes a lost cluster from its replacement, which has the same name and usually the same secret.
+ * `about` holds the body and everything else that the token is bound to. Its encoding must be unambiguous,
+ * so that no two tokens share a MAC.
  */
 export class Seal {
   readonly #options: SealOptions;
@@ -113,7 +110,7 @@ function headOf(identity: string | undefined): Uint8Array {
   return writer.written();
 }
 
-/** The most bytes of a body that fit into a token of this length. */
+/** The largest body, in bytes, that fits into a token of this length. */
 export function bodyBytesMax(tokenLengthMax: number): number {
   return Math.floor((tokenLengthMax * 3) / 4) - 1 - IDENTITY_BYTES - MAC_BYTES;
 }

@@ -9,7 +9,7 @@ import type { BucketName } from "../ids.ts";
 export const ROLES = ["reader", "writer", "operator"] as const;
 export type Role = (typeof ROLES)[number];
 
-/** Somebody whose requests a node accepts. */
+/** A user whose requests a node accepts. */
 export interface User {
   readonly name: string;
   readonly role: Role;
@@ -34,7 +34,7 @@ export const ANYBODY: User = {
 
 /** As long as the common name of a certificate may be (X.520). */
 const NAME_LENGTH_MAX = 64;
-/** As short as people can compare. */
+/** Length of the users fingerprint, short enough to compare by eye. */
 const MARK_DIGITS = 12;
 const FIELDS: ReadonlySet<string> = new Set(["role", "buckets", "tokenSha256"]);
 
@@ -43,7 +43,8 @@ export function isUserName(name: string): boolean {
 }
 
 /**
- * Refuses what the user may not do, before anybody looks whether the requested thing exists.
+ * Rejects a request that the user may not make. Called before any lookup, so that it does not reveal what exists.
+ *
  * @param bucket of the requested keys; undefined: the request is not about keys
  * @throws KvError `forbidden`
  */
@@ -60,12 +61,15 @@ export function checkAllowed(user: User, role: Role, bucket?: BucketName): void 
   throw new KvError("forbidden", `'${name}' has no access to bucket '${bucket}'`);
 }
 
-/** Whether the bucket is any business of the user, who does not even learn the names of others. */
+/** Whether the user has access to the bucket. Users do not even see the names of other buckets. */
 export function mayUse({ buckets }: User, bucket: BucketName): boolean {
   return buckets === undefined || buckets.has(bucket);
 }
 
-/** @param text JSON, as docs/OPERATIONS.md describes it. @throws KvError `option-invalid` */
+/**
+ * @param text JSON, as described in docs/operate/security.md
+ * @throws KvError `option-invalid`
+ */
 export function parseUsers(text: string): Users {
   const { users, ...others } = fieldsOf(jsonOf(text), "the file");
   if (users === undefined || Object.keys(others).length > 0)
@@ -92,8 +96,8 @@ export function usersText(users: Users): string {
 }
 
 /**
- * The same wherever the users are the same, in whatever order and version of a node. It tells nothing about them: to check a guess, one has to
- * know the cluster's secret.
+ * A fingerprint of the users that is independent of their order and of the node's release. It reveals nothing about
+ * them, because checking a guess requires the cluster secret.
  */
 export function markOf(users: Users, secret: string): string {
   const sorted = [...users.values()]

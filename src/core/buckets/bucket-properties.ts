@@ -8,7 +8,7 @@ interface PropertySpec<T> {
   /** The property's type in JSON; `null` stands for the text `none`. */
   readonly json: "number" | "text";
   readonly parse: (text: string) => T;
-  /** All values, if they are words. */
+  /** The allowed values of an enumeration. */
   readonly choices?: readonly string[];
   /** The value when none is given at creation; `n` is then already the new bucket's own. */
   readonly default: (cluster: { readonly members: number; readonly n: number }) => T;
@@ -16,7 +16,7 @@ interface PropertySpec<T> {
   readonly fixed?: true;
   /** Only buckets of these modes can choose the property; undefined: all can. */
   readonly modes?: readonly Mode[];
-  /** Earlier releases do not know the property, so documents name it only where it is not the default. */
+  /** Earlier releases do not know the property, so the cluster configuration omits it while it has its default. */
   readonly isLater?: true;
   readonly doc: string;
 }
@@ -29,7 +29,7 @@ const words = <const T extends string>(...choices: readonly T[]) =>
 const replicas = integer({ min: 1, max: REPLICAS_MAX });
 const seconds = integer({ min: 1, max: TTL_SECONDS_MAX });
 
-/** The one table of a bucket's properties: whatever reads or explains them derives from it. */
+/** The bucket properties. Parsing, validation and documentation all derive from this table. */
 export const PROPERTIES: {
   readonly [K in keyof BucketProperties]: PropertySpec<BucketProperties[K]>;
 } = {
@@ -148,7 +148,7 @@ function textOf(value: unknown, json: "number" | "text"): string | undefined {
   return typeof value === "string" ? value : undefined;
 }
 
-/** Whether documents leave the property out, because earlier releases do not know it and nothing depends on it. */
+/** Whether the cluster configuration omits the property: earlier releases do not know it, and it has its default. */
 export function isLeftOut(name: string, value: unknown): boolean {
   const spec = Object.entries(PROPERTIES).find(([known]) => known === name)?.[1];
   return spec?.isLater === true && value === spec.default({ members: 0, n: 0 });
@@ -173,9 +173,9 @@ export function hasProperty(mode: string, name: PropertyName): boolean {
   return PROPERTIES[name].modes?.some((other) => other === mode) !== false;
 }
 
-/** Refuses a property that has no effect in this mode, because setting it must be a mistake. */
+/** Rejects a property that has no effect in this mode, because setting it must be a mistake. */
 function checkMode({ mode, n }: BucketProperties, given: Partial<BucketProperties>): void {
-  // A default is no choice, so a client can send back all the properties that it has read.
+  // Defaults are allowed, so that a client can send back all the properties that it has read.
   const isChosen = (name: PropertyName): boolean =>
     given[name] !== undefined && given[name] !== PROPERTIES[name].default({ members: 0, n });
   const idle = NAMES.find((name) => !hasProperty(mode, name) && isChosen(name));

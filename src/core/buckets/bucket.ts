@@ -5,16 +5,16 @@ import type { BucketName } from "../ids.ts";
 /** How versions of one key become one record; fixed when the bucket is created. */
 export type Mode = "lww" | "siblings" | "strong";
 /**
- * What a write without a causal context does in a `siblings` bucket. `overwrite`: it supersedes what is there
- * when it begins. `sibling`: it is kept beside what is there. `refuse`: it is refused.
+ * What a write without a causal context does in a `siblings` bucket. `overwrite`: it supersedes the versions that exist
+ * when it starts. `sibling`: it becomes another sibling. `refuse`: it is rejected.
  */
 export type BlindWrites = "overwrite" | "sibling" | "refuse";
 /** `sync`: acknowledged after fsync on W replicas. `async`: after the write to W operating systems. */
 export type Durability = "sync" | "async";
 
 /**
- * What a read does when its replicas disagree. `blocking`: it answers only when later reads cannot miss the
- * newest version. `background`: it answers at once, and a later read may return an older version.
+ * What a read does when its replicas disagree. `blocking`: it responds only once later reads cannot miss the newest
+ * version. `background`: it responds immediately, and a later read may return an older version.
  */
 export type ReadRepair = "blocking" | "background";
 
@@ -22,22 +22,22 @@ export interface BucketProperties {
   readonly mode: Mode;
   /** N: replicas of each key. */
   readonly n: number;
-  /** R: replicas that must answer a read. */
+  /** R: replicas that must respond to a read. */
   readonly r: number;
   /** W: replicas that must acknowledge a write. */
   readonly w: number;
   readonly durability: Durability;
   readonly readRepair: ReadRepair;
-  /** Lifetime in seconds of versions whose write names none; undefined: they do not expire. */
+  /** Default TTL for writes that set none; undefined: they do not expire. */
   readonly ttlSeconds: number | undefined;
   readonly valueBytesMax: number;
   /** `siblings` buckets only. */
   readonly blindWrites: BlindWrites;
-  /** `siblings` buckets only: a write that would leave more siblings of its key is refused. */
+  /** `siblings` buckets only: a write that would leave its key with more siblings is rejected. */
   readonly siblingsMax: number;
-  /** Whether clients can follow what changes in the bucket. */
+  /** Whether the bucket has a change feed. */
   readonly changes: "off" | "on";
-  /** How long a follower may be away before it has to begin anew: for so long deletes are kept. */
+  /** How long tombstones are kept, and so how long a subscriber can be disconnected without needing a new snapshot. */
   readonly deletesKeptSeconds: number;
 }
 
@@ -54,9 +54,9 @@ export function majority(n: number): number {
 }
 
 /**
- * How many of a replica's N − 1 peers are enough to hold, together, everything that the replica acknowledged.
- * What W replicas acknowledged, this one among them, is on W − 1 of the others, so any N − W + 1 of them
- * include one that has it. With W = 1 even all the others may lack it.
+ * How many of a replica's N − 1 peers together have everything that the replica acknowledged. A write acknowledged by W
+ * replicas, including this one, is on W − 1 of the others, so any N − W + 1 of them include one that has it. With W =
+ * 1, all of the others may be missing it.
  */
 export function othersThatHoldAll({ n, w }: Pick<BucketProperties, "n" | "w">): number {
   return n - w + 1;

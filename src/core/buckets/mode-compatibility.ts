@@ -3,7 +3,7 @@ import { KvError } from "../errors.ts";
 import type { BucketName } from "../ids.ts";
 import type { Condition } from "../version/strong/condition.ts";
 
-/** What a request can ask for that not every mode offers. */
+/** Request options that not every mode supports. */
 export interface ModeChoices {
   readonly r?: unknown;
   readonly w?: unknown;
@@ -13,7 +13,7 @@ export interface ModeChoices {
 }
 
 /**
- * Refuses a request for anything that a bucket of this mode would ignore, or do only in part.
+ * Rejects options that a bucket of this mode would ignore or only partly honour.
  *
  * @throws KvError `bucket-mode-unfit`, `conditional-needs-strong-bucket`
  */

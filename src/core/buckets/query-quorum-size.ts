@@ -1,16 +1,16 @@
 /**
- * L = max(R, N + 1 − min(R, W)): every learn round meets every write quorum W' with R + W' > N, whichever W earlier
- * writers chose, so a new stamp is above every acknowledged one. It meets every read quorum too, so the stamp is
- * above every version that was ever read.
+ * The size of the timestamp query quorum: L = max(R, N + 1 − min(R, W)). It intersects every write quorum W' with R +
+ * W' > N, whichever W earlier writers chose, so a new timestamp is above every acknowledged one. It also intersects
+ * every read quorum, so the timestamp is above every version that was ever read.
  */
 export function queryQuorumSize({ n, r, w }: { n: number; r: number; w: number }): number {
   return Math.max(r, n + 1 - Math.min(r, w));
 }
 
 /**
- * The fewest answers that a learn round may do with when it cannot have L in time. If R + W > N, the write
- * promises to be seen by later reads, and needs all of L. A write that asks for less, such as w=1 while nodes
- * are down, asks for availability: it is ordered after what W replicas know, and beyond that by clocks alone.
+ * The minimum responses that a timestamp query accepts if it cannot get L in time. If R + W > N, later reads are
+ * guaranteed to see the write, which requires all L. A weaker write, such as w=1 while nodes are down, favours
+ * availability: it is ordered after what W replicas know, and otherwise only by clocks.
  */
 export function queryQuorumMin({ n, r, w }: { n: number; r: number; w: number }): number {
   return r + w > n ? queryQuorumSize({ n, r, w }) : Math.min(w, queryQuorumSize({ n, r, w }));

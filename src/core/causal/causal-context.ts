@@ -3,21 +3,21 @@ import type { HlcTimestamp } from "../hlc.ts";
 import type { ActorId } from "../ids.ts";
 
 /**
- * Which versions of a key somebody has seen: those of each actor up to a stamp. A replica that holds a version
- * has held or discarded every earlier one of the same actor, so one stamp per actor is enough. The encoding is
+ * A version vector: the versions of a key that a client has seen, per actor up to a timestamp. A replica with a version
+ * has stored or discarded every earlier one of the same actor, so one timestamp per actor is enough. The encoding is
  * the same on disk, on the wire and within a client's token:
  *
- *     (actor, 12 | stamp, 8) for each actor, actors ascending
+ *     (actor, 12 | timestamp, 8) for each actor, actors ascending
  */
 export type CausalContext = ReadonlyMap<ActorId, HlcTimestamp>;
 
-/** The context of somebody who has seen nothing: a write with it supersedes nothing. */
+/** The empty context: a write with it supersedes nothing. */
 export const NOTHING_SEEN: CausalContext = new Map();
 
 export const ACTOR_BYTES = 12;
 export const CONTEXT_ENTRY_BYTES = ACTOR_BYTES + 8;
 
-/** Covers what both contexts cover: for each actor, the later stamp. */
+/** The union of two contexts: the later timestamp for each actor. */
 export function joinContexts(a: CausalContext, b: CausalContext): CausalContext {
   if (b.size === 0) return a;
   if (a.size === 0) return b;

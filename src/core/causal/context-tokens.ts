@@ -5,11 +5,11 @@ import type { RecordKey } from "../record-key.ts";
 import { CONTEXT_ENTRY_BYTES, decodeContext, encodeContext } from "./causal-context.ts";
 import type { CausalContext } from "./causal-context.ts";
 
-/** The longest token, in characters: with all other headers it still passes any proxy. */
+/** Maximum token length in characters, chosen to fit proxies' header limits together with all other headers. */
 const TOKEN_LENGTH_MAX = 4 * 1024;
 /**
- * Replicas may have let in more actors together than one of them would have. A write is then refused because of that,
- * and not as if its token were forged.
+ * Merged replicas can have more actors than any one of them would admit. Longer tokens are therefore parsed, so that
+ * the write fails with the accurate error and not as if the token were forged.
  */
 const PARSED_LENGTH_MAX = 4 * TOKEN_LENGTH_MAX;
 
@@ -17,8 +17,8 @@ const PARSED_LENGTH_MAX = 4 * TOKEN_LENGTH_MAX;
 export const CONTEXT_ACTORS_MAX = Math.floor(bodyBytesMax(TOKEN_LENGTH_MAX) / CONTEXT_ENTRY_BYTES);
 
 /**
- * Causal contexts as clients carry them: opaque, sealed, and bound to one bucket and key. If clients could make
- * up a context, or take one from another key, it would discard versions that nobody has seen.
+ * Converts causal contexts to and from client tokens, which are opaque, signed, and bound to one bucket and key. A
+ * forged context, or one from another key, would discard versions that no client has seen.
  */
 export class ContextTokens {
   readonly #seal: Seal;
@@ -56,7 +56,7 @@ export class ContextTokens {
   }
 }
 
-/** The length of the key comes first, so the bytes have only one reading. */
+/** The signed bytes. The key is length-prefixed to make the encoding unambiguous. */
 function about(key: RecordKey, context: Uint8Array): readonly Uint8Array[] {
   return [Uint8Array.of(key.length >> 8, key.length), key, context];
 }

@@ -10,28 +10,28 @@ import type { ClusterConfig } from "../layout/cluster-config.ts";
 import { tokenIdentityOf } from "../layout/finalisation.ts";
 import type { LogPosition } from "../messages/changes.ts";
 
-/** What a follower has been told. */
+/** A subscriber's position in a change feed. */
 export interface ChangeCursor {
-  /** The version of the cluster document since which the bucket can be followed. */
+  /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
-  /** Whatever has a stamp up to this was told. */
+  /** All changes with a timestamp up to this one have been delivered. */
   readonly fence: HlcTimestamp;
-  /** What each of these members held when its log stood there was told, or something newer. */
+  /** Each member's state at this log position, or something newer, has been delivered. */
   readonly members: ReadonlyMap<NodeId, LogPosition>;
-  /** The follower is being told everything that is there. What changes meanwhile follows. */
+  /** Set while a snapshot is in progress. Changes made meanwhile are delivered after it. */
   readonly anew?: SnapshotProgress | undefined;
 }
 
 export interface SnapshotProgress {
-  /** The fence at its end. */
+  /** The cursor's fence once the snapshot is complete. */
   readonly fence: HlcTimestamp;
-  /** All keys up to this one were told. */
+  /** All keys up to this one have been delivered. */
   readonly after: Key | undefined;
-  /** The follower already has something of the bucket, so it has to hear of deletes. */
+  /** The subscriber already has data from the bucket, so the snapshot must include tombstones. */
   readonly hasCopy: boolean;
 }
 
-/** What is followed. */
+/** The keys that a change feed covers. */
 export interface FeedScope {
   readonly bucket: BucketName;
   readonly prefix: Uint8Array;
@@ -55,8 +55,8 @@ const ANEW = 1;
 const HAS_COPY = 2;
 
 /**
- * The cursor as clients carry it. It is bound to bucket and prefix by a checksum, not sealed by the cluster's secret:
- * followers come back after days, when the secret may be another one, and a cursor gives no access to anything.
+ * Encodes a cursor for clients. It is bound to bucket and prefix by a checksum, not signed with the cluster secret:
+ * subscribers may return days later, after a secret rotation, and a cursor grants no access.
  *
  *     format, 1 | flags, 1 | cluster identity, 8 | since, 8 | fence, 8
  *     during a snapshot: its fence, 8 | bytes that the last key shares with the prefix, 2 | length, 2 | rest of the key
@@ -153,7 +153,9 @@ function checkIdentity({ finality }: CursorScope["document"], identity: string):
   );
 }
 
-/** Directory ids are random, so one that this cluster has or had stands in for the missing identity. */
+/**
+ * For cursors without a cluster identity: directory ids are random, so any that this cluster has or had identifies it.
+ */
 function checkDirectories(
   { gone, voters }: CursorScope["document"],
   positions: readonly LogPosition[],

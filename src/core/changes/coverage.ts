@@ -2,10 +2,10 @@ import type { NodeId } from "../ids.ts";
 import type { ReplicaSet } from "../layout/replica-set.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 
-/** How many members count for a partition, among those that hold it. */
+/** For each member, the partitions for which its log counts towards a quorum. */
 export type Counts = ReadonlyMap<NodeId, ReadonlySet<number>>;
 
-/** Partitions for which some write may have been acknowledged by none of the members that count. */
+/** The partitions in which an acknowledged write may be missing from all the members that count. */
 export function partitionsMissed(
   replicasOf: (partition: number) => ReplicaSet,
   counts: Counts,
@@ -20,14 +20,14 @@ export function partitionsMissed(
 }
 
 /**
- * So many replicas share one with whichever acknowledged a write. While a partition moves, those that have yet to copy it
- * count as well, as in every quorum.
+ * The number of replicas needed to intersect every write quorum. While a partition is moving, replicas that have not
+ * copied it yet count too, as in every quorum.
  */
 export function membersNeeded({ n, r, w, extra }: ReplicaSet): number {
   return Math.max(r, n - w + 1) + extra;
 }
 
-/** What so many replicas hold was, or will be, in every later read. */
+/** The number of replicas that must have a version for every later read to see it. */
 export function holdersNeeded({ n, r, w, extra }: ReplicaSet): number {
   return Math.max(w, r, n - r + 1) + extra;
 }

@@ -7,7 +7,7 @@ import { parseRecordKey } from "../record-key.ts";
 import type { RecordKey } from "../record-key.ts";
 
 /**
- * Under these keys a replica remembers what has changed, and what will expire:
+ * The storage keys of a replica's change log and expiry index:
  *
  *     'c' | bucket | 0x00 | number, 6 bytes big-endian      the value is the key that changed, and a CRC-32
  *     'e' | milliseconds since 1970, 6 bytes | record key   the value is empty
@@ -18,7 +18,7 @@ const NUMBER_BYTES = 6;
 /** No entry has a greater number. */
 const NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1;
 
-/** Everything about changes. */
+/** The key range of all change logs. */
 export const CHANGES_RANGE = {
   after: Uint8Array.of(KIND_CHANGE),
   before: Uint8Array.of(KIND_CHANGE + 1),
@@ -33,7 +33,7 @@ export function changeKey(bucket: BucketName, number: number): Uint8Array {
   return bytes;
 }
 
-/** Behind every entry of the bucket. */
+/** An upper bound for the bucket's log keys. */
 export function changesEnd(bucket: BucketName): Uint8Array {
   return changeKey(bucket, NUMBER_MAX);
 }
@@ -49,7 +49,7 @@ export function parseChangeKey(
   return isBucketName(bucket) ? { bucket, number: numberAt(bytes, end + 1) } : undefined;
 }
 
-/** What stands under the key of a change: the key that changed, with a checksum. */
+/** The stored value of a log entry: the key that changed, with a checksum. */
 export function changeValue(name: Uint8Array, key: Key): Uint8Array {
   const writer = new ByteWriter(key.length + CHECKSUM_BYTES);
   writer.bytes(key);
@@ -57,7 +57,7 @@ export function changeValue(name: Uint8Array, key: Key): Uint8Array {
   return writer.written();
 }
 
-/** @returns undefined if it is damaged */
+/** @returns undefined if the entry is corrupt */
 export function parseChangeValue(name: Uint8Array, value: Uint8Array): Key | undefined {
   if (value.length <= CHECKSUM_BYTES || !isSound(name, value)) return undefined;
   return value.subarray(0, value.length - CHECKSUM_BYTES) as Key;
@@ -71,7 +71,7 @@ export function expiryKey(expiresAt: number, key: RecordKey): Uint8Array {
   return bytes;
 }
 
-/** All that expire up to this time. */
+/** The key range of the index entries that expire up to this time. */
 export function expiriesUntil(ms: number): {
   readonly after: Uint8Array;
   readonly before: Uint8Array;

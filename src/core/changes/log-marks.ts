@@ -1,20 +1,20 @@
 import { NO_TIMESTAMP } from "../hlc.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 
-/** Up to this entry of a log, nothing that was written had a greater stamp. */
+/** No log entry up to `number` has a timestamp above `stamp`. */
 export type LogMark = readonly [number: number, stamp: HlcTimestamp];
 
-/** Marks lie at least so many entries apart. */
+/** Minimum number of log entries between marks. */
 const ENTRIES_APART = 256;
-/** Above this, every other one of the older half is dropped. */
+/** Above this count, every second mark in the older half is dropped. */
 const MARKS_MAX = 256;
 
-/** Tells how far back in a log one has to begin to hear of all that is stamped above a fence. */
+/** A sparse index of a change log: finds where to start reading to get every change above a given timestamp. */
 export class LogMarks {
   #marks: LogMark[];
   #highest: HlcTimestamp;
 
-  /** @param atLeast no entry without a mark has a greater stamp */
+  /** @param atLeast an upper bound on the timestamps of entries after the last mark */
   constructor(marks: readonly LogMark[], atLeast: HlcTimestamp) {
     this.#marks = [...marks];
     this.#highest = Math.max(atLeast, marks.at(-1)?.[1] ?? NO_TIMESTAMP) as HlcTimestamp;
@@ -27,7 +27,7 @@ export class LogMarks {
   /** To be called for each entry, in order. */
   add(number: number, stamp: HlcTimestamp): void {
     const last = this.#marks.at(-1);
-    // The mark before the greater stamp is the one that counts.
+    // Place the mark just before the entry that raises the highest timestamp.
     if (stamp > this.#highest && number - 1 >= (last?.[0] ?? 0) + ENTRIES_APART) {
       this.#marks.push([number - 1, this.#highest]);
       if (this.#marks.length > MARKS_MAX) this.#thin();
@@ -35,12 +35,12 @@ export class LogMarks {
     if (stamp > this.#highest) this.#highest = stamp;
   }
 
-  /** The last known entry up to which nothing has a stamp above the fence; undefined: none is known. */
+  /** The last marked entry up to which no timestamp is above the fence; undefined if there is none. */
   before(fence: HlcTimestamp): number | undefined {
     return this.#marks.findLast(([, stamp]) => stamp <= fence)?.[0];
   }
 
-  /** No entry up to this one has a greater stamp. */
+  /** An upper bound on the timestamps of the entries up to this one. */
   highestUpTo(number: number): HlcTimestamp {
     return this.#marks.find(([at]) => at >= number)?.[1] ?? this.#highest;
   }

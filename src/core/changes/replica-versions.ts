@@ -6,10 +6,10 @@ import { digestOf } from "../version/record.ts";
 import type { KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
 
-/** What several replicas hold of a key, without its values. */
+/** The record metadata of one key on several replicas. */
 export interface ReplicaVersions {
   readonly key: RecordKey;
-  /** Of each replica that told; undefined: it holds nothing. */
+  /** One per responding replica; undefined if it has no record. */
   readonly outlines: readonly (KvRecord | undefined)[];
 }
 
@@ -20,7 +20,7 @@ export function mergedOf({ key, outlines }: ReplicaVersions): KvRecord | undefin
   );
 }
 
-/** Whether as many replicas hold the same as is needed for it to stay. Otherwise a read has to see to that. */
+/** Whether enough replicas have the merged record for later reads to see it. If not, it needs a read with repair. */
 export function isSettled(held: ReplicaVersions, holders: number, now: HlcTimestamp): boolean {
   const merged = mergedOf(held);
   if (merged?.mode === "strong" && !isDecided(merged, now)) return false;
@@ -28,10 +28,10 @@ export function isSettled(held: ReplicaVersions, holders: number, now: HlcTimest
   return held.outlines.filter((outline) => digestOf(outline) === digest).length >= holders;
 }
 
-/** Whether what was read is as new as all that the replicas told. */
+/** Whether the record that was read is at least as new as everything that the replicas reported. */
 export function covers(found: KvRecord | undefined, held: ReplicaVersions): boolean {
   const told = mergedOf(held);
-  // The versions of a register follow one another by ballots, and a read has just decided which is the last.
+  // A register's versions are ordered by ballot, and the read has just decided which is the latest.
   if (told === undefined || told.mode === "strong") return true;
   if (found === undefined) return told.versions.every(({ content }) => content === undefined);
   const outline = metadataOf(held.key, found);

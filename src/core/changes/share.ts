@@ -2,15 +2,15 @@ import { latin1Text } from "../encoding/bytes.ts";
 import type { NodeId } from "../ids.ts";
 import type { LogResponse, LogEntry } from "../messages/changes.ts";
 
-/** What can be told of one member's log in an answer. */
+/** The part of one member's log that goes into a page. */
 export interface LogShare {
   readonly entries: readonly LogEntry[];
   readonly through: number;
-  /** Nothing of the log follows. */
+  /** The log has no further entries. */
   readonly ended: boolean;
 }
 
-/** As many entries of each log as name no more than `limit` keys together. */
+/** Truncates the logs so that together they contain at most `limit` distinct keys. */
 export function sharesOf(
   answers: ReadonlyMap<NodeId, LogResponse>,
   limit: number,
@@ -29,13 +29,13 @@ export function sharesOf(
       shares.set(node, share);
       for (const { key } of share.entries) names.add(latin1Text(key));
     }
-    // One entry of each log always fits, or nobody would ever hear of them.
+    // Always allow one entry per log, or the feed would never advance.
     if (names.size <= limit || each === 1) return shares;
     each = Math.ceil(each / 2);
   }
 }
 
-/** The share as far as it names none of these keys. */
+/** Truncates the share before its first entry for any of these keys. */
 export function without(share: LogShare, keys: ReadonlySet<string>): LogShare {
   const at = share.entries.findIndex(({ key }) => keys.has(latin1Text(key)));
   const first = share.entries[at];

@@ -28,13 +28,12 @@ interface OptionSpec<T> {
 
 const MiB = 1024 * 1024;
 
-/** As --secret-former: there was no secret. */
+/** The value of --secret-former that means that there was no secret. */
 export const NO_SECRET = "none";
 
 /**
- * The one table of a node's options. Flag (`--peer-listen`), variable (`KV_PEER_LISTEN`), key of the
- * configuration file (`peerListen`), help, docs/options.md and the type {@link Config} derive from it. OPTION_DOCS
- * explains each.
+ * A node's options. The flag (`--peer-listen`), variable (`KV_PEER_LISTEN`), configuration file key (`peerListen`),
+ * help, docs/options.md and the type {@link Config} all derive from this table. The descriptions are in OPTION_DOCS.
  */
 export const OPTIONS = {
   id: option<NodeId>({ default: undefined, parse: parseNodeId, placeholder: "ID" }),

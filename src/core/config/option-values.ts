@@ -15,7 +15,7 @@ export function integer({ min, max }: Limits): (text: string) => number {
   };
 }
 
-/** Also accepts 0, which has a meaning of its own. */
+/** Also accepts 0, which has a special meaning. */
 export function orZero(parse: (text: string) => number): (text: string) => number {
   return (text) => (text === "0" ? 0 : parse(text));
 }

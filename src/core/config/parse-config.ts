@@ -5,12 +5,13 @@ import type { Config, OptionName } from "./config.ts";
 import { KvError } from "../errors.ts";
 import { parseNodeId } from "../ids.ts";
 
-/** Option texts of one origin, by option name. */
+/** Raw option values from one source, by option name. */
 export type OptionTexts = ReadonlyMap<string, string>;
 
 /**
- * Layers the origins (flag over variable over file over default) and checks the whole.
- * @throws KvError `option-invalid`, `secret-required`: the detail names the option and its origin.
+ * Merges the sources (flag over variable over file over default) and validates the result.
+ *
+ * @throws KvError `option-invalid`, `secret-required`; the detail names the option and its source
  */
 export function parseConfig(origins: {
   flags: OptionTexts;
@@ -82,14 +83,14 @@ const ORDERED = [
   ["peerSuspectAfterMinMs", "peerSuspectAfterMaxMs"],
 ] as const;
 
-/** The first of each pair means nothing without the second. */
+/** The first of each pair requires the second. */
 const NEEDED = [
   ["tlsCert", "tlsKey"],
   ["tlsKey", "tlsCert"],
   ["tlsCa", "tlsCert"],
 ] as const;
 
-/** They would be about data that a coordinator does not have, and a port that it does not open. */
+/** Options for storage and the peer port, neither of which a coordinator-only node has. */
 export const UNUSED_BY_COORDINATORS: readonly OptionName[] = [
   "data",
   "peerListen",
@@ -149,9 +150,10 @@ function checkSecrets(config: Config): void {
 }
 
 /**
- * Without a secret, whoever reaches the peer port may read and write everything.
- * @param why nobody needs one
- * @param spelled how an option was given: a variable may have been meant for another command
+ * Checks that running without a secret is safe: anyone who reaches the peer port can then read and write everything.
+ *
+ * @param why the reason that peers need no secret, for the error message
+ * @param spelled how an option was given, since a variable may have been meant for another command
  */
 function checkWithoutSecret(
   { peerListen, tlsClients, users }: Config,

@@ -1,4 +1,4 @@
-/** The one place outside the codecs that knows Buffer: conversions where native speed matters. */
+/** Byte conversions. This is the only module outside the codecs that uses Buffer, for its native speed. */
 import { Buffer } from "./native/buffer.ts";
 
 const encoder = new TextEncoder();
@@ -81,8 +81,8 @@ export function copyBytes(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Copies into memory of its own, for what may stay very long. Other short copies lie in a pool with their neighbours,
- * and keep all of it in memory as long as they live.
+ * Copies into a dedicated allocation, for long-lived data. A short pooled copy would keep its entire pool slab in
+ * memory.
  */
 export function copyUnpooled(bytes: Uint8Array): Uint8Array {
   const copy = Buffer.allocUnsafeSlow(bytes.length);

@@ -3,12 +3,12 @@ import type { ByteWriter } from "./codec.ts";
 import { crc32 } from "./hash.ts";
 
 /**
- * What is stored under a key, or sent to be stored there, ends in a CRC-32 of the key and of everything before. So bytes
- * that are found under another key count as damaged, too.
+ * Stored and replicated records end in a CRC-32 of their key and all preceding bytes, so a record found under the wrong
+ * key also counts as corrupt.
  */
 export const CHECKSUM_BYTES = 4;
 
-/** Ends what was written from `start` on. */
+/** Appends the checksum of the key and the bytes written from `start` on. */
 export function writeChecksum(writer: ByteWriter, key: Uint8Array, start = 0): void {
   writer.u32(writer.crc32(crc32(key), start));
 }

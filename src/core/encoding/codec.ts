@@ -77,7 +77,9 @@ export class ByteWriter {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  /** Takes out what was written from `start` on, with the buffer, which has grown for it. The caller owns the bytes. */
+  /**
+   * Removes and returns the bytes from `start` on. The caller takes over the grown buffer; the writer gets a new one.
+   */
   cut(start: number): Uint8Array {
     const cut = this.#buffer.subarray(start, this.#length);
     const kept = this.#buffer.subarray(0, start);
@@ -101,7 +103,7 @@ export class ByteWriter {
   }
 }
 
-/** Of a hexadecimal digit in either case. */
+/** The value of a hexadecimal digit in either case. */
 function digitAt(text: string, at: number): number {
   const code = text.charCodeAt(at);
   return (code & 0xf) + (code >> 6) * 9;
@@ -112,7 +114,7 @@ export class DecodeError extends Error {
   override readonly name = "DecodeError";
 }
 
-/** Not damaged, as a checksum tells, but of a newer version than this one, which cannot read it. */
+/** The checksum is valid, but the data is in the format of a newer release. */
 export class NewerFormatError extends DecodeError {}
 
 /** Reads four bytes as {@link ByteWriter} writes them, for callers that need nothing else. */

@@ -8,8 +8,8 @@ import { crc32 } from "./hash.ts";
  *
  *     length of correlation and payload, 4 | CRC-32 of both, 4 | correlation, 4 | payload
  *
- * An answer repeats the correlation of its request. Frames have a checksum of their own because TCP's lets one
- * damaged segment in some millions pass, and a flipped bit in a stamp or an epoch would be believed.
+ * A response repeats the correlation of its request. Frames have a checksum of their own because TCP's lets one
+ * corrupt segment in some millions pass, and a flipped bit in a timestamp or an epoch would go unnoticed.
  */
 export interface Frame {
   readonly correlation: number;
@@ -42,16 +42,16 @@ export function appendFrame(
 export class FrameSplitter {
   readonly #payloadBytesMax: number;
   #chunks: Uint8Array[] = [];
-  /** Bytes of the first chunk that were taken already. */
+  /** Bytes of the first chunk that have been consumed. */
   #at = 0;
-  /** Bytes of all chunks that were not taken yet. */
+  /** Unconsumed bytes in all chunks. */
   #available = 0;
 
   constructor({ payloadBytesMax }: { payloadBytesMax: number }) {
     this.#payloadBytesMax = payloadBytesMax;
   }
 
-  /** A part of a frame has arrived, or frames that nobody has taken yet. */
+  /** Whether unconsumed bytes are buffered: part of a frame, or complete frames. */
   get isAmidFrame(): boolean {
     return this.#available > 0;
   }
@@ -63,8 +63,8 @@ export class FrameSplitter {
   }
 
   /**
-   * @returns the next whole frame, or undefined until more arrives.
-   * @throws DecodeError on a damaged frame or one over the bound: the connection can no longer be trusted.
+   * @returns the next complete frame, or undefined until more data arrives
+   * @throws DecodeError on a corrupt or oversized frame, after which the connection cannot be trusted
    */
   next(): Frame | undefined {
     if (this.#available < CHECKED_AT) return undefined;
@@ -94,7 +94,7 @@ export class FrameSplitter {
     return frame;
   }
 
-  /** The first chunk, made to hold at least `bytes` from `#at` on. */
+  /** The first chunk, joined with the rest if needed to have `bytes` bytes from `#at` on. */
   #head(bytes: number): Uint8Array {
     const first = this.#chunks[0] ?? EMPTY_BYTES;
     if (first.length - this.#at >= bytes) return first;

@@ -97,9 +97,8 @@ export function digestOfBytes(bytes: Uint8Array): string {
 }
 
 /**
- * HMAC-SHA-256 under one secret (RFC 2104): only somebody who knows the secret can compute it. Every token that
- * a client carries is made and checked here, so it has to be fast: two plain hashes take a third of the time of
- * node:crypto's `Hmac`, which is a stream.
+ * HMAC-SHA-256 (RFC 2104) with a fixed secret. Every client token is signed and verified here, so it must be fast: two
+ * one-shot hashes take a third of the time of node:crypto's stream-based `Hmac`.
  */
 export class Mac {
   readonly #inner: Uint8Array;
@@ -112,13 +111,13 @@ export class Mac {
     this.#outer = padded(key, OUTER_PAD);
   }
 
-  /** The code of all parts joined together, so the parts themselves must tell where each one ends. */
+  /** The MAC of the concatenated parts, which must therefore be self-delimiting. */
   of(parts: readonly Uint8Array[]): Uint8Array {
     return sha256(concatBytes([this.#outer, sha256(concatBytes([this.#inner, ...parts]))]));
   }
 }
 
-/** Takes equally long wherever two codes of the same length differ. */
+/** Compares two MACs in constant time. */
 export function equalMacs(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && timingSafeEqual(a, b);
 }

@@ -1,10 +1,10 @@
-/** The fields of JSON that somebody else wrote. @returns undefined unless it is an object */
+/** The fields of untrusted JSON. @returns undefined unless it is an object */
 export function fieldsOf(json: unknown): ReadonlyMap<string, unknown> | undefined {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return undefined;
   return new Map(Object.entries(json));
 }
 
-/** @returns undefined for a field that is no text, or is not there */
+/** @returns undefined if the field is missing or not a string */
 export function textIn(fields: ReadonlyMap<string, unknown>, name: string): string | undefined {
   const value = fields.get(name);
   return typeof value === "string" ? value : undefined;

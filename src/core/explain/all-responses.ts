@@ -3,7 +3,7 @@ import { assert } from "../assert.ts";
 import type { NodeId } from "../ids.ts";
 import type { Verdict } from "../quorum/tally.ts";
 
-/** Waits for every replica, whatever it says: an explanation tells of those that fail, too. */
+/** A quorum that waits for every replica, because an explanation also reports those that fail. */
 export class AllResponses<T> {
   readonly #replicas: readonly NodeId[];
   readonly #answers = new Map<NodeId, ReplicaResponse<T>>();
@@ -22,7 +22,7 @@ export class AllResponses<T> {
     return this.#answers.size === this.#replicas.length ? "met" : "pending";
   }
 
-  /** In the order of the preference list. A replica that is still silent at this moment has missed the deadline. */
+  /** The responses in preference list order. A replica that has not responded yet counts as timed out. */
   all(): ReadonlyMap<NodeId, ReplicaResponse<T>> {
     return new Map(this.#replicas.map((node) => [node, this.#answers.get(node) ?? SILENT]));
   }

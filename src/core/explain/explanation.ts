@@ -15,11 +15,11 @@ import type { RecordFacts } from "./record-facts.ts";
 import { relationOf } from "./relation.ts";
 import type { Relation } from "./relation.ts";
 
-/** What each replica holds of a key, how the replicas compare, and what readers would see. */
+/** What each replica stores for a key, how the replicas compare, and what reads would return. */
 export interface Explanation {
   /** In the order of the preference list. */
   readonly replicas: readonly ReplicaFacts[];
-  /** Versions of the merge of all answers: nothing newer is known. */
+  /** The versions in the merge of all responses, which are the newest known. */
   readonly newest: readonly Dot[];
   /** For R from 1 to N, or the one R of a strong bucket; undefined: there are too many replicas. */
   readonly reads: readonly ReadForecast[] | undefined;
@@ -30,10 +30,10 @@ export type ReplicaFacts =
   | {
       readonly node: NodeId;
       readonly failure: undefined;
-      /** The replica's clock when it answered. */
+      /** The replica's clock when it responded. */
       readonly clock: HlcTimestamp;
       readonly relation: Relation;
-      /** The replica holds everything that is known, including what is remembered of superseded writes. */
+      /** The replica's record equals the merge of all, including the write ids of superseded writes. */
       readonly inSync: boolean;
       readonly record: RecordFacts | undefined;
     };
@@ -43,11 +43,11 @@ export interface Responses {
   readonly properties: BucketProperties;
   /** The clock of the coordinator. */
   readonly clock: HlcTimestamp;
-  /** The answer of every replica, in the order of the preference list. */
+  /** Every replica's response, in preference list order. */
   readonly answers: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>;
 }
 
-/** Replicas that refuse reads for these reasons take repairs all the same. */
+/** Replicas that reject reads for these reasons still accept repairs. */
 const TAKES_REPAIRS: ReadonlySet<Refusal> = new Set<Refusal>(["damaged-record", "resynchronising"]);
 
 export function explain({ key, properties, clock, answers }: Responses): Explanation {

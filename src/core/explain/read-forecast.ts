@@ -10,10 +10,10 @@ import type { Dot } from "../version/dot.ts";
 import type { KvRecord } from "../version/record.ts";
 import { viewOf } from "../version/view.ts";
 
-/** With more replicas there are too many sets of them to go through: 7 replicas have 2^7. */
+/** Forecasts enumerate all subsets of the replicas, which is too expensive above this number (2^7 subsets). */
 export const FORECAST_REPLICAS_MAX = 7;
 
-/** What a reader would be told, or with which error the read would fail. */
+/** What a read would return, or the error with which it would fail. */
 export type ReadOutcome =
   | "found"
   | "siblings"
@@ -27,13 +27,13 @@ export interface ReadResult {
   readonly outcome: ReadOutcome;
   /** Versions that decide the outcome, even if they have expired. */
   readonly versions: readonly Dot[];
-  /** The read would write the merge of its answers back. */
+  /** The read would trigger a read repair. */
   readonly repairs: boolean;
-  /** The sets of R replicas whose answers lead to this result. */
+  /** The sets of R replicas whose responses lead to this result. */
   readonly from: readonly (readonly NodeId[])[];
 }
 
-/** All results that a read of R replicas may have now; which one it has depends on who answers first. */
+/** All possible results of a read from R replicas. The actual one depends on which replicas respond first. */
 export interface ReadForecast {
   readonly r: number;
   readonly results: readonly ReadResult[];
@@ -42,7 +42,7 @@ export interface ReadForecast {
 export interface ForecastInput {
   readonly key: RecordKey;
   readonly n: number;
-  /** Each R that a reader can ask for. */
+  /** Each R that a client can request. */
   readonly sizes: readonly number[];
   readonly w: number;
   readonly readRepair: ReadRepair;
@@ -50,12 +50,13 @@ export interface ForecastInput {
   readonly clock: HlcTimestamp;
   /** In the order of the preference list. */
   readonly answers: ReadonlyMap<NodeId, ReadResponse>;
-  /** How many replicas would take a repair: perhaps more than answer reads. */
+  /** How many replicas would accept a repair, which may be more than serve reads. */
   readonly repairable: number;
 }
 
 /**
- * Forecasts the result for every set of replicas that may answer, by the same code that decides real reads.
+ * Forecasts the result for every set of replicas that may respond, using the same code as real reads.
+ *
  * @returns undefined above {@link FORECAST_REPLICAS_MAX}.
  */
 export function readForecasts(input: ForecastInput): readonly ReadForecast[] | undefined {
@@ -100,12 +101,12 @@ function resultOf(input: ForecastInput, from: readonly NodeId[]): ReadResult {
   return unconfirmed ? { ...result, outcome: "read-unconfirmed" } : result;
 }
 
-/** Whether a read that must write back would find enough replicas for it. */
+/** Whether enough replicas are available for the read repair. */
 function canConfirm({ n, w, readRepair, repairable }: ForecastInput, r: number): boolean {
   return readRepair === "background" || repairable >= writeBackQuorumSize({ n, r, w });
 }
 
-/** What the reader would be shown; two attempts of one write are one. */
+/** What the read would return. Two attempts of the same write count as one version. */
 function shown(
   record: KvRecord | undefined,
   clock: HlcTimestamp,

@@ -9,15 +9,15 @@ import type { KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
 import type { Content, Version } from "../version/version.ts";
 
-/** A clock by which an expiry can be judged: the replica's own, or the coordinator's. */
+/** The clock against which expiry is checked: the replica's or the coordinator's. */
 export type Judge = "replica" | "coordinator";
 
-/** What a replica holds, except for the value's bytes. */
+/** A description of a replica's record, without the value bytes. */
 export interface RecordFacts {
   readonly bytes: number;
   /** Covers everything by which two records can differ: equal exactly when no merge would change either. */
   readonly digest: string;
-  /** How many writes the record remembers, to recognise a retry of one. */
+  /** How many write ids the record keeps to recognise retries. */
   readonly recentWrites: number;
   readonly versions: readonly VersionFacts[];
 }
@@ -27,7 +27,7 @@ export interface VersionFacts extends Dot {
   /** undefined: a tombstone. */
   readonly content: ContentFacts | undefined;
   readonly expiresAt: number | undefined;
-  /** The clocks by which the version has expired; none while it lives. */
+  /** The clocks according to which the version has expired; empty if it is live. */
   readonly expiredBy: readonly Judge[];
 }
 
@@ -48,7 +48,7 @@ export function recordFacts(record: KvRecord, clocks: JudgeClocks): RecordFacts 
   };
 }
 
-/** All versions that a record holds. */
+/** All versions in a record. */
 export function versionsOf(record: KvRecord | undefined): readonly Version[] {
   return record?.versions ?? [];
 }

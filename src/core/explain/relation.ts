@@ -5,18 +5,18 @@ import type { KvRecord } from "../version/record.ts";
 import { dotsOf } from "./record-facts.ts";
 
 /**
- * How the versions of one replica compare with those of all that answered:
+ * How the versions of one replica compare with those of all that responded:
  *
  * - `equal`: they are exactly the versions of the merge of all.
- * - `behind`: another replica holds or supersedes everything that this one holds.
- * - `concurrent`: no other replica does, so only several together know everything. Never in `lww` buckets.
- * - `absent`: this replica holds nothing, and another one holds something.
+ * - `behind`: another replica has or supersedes everything that this one has.
+ * - `concurrent`: no other replica does, so only a merge of several is complete. Never in `lww` buckets.
+ * - `absent`: this replica has no record, but another one does.
  */
 export type Relation = "equal" | "behind" | "concurrent" | "absent";
 
 export interface Compared {
   readonly key: RecordKey;
-  /** What the replica in question holds. */
+  /** The record of the replica being compared. */
   readonly record: KvRecord | undefined;
   readonly others: readonly (KvRecord | undefined)[];
   /** The merge of all records. */
@@ -35,7 +35,7 @@ export function relationOf({ key, record, others, merged }: Compared): Relation 
   return covered ? "behind" : "concurrent";
 }
 
-/** Whether both show a reader the same; what they remember of superseded writes may differ. */
+/** Whether both records have the same versions. The write ids of superseded writes may differ. */
 function sameVersions(a: KvRecord | undefined, b: KvRecord | undefined): boolean {
   return namesOf(a) === namesOf(b);
 }

@@ -9,35 +9,35 @@ import type { ClusterConfig } from "./cluster-config.ts";
 import { isFinal, notFinal } from "./finalisation.ts";
 import type { Bucket } from "./replica-set.ts";
 
-/** The most buckets: every node holds them all, sends them in one message, and compares them one after another. */
+/** Buckets are limited because every node has all of them, sends them in one message, and compares them serially. */
 export const BUCKETS_MAX = 4_096;
-/** The most names of removed buckets that wait until they can be forgotten. */
+/** Limit on the names of removed buckets that are reserved until their data has been deleted. */
 const REMOVED_MAX = 4 * BUCKETS_MAX;
 
-/** A change of one bucket, as an operator asks for it. */
+/** A change to one bucket, requested by an operator. */
 export type BucketChange =
   | {
       readonly kind: "put";
       readonly name: BucketName;
       readonly given: Partial<BucketProperties>;
       /**
-       * `absent`: create the bucket; if it exists, it must be just as it would be created. `present`: change
-       * what exists.
+       * `absent`: create the bucket; if it exists, it must already have these properties. `present`: modify an existing
+       * bucket.
        */
       readonly expect: "any" | "absent" | "present";
     }
   | { readonly kind: "remove"; readonly name: BucketName };
 
-/** Names of removed buckets of which no member holds anything any more. Only the sequencer makes this change. */
+/** Releases the names of removed buckets whose data all members have deleted. Only `Layout.sequencer` proposes it. */
 export interface NamesChange {
   readonly kind: "forget-names";
   readonly names: readonly BucketName[];
 }
 
 /**
- * The document after the change, with the next version number; the same document if nothing differs.
- * @throws KvError `bucket-not-found`, `bucket-exists`, `bucket-removed`, `bucket-property-invalid`,
- * `too-many-buckets`
+ * The configuration after the change, with the next version number; the same object if nothing changes.
+ *
+ * @throws KvError `bucket-not-found`, `bucket-exists`, `bucket-removed`, `bucket-property-invalid`, `too-many-buckets`
  */
 export function changedBuckets(document: ClusterConfig, change: BucketChange): ClusterConfig {
   return change.kind === "put"
@@ -58,7 +58,7 @@ function withBucket(
     throw new KvError("too-many-buckets", detail);
   }
   const isNew = before === undefined || expect === "absent";
-  // A bucket may have more replicas than there will be members: the same plan lowers its N.
+  // Validate against the bucket's own N, which may exceed the future number of members if the same plan lowers it.
   const properties = isNew ? newBucket(given, members) : changedBucket(before, given, before.n);
   if (!isNew) checkSizesKept(name, before, properties);
   const after = followable(document, before, properties);
@@ -66,13 +66,13 @@ function withBucket(
   if (before !== undefined && expect === "absent") {
     throw new KvError("bucket-exists", `'${name}' exists with ${JSON.stringify(before)}`);
   }
-  // Buckets that are alike share one object, as in a document that was read.
+  // Buckets with equal properties share one object, as in a parsed configuration.
   const alike = [...document.buckets.values()].find((one) => sameProperties(one, after));
   const buckets = new Map(document.buckets).set(name, alike ?? after);
   return { ...document, version: document.version + 1, buckets };
 }
 
-/** R and W change with N when its transfer ends, and would replace whatever was set meanwhile. */
+/** Rejects a change of R or W while N is changing, because the end of the rebalance would overwrite it. */
 function checkSizesKept(name: BucketName, before: Bucket, after: BucketProperties): void {
   const changed = (["r", "w"] as const).find((size) => after[size] !== before[size]);
   if (before.next === undefined || changed === undefined) return;
@@ -81,8 +81,8 @@ function checkSizesKept(name: BucketName, before: Bucket, after: BucketPropertie
 }
 
 /**
- * The bucket with the version since which its changes can be followed. Whoever has followed them before they were off for
- * a while has missed something.
+ * Sets `changesSince`, the configuration version that enabled the change feed. Re-enabling the feed sets a new version,
+ * which invalidates older cursors, since they have missed changes.
  *
  * @throws KvError `upgrade-incomplete`
  */
@@ -93,7 +93,7 @@ function followable(document: ClusterConfig, before: Bucket | undefined, bucket:
   if (!isFinal(document, FEATURES.changes.since)) {
     throw notFinal("change feeds are available", "changes");
   }
-  // Deletes that are to be kept for longer from now on may be forgotten already.
+  // A longer retention also restarts the feed: tombstones within the new period may already be garbage-collected.
   const isKeptLonger =
     before !== undefined && bucket.deletesKeptSeconds > before.deletesKeptSeconds;
   const since = isKeptLonger ? undefined : before?.changesSince;
@@ -116,7 +116,7 @@ function withoutBucket(document: ClusterConfig, name: BucketName): ClusterConfig
   return { ...document, version: document.version + 1, buckets, removed };
 }
 
-/** The document without these names among those of removed buckets. They can be used again. */
+/** Releases these names of removed buckets for reuse. */
 export function withoutNames(document: ClusterConfig, { names }: NamesChange): ClusterConfig {
   const removed = new Set(document.removed);
   const forgotten = names.filter((name) => removed.delete(name));
@@ -135,7 +135,10 @@ function sameProperties(a: BucketProperties, b: BucketProperties): boolean {
   return Object.entries(a).every(([name, value]) => others.get(name) === value);
 }
 
-/** @throws KvError if part of it cannot be read. @returns undefined if it is not a change at all. */
+/**
+ * @returns undefined if the JSON is not a bucket change
+ * @throws KvError if a field is invalid
+ */
 export function parseBucketChange(json: unknown): BucketChange | undefined {
   if (typeof json !== "object" || json === null) return undefined;
   const { kind, name, given, expect } = json as Readonly<Record<string, unknown>>;

@@ -5,41 +5,45 @@ import type { BucketName, NodeId } from "../ids.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
 import type { Bucket } from "./replica-set.ts";
 
-/** What cannot be taken back: the cluster no longer runs with any release before this one. */
+/** Records an irreversible step: the cluster no longer accepts any release before this one. */
 export interface Finalisation {
   readonly release: string;
-  /** Random, 16 hex digits: tells this cluster from all others, whatever their names. */
+  /**
+   * The cluster identity: 16 random hex digits that distinguish this cluster from all others, even of the same name.
+   */
   readonly identity: string;
 }
 
 /**
- * What all members agree on: the layout and the buckets. `version` counts every change. The layout has an epoch
- * of its own, which counts only changes of the layout, so that creating a bucket makes no request stale.
+ * The cluster configuration on which all members agree: the layout and the buckets. `version` counts every change. The
+ * layout's epoch counts only layout changes, so that creating a bucket does not make requests stale.
  */
 export interface ClusterConfig {
   readonly version: number;
   readonly layout: Layout;
   readonly buckets: ReadonlyMap<BucketName, Bucket>;
-  /** Names of removed buckets. None is used again while a member may hold what the bucket had. */
+  /** Names of removed buckets, reserved as long as a member may still store their data. */
   readonly removed: ReadonlySet<BucketName>;
-  /** undefined: a member may still go back to release 0.1.0. */
+  /** undefined: a member may still roll back to release 0.1.0. */
   readonly finality?: Finalisation | undefined;
   /**
-   * The members whose majority decides the next document, each with the directory that its vote is bound to. One that
-   * has lost its directory has no vote until it is admitted again. undefined: release 0.2.0 may still run, and every
-   * member has to store each change.
+   * The members whose majority decides the next configuration, each with the id of the data directory to which its vote
+   * is bound. A member that loses its directory has no vote until it is enrolled again. undefined: release 0.2.0 may
+   * still be running, so every member must store each change.
    */
   readonly voters?: ReadonlyMap<NodeId, string> | undefined;
   /**
-   * The version that named the first voters; undefined once every member has had it. Whoever has missed it goes by the
-   * former way, and never stops by itself.
+   * The version that introduced voters; undefined once every member has received it. A member that missed that version
+   * still uses the old protocol, which has no lease, and so never stops serving by itself.
    */
   readonly votedSince?: number | undefined;
-  /** Directories of removed members. What they hold may have been deleted since, so they never count again. */
+  /**
+   * Data directory ids of removed members. They are never readmitted, because their data may have since been deleted.
+   */
   readonly gone?: ReadonlySet<string> | undefined;
 }
 
-/** The document of a first start: every node derives the same one from the same static peer list. */
+/** The initial configuration. Every node derives the same one from the same static peer list. */
 export function firstClusterConfig(peers: readonly PeerEntry[]): ClusterConfig {
   return {
     version: 1,

@@ -21,14 +21,14 @@ import {
 } from "./voters.ts";
 import type { VoterChange } from "./voters.ts";
 
-/** Changes that only a majority can decide: a member of release 0.2.0 does not know them. */
+/** Changes that require majority voting, because release 0.2.0 does not support them. */
 type LaterChange = PlanChange | CancelPlanChange | VoterChange;
 
 export type ConfigChange = BucketChange | NamesChange | MemberChange | FinaliseChange | LaterChange;
 
 /**
- * The document after the change, with the next version number; the same document if nothing differs. A change
- * that is repeated after a failure therefore completes the first attempt, and makes no second change.
+ * The configuration after the change, with the next version number; the same object if nothing changes. Changes are
+ * therefore idempotent: a retry after a failure completes the first attempt.
  *
  * @param away as for `planned`
  * @throws KvError as `changedBuckets`, `changedMembers` and `planned` do; `upgrade-incomplete`
@@ -81,7 +81,7 @@ function changedLater(
   return change.kind === "take-back" ? planCancelled(document) : changedVoters(document, change);
 }
 
-/** Another N takes a transfer. All other properties change at once. */
+/** Changing N requires a rebalance. All other properties change immediately. */
 function putBucket(
   document: ClusterConfig,
   change: Extract<BucketChange, { readonly kind: "put" }>,
@@ -107,7 +107,10 @@ export function changeJson(change: ConfigChange): unknown {
   return change;
 }
 
-/** @throws KvError if part of it cannot be read. @returns undefined if it is not a change at all. */
+/**
+ * @returns undefined if the JSON is not a configuration change
+ * @throws KvError if a field is invalid
+ */
 export function parseChange(json: unknown): ConfigChange | undefined {
   if (typeof json !== "object" || json === null) return undefined;
   const { kind, member, id, epoch, gone: told } = json as Readonly<Record<string, unknown>>;

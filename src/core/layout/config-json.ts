@@ -15,16 +15,16 @@ import type { KeptOrders } from "./preference-lists.ts";
 import { parseSizes } from "./quorum-resize.ts";
 import { parseGone, parseVoters } from "./voters.ts";
 
-/** A cluster document as it is stored and sent in JSON. */
+/** The JSON form of a cluster configuration, as stored and sent. */
 export interface ClusterConfigJson {
   readonly version: number;
   /** Absent: the first layout, which every node derives from its peer list. */
   readonly layout?: unknown;
   readonly buckets: Readonly<Record<string, unknown>>;
   readonly removed: readonly string[];
-  /** Absent until the cluster is final: the text is then the same as that of members that run release 0.1.0. */
+  /** Absent until finalisation, so that the JSON is identical to that of release 0.1.0. */
   readonly finality?: unknown;
-  /** These are absent until a majority decides changes: release 0.2.0 does not know them. */
+  /** These three are absent until majority voting is enabled, because release 0.2.0 does not know them. */
   readonly voters?: unknown;
   readonly votedSince?: unknown;
   readonly gone?: unknown;
@@ -54,12 +54,12 @@ export function clusterConfigJson({
   };
 }
 
-/** Two documents are the same if their texts are. */
+/** The canonical text: two configurations are equal if their texts are. */
 export function clusterConfigText(document: ClusterConfig): string {
   return JSON.stringify(clusterConfigJson(document));
 }
 
-/** A bucket as documents have it. */
+/** A bucket as it appears in the configuration's JSON. */
 function bucketJson({ changesSince, ...bucket }: Bucket): unknown {
   const entries = Object.entries(propertiesJson(bucket));
   return {
@@ -81,9 +81,9 @@ export function propertiesJson(
 }
 
 /**
- * @param known the layout to use if the document names none, and so has the first one, or names this one
- * @throws KvError if any part cannot be read, `directory-refused` if only a later release can.
- * @returns undefined if it is not a document at all.
+ * @param known the layout to reuse if the JSON has none (which means the first layout) or describes the same one
+ * @returns undefined if the JSON is not a cluster configuration
+ * @throws KvError if any part is invalid; `directory-refused` if only a later release can read it
  */
 export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig | undefined {
   const fields = fieldsOf(json);
@@ -105,7 +105,7 @@ export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig 
   };
 }
 
-/** What later releases have added, each with its field. @returns undefined if a field cannot be read */
+/** Parses the fields added by later releases. @returns undefined if a field is invalid */
 function parseDecided(
   fields: ReadonlyMap<string, unknown>,
 ): Pick<ClusterConfig, "finality" | "voters" | "votedSince" | "gone"> | undefined {
@@ -130,7 +130,7 @@ function parseBuckets(
   placed: ReadonlyMap<string, unknown> | undefined,
 ): ClusterConfig["buckets"] | undefined {
   const named = fieldsOf(json);
-  // The default bucket always exists: a document without it would take it from everybody.
+  // The default bucket always exists. Accepting a configuration without it would remove it from every node.
   if (named?.has(DEFAULT_BUCKET) !== true) return undefined;
   const sizes = parseSizes(fieldsOf(placed?.get("transfer"))?.get("sizes"));
   if (sizes === undefined) return undefined;
@@ -154,8 +154,8 @@ function parseBuckets(
 }
 
 /**
- * Thousands of buckets have a few sets of properties between them. Each set is one object, and is checked and written
- * once for a document.
+ * Memoises `convert`. Thousands of buckets typically share a few sets of properties, so each set is one object and is
+ * validated and serialised once per configuration.
  */
 function remembered<I, O>(convert: (input: I) => O, keyOf: (input: I) => unknown): (input: I) => O {
   const known = new Map<unknown, O>();
@@ -169,7 +169,7 @@ function remembered<I, O>(convert: (input: I) => O, keyOf: (input: I) => unknown
   };
 }
 
-/** Includes the hash of the placement that follows from it, so that the reader can compare its own. */
+/** Includes the hash of the resulting placement, so that the reader can verify that it computes the same one. */
 function layoutJson(
   { epoch, fullMembers, kept, transfer }: Layout,
   buckets: ClusterConfig["buckets"],
@@ -196,10 +196,7 @@ function transferJson(
   };
 }
 
-/**
- * @throws KvError `directory-refused` if this version of the program places keys differently from the one that
- * wrote it
- */
+/** @throws KvError `directory-refused` if this release places keys differently from the one that wrote the layout */
 function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layout | undefined {
   const number = fields.get("number");
   const members = parseMembers(fields.get("members"));
@@ -209,7 +206,7 @@ function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layou
     return undefined;
   if (isMoved && transfer === undefined) return undefined;
   const hash = fields.get("hash");
-  // To place all keys takes a while, and most documents differ in something else.
+  // Computing the placement is expensive, and most configuration changes leave the layout alone.
   const isPlaced = known.epoch.number === number && known.epoch.hash === hash;
   if (isPlaced && isReachedAlike(known, [...members, ...(transfer?.to ?? [])])) return known;
   const kept = parseKept(fields.get("kept"));
@@ -219,7 +216,7 @@ function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layou
   throw new KvError("directory-refused", `this release places keys differently on ${ids}`);
 }
 
-/** The hash is not of addresses. */
+/** Compares the members' addresses, which the epoch hash does not cover. */
 function isReachedAlike(known: Layout, members: readonly Member[]): boolean {
   const addresses = new Map(known.members.map(({ id, address }) => [id, addressText(address)]));
   return members.every(({ id, address }) => addresses.get(id) === addressText(address));
@@ -241,7 +238,7 @@ function parseTransfer(json: unknown): Transfer | undefined {
   };
 }
 
-/** Whoever reads something else here than was written finds another hash. */
+/** Needs no validation: a misread value changes the layout's hash, which is checked. */
 export function parseKept(json: unknown): KeptOrders {
   const entries = [...(fieldsOf(json) ?? [])].map(
     ([partition, order]) =>

@@ -2,15 +2,15 @@ import type { BucketName, NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { quorumLeast } from "./replica-set.ts";
 
-/** Writes of a bucket that W replicas acknowledged, all of which are taken for dead. */
+/** Writes in a bucket that may have been acknowledged only by replicas that are declared dead. */
 export interface DataRisk {
   readonly bucket: BucketName;
   readonly w: number;
-  /** Partitions in which that can have happened. */
+  /** The number of affected partitions. */
   readonly partitions: number;
 }
 
-/** What may be lost if these members never come back: what they, and nobody else, may have acknowledged. */
+/** What may be lost if these members never return: writes that only they acknowledged. */
 export function dataAtRisk(
   { buckets, layout }: ClusterConfig,
   dead: readonly NodeId[],
@@ -30,8 +30,8 @@ export function dataAtRisk(
 }
 
 /**
- * Whether partitions go on without the quorum of their former replicas, because too many of these were taken for dead.
- * What is written then is on none of the dead, so they can never count again.
+ * Whether any partition is serving without a quorum of its previous replicas, because too many were declared dead. New
+ * writes are then on none of the dead members, so those can never be readmitted.
  */
 export function goesOnWithoutQuorum({ buckets, layout }: ClusterConfig): boolean {
   const { dead = [], stage } = layout.transfer ?? {};
@@ -44,8 +44,8 @@ export function goesOnWithoutQuorum({ buckets, layout }: ClusterConfig): boolean
 }
 
 /**
- * Whether partitions move although none of their former replicas is left. What is written meanwhile is only where they
- * move to, and would be dropped there if the transfer began anew.
+ * Whether any partition is moving with none of its previous replicas left. New writes then exist only on its next
+ * replicas, which would drop them if the rebalance restarted.
  */
 export function movesWithoutSource({ buckets, layout }: ClusterConfig): boolean {
   if (layout.transfer?.stage !== "moving" || layout.transfer.dead === undefined) return false;

@@ -4,8 +4,9 @@ import { leastOf } from "./fair-shares.ts";
 import type { Weighted } from "./fair-shares.ts";
 
 /**
- * By which position every order must name a member, because its share is all partitions from there on, and a
- * zone once, twice, and so on. An order that lets others go first for too long could not keep all deadlines.
+ * Look-ahead for weighted placement. A member whose fair share is all partitions at some N must appear within the first
+ * N positions of every preference list; that N is its deadline. Zones have similar deadlines for their first, second
+ * and further uses. A list that postpones them for too long cannot meet them all.
  */
 export class Deadlines {
   readonly #zoneOf: readonly (Zone | undefined)[];
@@ -37,7 +38,7 @@ export class Deadlines {
   }
 
   /**
-   * Those of the candidates for the next position that cannot wait.
+   * The candidates for the next position whose deadlines cannot wait.
    *
    * @param candidates members of the zones that the order uses least
    */
@@ -71,10 +72,10 @@ export class Deadlines {
 }
 
 /**
- * The first deadline up to which there are as many deadlines as positions left: each of these positions must keep
- * one of them.
+ * The first deadline that has as many deadlines up to it as there are positions left before it. Each of those positions
+ * must then meet one of them.
  *
- * @param deadlines in rising order
+ * @param deadlines in ascending order
  */
 function latestPressing(deadlines: readonly number[], filled: number): number {
   return deadlines.find((deadline, index) => index + 1 >= deadline - filled) ?? Infinity;

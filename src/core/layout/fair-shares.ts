@@ -7,24 +7,24 @@ export interface Weighted {
   readonly weight?: number | undefined;
 }
 
-/** Far more than the error of a share, far less than any share differs from a whole number that it is not. */
+/** Far above the rounding error of a share, and far below the distance of any fractional share from an integer. */
 const TOLERANCE = 1e-6;
 
-/** Halvings of an interval of {@link PARTITION_COUNT}: what remains is far less than one partition. */
+/** Bisection steps over an interval of {@link PARTITION_COUNT}, which leave an error far below one partition. */
 const HALVINGS = 48;
 
 /**
- * How many partitions each member should hold, in fractions, when each partition has n replicas.
+ * The fractional number of partitions that each member should own when each partition has n replicas.
  *
- * All members hold the same number for each unit of their weight, within two bounds: nobody holds more than all
- * partitions, and each partition uses the zones evenly. What a bound takes from some, or gives to them, the
- * others share by the same rule.
+ * Shares are proportional to weight, under two constraints: no member owns more than all partitions, and each partition
+ * spreads evenly across zones. Whatever a constraint adds to or removes from some members is redistributed among the
+ * others by the same rule.
  */
 export function fairShares(members: readonly Weighted[], n: number): readonly number[] {
   const zones = new Map<Zone | undefined, Weighted[]>();
   for (const member of members) zones.set(member.zone, [...(zones.get(member.zone) ?? []), member]);
   const rounds = fullRounds([...zones.values()], n);
-  /** What a zone holds if its members hold `perUnit`, as far as the even use of zones allows. */
+  /** A zone's share at `perUnit` partitions per unit of weight, clamped to keep the zones even. */
   const heldBy = (zone: readonly Weighted[], perUnit: number): number => {
     const least = PARTITION_COUNT * Math.min(rounds, zone.length);
     const most = PARTITION_COUNT * Math.min(rounds + 1, zone.length);
@@ -55,7 +55,7 @@ export function hasWeights(members: readonly Weighted[]): boolean {
   return new Set(members.map(({ weight = 1 }) => weight)).size > 1;
 }
 
-/** How many replicas each partition has in every zone that has as many members. */
+/** The number of replicas that each partition has in every zone with at least that many members. */
 function fullRounds(zones: readonly (readonly Weighted[])[], n: number): number {
   let rounds = 0;
   while (rounds < n && sum(zones.map((zone) => Math.min(zone.length, rounds + 1))) <= n) rounds++;
@@ -66,7 +66,7 @@ function held(members: readonly Weighted[], perUnit: number): number {
   return sum(members.map(({ weight = 1 }) => Math.min(PARTITION_COUNT, perUnit * weight)));
 }
 
-/** The least argument up to {@link PARTITION_COUNT} at which a function that never falls reaches the target. */
+/** By bisection, the smallest argument up to {@link PARTITION_COUNT} at which non-decreasing `f` reaches the target. */
 function whereReached(target: number, f: (at: number) => number): number {
   let [below, reached] = [0, PARTITION_COUNT];
   for (let i = 0; i < HALVINGS; i++) {

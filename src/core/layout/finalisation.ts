@@ -8,22 +8,22 @@ import { isEarlier, isRelease, withoutPatch } from "../releases/release.ts";
 import type { ClusterConfig, Finalisation } from "./cluster-config.ts";
 import { parseVoters } from "./voters.ts";
 
-/** From now on the cluster runs with this release and later ones only. */
+/** Finalises an upgrade: from now on, the cluster accepts only this release and later ones. */
 export interface FinaliseChange extends Finalisation {
   readonly kind: "finalise";
-  /** From now on a majority of these decides, each with its directory; undefined: this release is too early for it. */
+  /** The initial voters with their data directory ids; undefined if this release predates majority voting. */
   readonly voters?: Readonly<Record<string, string>> | undefined;
 }
 
-/** The first release that shuts others out. A cluster that is final at a later one is final at this one as well. */
+/** The first release with finalisation. A cluster finalised at a later release counts as finalised at this one too. */
 export const FIRST_FINAL_RELEASE = "0.2.0";
 
-/** @param random `IDENTITY_BYTES` of them */
+/** @param random `IDENTITY_BYTES` random bytes */
 export function finaliseChange(random: Uint8Array, release = FINAL_RELEASE): FinaliseChange {
   return { kind: "finalise", release: withoutPatch(release), identity: hex(random) };
 }
 
-/** Whether the release before this one is shut out for good. */
+/** Whether the upgrade to this release is finalised, which permanently excludes earlier releases. */
 export function isFinal(
   { finality }: Pick<ClusterConfig, "finality">,
   release = FINAL_RELEASE,
@@ -37,7 +37,9 @@ export function tokenIdentityOf(document: Pick<ClusterConfig, "finality">): Toke
   return { accepted, issued: isIssued ? accepted : undefined };
 }
 
-/** Why something is refused that came with a feature: what works, and when. */
+/**
+ * The error for a feature that requires a finalised upgrade. `what` starts the message, as in "plans are available".
+ */
 export function notFinal(what: string, feature: Feature): KvError {
   const { since } = FEATURES[feature];
   const detail = `${what} once the upgrade to ${since} or a later release is final`;
@@ -45,8 +47,8 @@ export function notFinal(what: string, feature: Feature): KvError {
 }
 
 /**
- * Whether a newer document can be of the same cluster. What is final at a release stays so, whatever any member has gone
- * back to, and keeps its identity.
+ * Whether a newer configuration can belong to the same cluster. Finalisation is never undone, even if a member rolls
+ * back, and the cluster identity never changes.
  */
 export function canSucceed(
   { finality: next }: ClusterConfig,
@@ -56,7 +58,7 @@ export function canSucceed(
   return next?.identity === finality.identity && !isEarlier(next.release, finality.release);
 }
 
-/** The document after the change. A cluster keeps the identity that it has. */
+/** The configuration after finalisation. An existing cluster identity is kept. */
 export function finalised(document: ClusterConfig, change: FinaliseChange): ClusterConfig {
   if (isFinal(document, change.release)) return document;
   const identity = document.finality?.identity ?? change.identity;
@@ -70,8 +72,8 @@ export function finalised(document: ClusterConfig, change: FinaliseChange): Clus
 }
 
 /**
- * @returns undefined if it is none.
- * @throws KvError `directory-refused` if this program is too old for the cluster
+ * @returns undefined if the JSON is not a finalisation
+ * @throws KvError `directory-refused` if this release is too old for the cluster
  */
 export function parseFinalisation(json: unknown): Finalisation | undefined {
   const fields = fieldsOf(json);

@@ -14,11 +14,11 @@ export interface Member {
   readonly zone: Zone | undefined;
   /** Its share of the keys, compared with the others'; undefined: 1. */
   readonly weight?: number | undefined;
-  /** Where the member's peer port is reached. */
+  /** The address of the member's peer port. */
   readonly address: Address;
 }
 
-/** Identity of a layout: two layouts with the same number and different hashes must never meet. */
+/** Identifies a layout. Nodes with the same number but different hashes must never serve requests together. */
 export interface Epoch {
   readonly number: number;
   /** 32-bit hash of members and placement. */
@@ -33,17 +33,17 @@ export function epochHashText({ hash }: Epoch): string {
 export const FIRST_EPOCH_NUMBER = 1;
 
 /**
- * How far a change of the members has come. `planned`: a joining member is connected, and nothing has changed
- * for keys. `moving`: keys belong to both their former and their next replicas, while the next ones copy them.
+ * The stage of a rebalance. `planned`: joining members are connected, but no partition has moved. `moving`: partitions
+ * belong to both their previous and their next replicas while the next ones copy them.
  */
 export type TransferStage = "planned" | "moving";
 
-/** A change of the members, of their places or of N that is under way. */
+/** A rebalance in progress: a change of members, zones, weights or N. */
 export interface Transfer {
   readonly stage: TransferStage;
   /** All members after the change. */
   readonly to: readonly Member[];
-  /** Those of the leaving members that an operator took for dead: nobody waits for them or listens to them. */
+  /** Leaving members that an operator declared dead. No node waits for them or accepts their messages. */
   readonly dead?: readonly NodeId[] | undefined;
   /** See {@link keptOrders}. */
   readonly kept?: KeptOrders | undefined;
@@ -56,21 +56,21 @@ interface LayoutParts {
   readonly transfer?: Transfer | undefined;
 }
 
-/** Which nodes hold which partition, in order of preference. Immutable. */
+/** The preference list of every partition. Immutable. */
 export class Layout {
   readonly epoch: Epoch;
   /** In the order of their ids. During a transfer, members that join or leave are included. */
   readonly members: readonly Member[];
   readonly transfer: Transfer | undefined;
-  /** Partitions that the last transfer left where they were. */
+  /** Partitions that the last rebalance left in place; see {@link keptOrders}. */
   readonly kept: KeptOrders;
   readonly partitionCount = PARTITION_COUNT;
   readonly #full: PreferenceLists;
   readonly #next: PreferenceLists | undefined;
   readonly #unions = new Map<number, readonly (readonly NodeId[])[]>();
-  /** Buckets that are alike share one object. */
+  /** Cache of replica sets. Buckets with equal properties share one object, and so one entry. */
   readonly #sets = new WeakMap<Bucket, (ReplicaSet | undefined)[]>();
-  /** A node asks for its own with every heartbeat. */
+  /** Cache for {@link others}, which a node calls with its own id for every heartbeat. */
   #others: { readonly of: NodeId; readonly ids: readonly NodeId[] } | undefined;
 
   /** The same for every permutation of `members`, so every node computes the same from its peer list. */
@@ -89,15 +89,12 @@ export class Layout {
     this.epoch = { number, hash: hash32(utf8(identity.join("\n"))) };
   }
 
-  /**
-   * All members except those that are joining. They know every layout, so no change needs an answer from a
-   * joining member.
-   */
+  /** All members except joining ones. They know every layout, so no change needs a response from a joining member. */
   get fullMembers(): readonly Member[] {
     return this.#full.members;
   }
 
-  /** Whether the node is a full member, or partitions are moving to it. One that was only asked to join is not. */
+  /** Whether the node is a full member, or partitions are moving to it. False if it has only been invited to join. */
   isEstablished(id: NodeId): boolean {
     const isMoving = this.transfer?.stage === "moving";
     return isMoving ? this.members.some((member) => member.id === id) : this.isFullMember(id);
@@ -109,8 +106,8 @@ export class Layout {
   }
 
   /**
-   * The member that puts changes of the cluster document in order. It has the lowest id among those that were
-   * members before any transfer and will be after it, so that no member decides on its own joining or leaving.
+   * The member that orders changes to the cluster configuration: the lowest id among those that are members both before
+   * and after any rebalance, so that no member decides on its own joining or leaving.
    */
   get sequencer(): NodeId {
     const to = this.transfer?.to ?? this.fullMembers;
@@ -119,7 +116,7 @@ export class Layout {
     return staying.id;
   }
 
-  /** Whether the node was a member before any transfer that is under way. */
+  /** Whether the node was already a member before the current rebalance, if any. */
   isFullMember(node: NodeId): boolean {
     return this.fullMembers.some(({ id }) => id === node);
   }
@@ -142,9 +139,9 @@ export class Layout {
   }
 
   /**
-   * The N replicas of a partition, in order (Dynamo, section 4.3). While the partition moves, the list is
-   * longer: first the former replicas, then those that join them. Each quorum has to be larger by the same
-   * number, so that it holds a quorum of the former replicas and a quorum of the next ones.
+   * The N replicas of a partition, in order (Dynamo, section 4.3). While the partition is moving, the list is longer:
+   * the previous replicas, then the new ones. Each quorum must grow by the same number, so that it contains a quorum of
+   * both the previous and the next replicas.
    */
   preferenceList(partition: number, n: number): readonly NodeId[] {
     if (this.transfer?.stage !== "moving") return this.#full.list(partition, n);
@@ -176,19 +173,19 @@ export class Layout {
     return movingReplicaSet(former, coming, (node) => this.isDead(node));
   }
 
-  /** An operator took the member for dead: it is leaving, and does not count any more. */
+  /** Whether an operator declared the member dead. It is being removed and no longer counts in quorums. */
   isDead(node: NodeId): boolean {
     return this.transfer?.dead?.includes(node) === true;
   }
 
-  /** The replicas that hold, together, everything that was ever acknowledged in the partition, unless they are dead. */
+  /** The replicas from which a partition is copied: its current ones, excluding those declared dead. */
   sources(partition: number, { n }: Pick<Bucket, "n">): readonly NodeId[] {
     return this.present(partition, { n }).filter((node) => !this.isDead(node));
   }
 
   /**
-   * The replicas that have to copy the partition before the transfer can end. Where N falls these are all that stay:
-   * what was acknowledged may be on none of them.
+   * The replicas that must copy the partition before the rebalance can finish. If N is being lowered, these are all the
+   * remaining replicas, because an acknowledged write may be on none of them.
    */
   gaining(partition: number, { n, next }: Pick<Bucket, "n" | "next">): readonly NodeId[] {
     if (this.#next === undefined) return [];
@@ -198,34 +195,34 @@ export class Layout {
     return isFalling ? coming : coming.filter((node) => !before.includes(node));
   }
 
-  /** What a transfer to these members leaves where it is, because some of them are away. */
+  /** The partitions that a rebalance to these members leaves in place, because some of the members are down. */
   keptFor(to: readonly Member[], change: Parameters<typeof keptOrders>[2]): KeptOrders {
     return keptOrders(this.#full, to, change);
   }
 
-  /** The N replicas of a partition before any transfer that is under way, in order. */
+  /** The N replicas of a partition before the current rebalance, in order. */
   present(partition: number, { n }: Pick<Bucket, "n">): readonly NodeId[] {
     return this.#full.list(partition, n);
   }
 
-  /** The replicas of a partition once the transfer has ended, in order; without one, the present ones. */
+  /** The replicas of a partition after the current rebalance, in order; without one, its current replicas. */
   coming(partition: number, { n, next }: Pick<Bucket, "n" | "next">): readonly NodeId[] {
     return (this.#next ?? this.#full).list(partition, next?.n ?? n);
   }
 }
 
 /**
- * Whether a node that goes by the one epoch would not find, or would misplace, what a node in the other has written. Only
- * a node that was away, or suspended, is ever more than one stage behind.
+ * Whether the epochs are so far apart that a node in one could miss or misplace what a node in the other has written.
+ * Only a node that was down or suspended is ever more than one stage behind.
  */
 export function isFarFrom(a: Epoch, b: Epoch): boolean {
   return Math.abs(a.number - b.number) > 1;
 }
 
 /**
- * Whether nodes in these epochs may count each other's answers. They may if they are one epoch apart, because
- * every quorum of the one meets every quorum of the other; nodes are never further apart. Equal numbers with
- * different hashes come from different peer lists.
+ * Whether nodes in these epochs may count each other's responses. Adjacent epochs are compatible, because every quorum
+ * of one intersects every quorum of the other; {@link isFarFrom} covers larger gaps. Equal numbers with different
+ * hashes come from different peer lists.
  */
 export function areCompatible(a: Epoch, b: Epoch): boolean {
   return a.number !== b.number || a.hash === b.hash;

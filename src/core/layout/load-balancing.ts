@@ -1,13 +1,13 @@
-/** One position in the order of one partition. */
+/** One position in the preference list of one partition. */
 export interface Place {
-  /** The members that may have it. */
+  /** The members eligible for this position. */
   readonly candidates: readonly number[];
-  /** By member. Among those that may have the place, it should go to a cheap one. */
+  /** The cost of each member; cheaper candidates are preferred. */
   readonly costs: readonly number[];
   chosen: number;
 }
 
-/** A place that goes to another member. */
+/** The reassignment of a position to another member. */
 interface Step {
   readonly place: Place;
   readonly to: number;
@@ -15,10 +15,9 @@ interface Step {
 }
 
 /**
- * Gives places to other candidates until every member's load is within its bounds, or until no exchange brings
- * that closer. Each exchange moves one unit of load from a member that is above a bound to one that is below it,
- * over as few others as possible (augmenting paths, as in the matching of Hopcroft & Karp), so the sum of the
- * loads bounds how many there are.
+ * Reassigns positions until every member's load is within its bounds, or no reassignment helps. Each one moves a unit
+ * of load from a member above its bound to one below it, through as few others as possible (augmenting paths, as in
+ * Hopcroft–Karp matching), so the total load limits the number of reassignments.
  */
 export function balanceLoad(
   places: readonly Place[],
@@ -33,7 +32,7 @@ export function balanceLoad(
       const moved = new Set<Place>();
       for (const path of paths) {
         const giver = path.at(-1)?.place.chosen ?? 0;
-        // An earlier path of this round may have changed what this one was made for.
+        // An earlier path in this round may have invalidated this one.
         if (path.some(({ place }) => moved.has(place)) || (surplus[giver] ?? 0) <= 0) continue;
         for (const { place, to } of path) {
           surplus[place.chosen] = (surplus[place.chosen] ?? 0) - 1;
@@ -48,8 +47,8 @@ export function balanceLoad(
 }
 
 /**
- * For each member below its bound that is nearest to those above theirs, the steps that serve it, the last one
- * first, and the cheapest path first.
+ * The shortest augmenting paths from overloaded to underloaded members, cheapest first. Each path lists its last step
+ * first.
  */
 function shortestPaths(
   places: readonly Place[],
@@ -83,7 +82,7 @@ function pathTo(end: Step, stepTo: ReadonlyMap<number, Step>): readonly Step[] {
   return path;
 }
 
-/** For each member that is not seen yet, the cheapest step that gives it a place of one of `from`. */
+/** For each unvisited member, the cheapest step that gives it a position currently assigned to a member in `from`. */
 function cheapestSteps(
   places: readonly Place[],
   { from, isSeen }: { readonly from: readonly number[]; readonly isSeen: readonly boolean[] },

@@ -7,29 +7,29 @@ import { notFinal } from "./finalisation.ts";
 import { Layout } from "./layout.ts";
 import type { Member, Transfer } from "./layout.ts";
 
-/** The number is bounded because each node keeps a connection to every other one, with several heartbeats a second. */
+/** Members are limited because each keeps a connection to every other one, with several heartbeats a second. */
 export const MEMBERS_MAX = 64;
 
 const WEIGHT_MAX = 100;
 
-/** A change of the members: what an operator asks for, or the next step of a transfer, which needs no operator. */
+/** A membership change: requested by an operator, or the automatic next step of a rebalance. */
 export type MemberChange =
   | { readonly kind: "add-member"; readonly member: Member }
   | { readonly kind: "remove-member"; readonly id: NodeId }
   | AdvanceChange;
 
-/** The transfer in this epoch has completed its present stage. */
+/** The rebalance in this epoch has completed its current stage. */
 export interface AdvanceChange {
   readonly kind: "advance";
   readonly epoch: number;
-  /** Directories of the leaving members, as far as others remember them. */
+  /** The data directory ids of the leaving members, as far as their peers know them. */
   readonly gone?: readonly string[] | undefined;
 }
 
 /**
- * The document after the change, with the next version and epoch; the same document if there is nothing to do.
- * Taking back the change that a transfer makes ends the transfer: until its end, all keys are still where they
- * were.
+ * The configuration after the change, with the next version and epoch; the same object if nothing changes. Reversing
+ * the change in progress cancels the rebalance, which is safe because keys stay on their previous replicas until it
+ * ends.
  *
  * @throws KvError `members-refused`, `member-not-found`, `upgrade-incomplete`
  */
@@ -46,7 +46,7 @@ export function changedMembers(document: ClusterConfig, change: MemberChange): C
 
 function withMember(document: ClusterConfig, member: Member): ClusterConfig {
   if ((member.weight ?? 1) !== 1) {
-    // A member of release 0.2.0 knows no weights, and would place keys on other members.
+    // Release 0.2.0 does not support weights, and would place keys on different members.
     throw notFinal("weights are available", "majority-decides");
   }
   const { fullMembers, transfer } = document.layout;
@@ -96,7 +96,7 @@ function advanced(document: ClusterConfig, epoch: number): ClusterConfig {
     : withLayout(document, transfer.to);
 }
 
-/** The document with the next epoch. */
+/** The configuration with a new layout in the next epoch. */
 export function withLayout(
   document: ClusterConfig,
   members: readonly Member[],
@@ -142,7 +142,7 @@ function underWay({ layout }: ClusterConfig): KvError {
   return refusedMembers(`a change to the members ${to.join(", ")} is in progress`);
 }
 
-/** Leaves out a weight of 1: the text is then the same as that of members that run release 0.2.0. */
+/** Omits a weight of 1, so that the JSON is identical to that of release 0.2.0. */
 export function memberJson({ id, zone, address, weight = 1 }: Member): unknown {
   return {
     id,
@@ -152,7 +152,10 @@ export function memberJson({ id, zone, address, weight = 1 }: Member): unknown {
   };
 }
 
-/** @throws KvError if part of it cannot be read. @returns undefined if it is not a member at all. */
+/**
+ * @returns undefined if the JSON is not a member
+ * @throws KvError if a field is invalid
+ */
 export function parseMember(json: unknown): Member | undefined {
   if (typeof json !== "object" || json === null) return undefined;
   const { id, zone, address, weight } = json as Readonly<Record<string, unknown>>;

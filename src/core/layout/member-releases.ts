@@ -2,20 +2,20 @@ import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { isEarlier } from "../releases/release.ts";
 
-/** What a node knows of the program that a member runs. */
+/** What a node knows about the release that a member runs. */
 export interface MemberReleaseInfo {
   readonly id: NodeId;
   /** undefined: the member is not connected. */
   readonly release: string | undefined;
-  /** Since when no earlier release has used its directory; undefined: unknown, or one uses it now. 0: none ever did. */
+  /** When an earlier release last used its data directory; 0: never; undefined: unknown, or one is using it now. */
   readonly since: number | undefined;
-  /** Of the cluster, if it is final as far as the member knows. */
+  /** The cluster identity, if the member knows that the cluster is finalised. */
   readonly identity: string | undefined;
-  /** Names its directory. */
+  /** The id of its data directory. */
   readonly directoryId?: string | undefined;
 }
 
-/** Why the cluster cannot become final at a release yet; undefined: it can. */
+/** Why the upgrade to this release cannot be finalised yet; undefined if it can. */
 export function finalisationBlocker(
   release: string,
   { layout }: ClusterConfig,
@@ -30,8 +30,9 @@ export function finalisationBlocker(
 }
 
 /**
- * When the upgrade becomes final by itself, in milliseconds since 1970; undefined: never, or not before every member
- * runs the release. Members whose directories no earlier release has used have nothing to go back to, and do not wait.
+ * When the upgrade is finalised automatically, in Unix milliseconds; undefined if never, or not until every member runs
+ * the release. There is no delay if no earlier release ever used any of the data directories, because there is nothing
+ * to roll back to.
  */
 export function finalAtMs(
   programs: readonly MemberReleaseInfo[],

@@ -2,13 +2,13 @@ import { majority } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 
-/** `degraded`: only a majority of the replicas is there; `no-quorum`: fewer are. */
+/** `degraded`: some replicas are unavailable, but a majority remains. `no-quorum`: less than a majority remains. */
 export type PartitionHealth = "ok" | "degraded" | "no-quorum";
 
 /**
- * Counts the partitions in each state of health. A partition is as healthy as the worst-off bucket in it.
+ * Counts the partitions in each health state. A partition's state is that of its least healthy bucket.
  *
- * @param isThere whether the replica can be asked for what it holds of the partition.
+ * @param isThere whether the replica can serve reads of the partition
  */
 export function partitionHealth(
   { layout, buckets }: ClusterConfig,

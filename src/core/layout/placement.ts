@@ -22,9 +22,9 @@ interface Placeable extends Weighted {
  * these, to the one with the highest score for the partition. Scores keep movement small when members change,
  * and the share keeps the load even at every n.
  *
- * With different weights, members hold partitions in proportion to them at every n, as far as one replica for
+ * With different weights, members own partitions in proportion to them at every n, as far as one replica for
  * each member and an even use of zones allow: `fairShares` has the rule. Greedy choices alone would miss these
- * shares, so `Deadlines` looks ahead and `settle` corrects each position. Equal weights place as none do.
+ * shares, so `Deadlines` looks ahead and `balanceLoad` corrects each position. Equal weights act like no weights.
  *
  * @returns for each partition, indices into `members`, a permutation.
  */
@@ -63,7 +63,7 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
   return orders;
 }
 
-/** The members without a place in the order, of the zones that it uses least. */
+/** The members not yet in the order, from the zones that it uses least. */
 function leastUsed(zones: readonly number[], order: readonly number[]): readonly number[] {
   const uses = zones.map(() => 0);
   const isTaken = zones.map(() => false);

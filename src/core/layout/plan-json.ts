@@ -12,7 +12,12 @@ export function planJson({ kind, join, sizes, ...others }: PlanChange): unknown 
   return { kind, ...others, join: join.map(memberJson), sizes: Object.fromEntries(sizes) };
 }
 
-/** Every field may be left out. @throws KvError if a name cannot be read. @returns undefined if it is no plan. */
+/**
+ * All fields are optional.
+ *
+ * @returns undefined if the JSON is not a plan
+ * @throws KvError if a name is invalid
+ */
 export function parsePlan(json: unknown): PlanChange | undefined {
   const fields = fieldsOf(json);
   if (fields === undefined) return undefined;
@@ -29,7 +34,7 @@ export function parsePlan(json: unknown): PlanChange | undefined {
   return { ...NO_PLAN, join, leave, dead, adjust, sizes, acceptsLoss };
 }
 
-/** @returns undefined if it is no list, or has something else in it */
+/** @returns undefined if the JSON is not an array, or has an invalid item */
 function listOf<T>(json: unknown, parse: (item: unknown) => T | undefined): T[] | undefined {
   if (json === undefined) return [];
   if (!Array.isArray(json)) return undefined;

@@ -24,7 +24,7 @@ import { withGone } from "./voters.ts";
 /** From this many members on the bucket `default` has three replicas, unless an operator chose otherwise. */
 const SAFE_MEMBERS = 3;
 
-/** A member's new place. What is undefined stays as it is. */
+/** A member's new zone or weight. Undefined fields stay unchanged. */
 export interface Adjustment {
   readonly id: NodeId;
   /** null: none. */
@@ -32,20 +32,20 @@ export interface Adjustment {
   readonly weight?: number | undefined;
 }
 
-/** Which nodes hold which keys, as an operator wants it: everything that moves keys, in one change. */
+/** A rebalance requested by an operator: all changes that move partitions, combined into one. */
 export interface PlanChange {
   readonly kind: "plan";
   readonly join: readonly Member[];
   readonly leave: readonly NodeId[];
-  /** These leave as well, and are dead for good: nobody waits for them. */
+  /** Members that also leave, but are permanently dead, so that no node waits for them. */
   readonly dead: readonly NodeId[];
   readonly adjust: readonly Adjustment[];
   readonly sizes: ReadonlyMap<BucketName, WantedSizes>;
-  /** What only the dead had may be lost. */
+  /** The operator accepts the loss of writes that only the dead members have. */
   readonly acceptsLoss: boolean;
 }
 
-/** Ends the transfer that is under way: until its end, all keys are still where they were. */
+/** Cancels the rebalance in progress. This is safe because keys stay on their previous replicas until it ends. */
 export interface CancelPlanChange {
   readonly kind: "take-back";
 }
@@ -61,10 +61,10 @@ export const NO_PLAN: PlanChange = {
 };
 
 /**
- * The document with a transfer to what the operator wants, added to what was wanted before. A transfer that is under way
- * begins anew; one that leads back to the present state ends.
+ * The configuration with a rebalance that combines this change with any earlier one. A rebalance in progress restarts,
+ * or is cancelled if the result equals the current layout.
  *
- * @param away members that could not copy anything now: they gain nothing if that can be helped
+ * @param away members that are down and cannot copy data; they are assigned no new partitions if that can be avoided
  * @throws KvError `members-refused`, `member-not-found`, `bucket-not-found`, `bucket-property-invalid`, `data-at-stake`
  */
 export function planned(
@@ -83,7 +83,7 @@ export function planned(
   const dead = [...new Set([...(transfer?.dead ?? []), ...change.dead])]
     .filter((id) => fullMembers.some((member) => member.id === id) && !to.some((m) => m.id === id))
     .toSorted();
-  // A member that leaves keeps its address until it has left. A dead one's can be reused at once.
+  // A leaving member keeps its address until it has left. A dead member's address can be reused immediately.
   const listening = [...to, ...fullMembers.filter(({ id }) => !dead.includes(id))];
   const added = joining.filter(({ id }) => !members.some((member) => member.id === id));
   for (const member of added) checkAddressFree(member, listening);
@@ -112,9 +112,9 @@ export function planned(
 }
 
 /**
- * The document without the transfer that is under way; the same document if there is none.
+ * Cancels the rebalance in progress; returns the same object if there is none.
  *
- * @throws KvError `members-refused` if members that were taken for dead cannot count again
+ * @throws KvError `members-refused` if members that were declared dead cannot be readmitted
  */
 export function planCancelled(document: ClusterConfig): ClusterConfig {
   const { fullMembers, transfer } = document.layout;
@@ -124,7 +124,7 @@ export function planCancelled(document: ClusterConfig): ClusterConfig {
   return { ...withLayout(document, fullMembers), buckets };
 }
 
-/** The document with the next stage of its transfer. After the last one, what was wanted is so. */
+/** Advances the rebalance to its next stage. After the last stage, the planned layout becomes the current one. */
 export function advanced(
   document: ClusterConfig,
   { epoch, gone = [] }: AdvanceChange,
@@ -144,7 +144,7 @@ export function advanced(
   };
 }
 
-/** Who adds a member again need not know its weight: earlier programs know of none. */
+/** Keeps a member's weight if it is added again without one, because earlier releases do not know weights. */
 function withKnownWeight(member: Member, members: readonly Member[]): Member {
   const known = members.find(({ id }) => id === member.id);
   return known?.weight === undefined
@@ -193,7 +193,7 @@ function checkMembers(present: readonly Member[], to: readonly Member[]): void {
   if (to.length > MEMBERS_MAX) {
     throw refusedMembers(`there would be ${to.length} members, and the limit is ${MEMBERS_MAX}`);
   }
-  // Whoever stays knows every document, and brings the others from one stage to the next.
+  // A member that stays knows every configuration, and drives the others from one stage to the next.
   if (!present.some(({ id }) => to.some((member) => member.id === id))) {
     throw refusedMembers(
       "at least one of the current members has to stay; it can leave afterwards",
@@ -246,7 +246,9 @@ function resized(
   });
 }
 
-/** A cluster that grows to three members keeps three replicas of what is in `default`, where it kept fewer. */
+/**
+ * When a cluster grows to three members, `default` is raised to three replicas if it had fewer, with majority quorums.
+ */
 function followed(
   { buckets, layout }: ClusterConfig,
   name: BucketName,
@@ -260,12 +262,12 @@ function followed(
   return isUsual ? { n: SAFE_MEMBERS } : undefined;
 }
 
-/** The bucket with these sizes and no others to come. */
+/** The bucket with these sizes and no pending change of them. */
 function settled(bucket: Bucket, sizes: ReplicaSizes | undefined): Bucket {
   return bucket.next === undefined ? bucket : { ...bucket, ...sizes, next: undefined };
 }
 
-/** Buckets that were alike stay one object. */
+/** Maps the buckets, so that those with equal results still share one object. */
 function mapped(
   buckets: ClusterConfig["buckets"],
   change: (bucket: Bucket, name: BucketName) => Bucket,

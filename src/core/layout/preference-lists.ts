@@ -5,7 +5,7 @@ import type { Member } from "./layout.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 import { placeMembers } from "./placement.ts";
 
-/** Partitions that lie otherwise than the placement has it, each with its order of all members. */
+/** Partitions whose member order overrides the computed placement, each with that order. */
 export type KeptOrders = ReadonlyMap<number, readonly NodeId[]>;
 
 export const NOTHING_KEPT: KeptOrders = new Map();
@@ -29,7 +29,9 @@ export class PreferenceLists {
     );
   }
 
-  /** Names weights only if they differ: clusters without any have stored the hash of what is left. */
+  /**
+   * The input of the epoch hash. Weights are included only if they differ, so that stored unweighted hashes stay valid.
+   */
   get identity(): readonly string[] {
     const isWeighted = hasWeights(this.members);
     return [
@@ -66,8 +68,8 @@ export function byId(members: readonly Member[]): readonly Member[] {
 export type SizeChange = readonly [before: number, after: number];
 
 /**
- * The partitions that a transfer leaves where they are, because a member that is away would gain them: it could not copy
- * them, and the transfer would wait for it. The next plan gives every member its share again.
+ * The partitions that a rebalance leaves in place because they would move to a member that is down, which would block
+ * the rebalance. The next plan gives every member its fair share again.
  */
 export function keptOrders(
   present: PreferenceLists,

@@ -5,16 +5,16 @@ import { parseBucketName } from "../ids.ts";
 import type { BucketName } from "../ids.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 
-/** N is always given; R and W follow it unless they are. */
+/** N is required. R and W are derived from it unless given. */
 export type WantedSizes = Pick<ReplicaSizes, "n"> & Partial<ReplicaSizes>;
 
 /**
- * N, R and W of a bucket after N has changed. A quorum that was a majority or all replicas stays one, and reads go on to
- * see what was written before (R + W > N).
+ * N, R and W of a bucket after a change of N. A quorum that was a majority, or all replicas, remains so, and R + W > N
+ * is preserved.
  *
- * While the bucket's partitions move, quorums are those of the smaller N, larger by all further replicas
- * (`movingReplicaSet`). They are large enough for both sides as long as R and W change in the same direction as N, and by
- * no more.
+ * While the bucket's partitions are moving, quorums are those of the smaller N plus all additional replicas
+ * (`movingReplicaSet`). That is enough for both sides as long as R and W change in the same direction as N, and by no
+ * more than N does.
  *
  * @throws KvError `bucket-property-invalid`
  */
@@ -43,7 +43,7 @@ function following(size: number, n: number, next: number): number {
   return Math.max(1, Math.min(size, next));
 }
 
-/** The sizes that buckets will have. @returns undefined if they cannot be read */
+/** Parses the buckets' sizes after the rebalance. @returns undefined if they are invalid */
 export function parseSizes(json: unknown): ReadonlyMap<BucketName, ReplicaSizes> | undefined {
   if (json === undefined) return new Map();
   const named = fieldsOf(json);

@@ -5,17 +5,17 @@ import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
 /** N, R and W. */
 export type ReplicaSizes = Pick<BucketProperties, "n" | "r" | "w">;
 
-/** A bucket as the cluster document has it. */
+/** A bucket in the cluster configuration. */
 export interface Bucket extends BucketProperties {
-  /** What it has after the transfer that is under way; undefined: the same. */
+  /** Its sizes after the current rebalance; undefined if they do not change. */
   readonly next?: ReplicaSizes | undefined;
-  /** The version of the document since which its changes can be followed; undefined: they cannot. */
+  /** The configuration version that enabled its change feed; undefined if the feed is disabled. */
   readonly changesSince?: number | undefined;
 }
 
 /**
- * The replicas of a partition for one bucket. While the partition moves there are `extra` more than N, and each quorum
- * has to be larger by as many, whether it is of R, of W or of any other size that follows from N, R and W.
+ * The replicas of a partition for one bucket. While the partition is moving, there are `extra` more than N, and every
+ * quorum (R, W, or any size derived from them) must grow by `extra`.
  */
 export interface ReplicaSet extends ReplicaSizes {
   /** In order of preference. */
@@ -33,12 +33,13 @@ export function replicaSet({ list, n, r, w }: ReplicaSide): ReplicaSet {
 }
 
 /**
- * The former and the next replicas together. Their quorums are those of the smaller N, plus all further replicas: of
- * these only the joining ones are no former replicas, and only the leaving ones no next ones, so that each quorum holds
- * one of both sides. That is so as long as R and W differ by no more than N does (`sizesAfter`).
+ * The union of the previous and the next replicas. Its quorums are those of the smaller N plus all additional replicas.
+ * Only joining replicas are outside the previous set and only leaving ones outside the next, so each quorum contains a
+ * quorum of both sides. This holds as long as R and W change by no more than N does (`sizesAfter`).
  *
- * Former replicas that are dead for good are left out, and each quorum has as many of the others as it had before. Where
- * there are not that many, nothing can have been acknowledged without the dead, and every one that is left has to answer.
+ * Previous replicas that were declared dead are left out, and each quorum needs as many of the remaining ones as
+ * before. If too few remain, nothing can have been acknowledged without the dead, and all remaining replicas must
+ * respond.
  */
 export function movingReplicaSet(
   former: ReplicaSide,
@@ -51,21 +52,21 @@ export function movingReplicaSet(
   const n = Math.min(left.length, next.n);
   const extra = list.length - n;
   if (left.length < quorumLeast(former)) return { list, n, r: n, w: n, extra };
-  /** So many of the `n` that, with all further replicas, both sides have what they ask for. */
+  /** The quorum size out of `n` that, with the extra replicas added, satisfies both sides. */
   const sizeOf = (size: "r" | "w"): number =>
     n + Math.max(former[size] - left.length, next[size] - next.n);
   return { list, n, r: sizeOf("r"), w: sizeOf("w"), extra };
 }
 
 /**
- * Whether the promise of a request that asks so many replicas depends on the cluster document: its quorum is one that
- * others have to meet. Any other request promises an answer wherever one replica is.
+ * Whether a request with this quorum size needs the configuration lease, because its guarantee relies on intersecting
+ * other quorums. Any smaller request is served wherever a replica is reachable.
  */
 export function dependsOnConfig(size: number, { n, r, w }: ReplicaSizes): boolean {
   return size + Math.max(r, w) > n;
 }
 
-/** The fewest replicas with which reads and writes of the usual R and W go on. */
+/** The minimum replicas needed for reads and writes with the bucket's default R and W. */
 export function quorumLeast(sizes: ReplicaSizes): number {
   return Math.max(sizes.r, sizes.w, queryQuorumMin(sizes));
 }

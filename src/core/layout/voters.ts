@@ -9,46 +9,46 @@ import type { ClusterConfig } from "./cluster-config.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
 import type { Member } from "./layout.ts";
 
-/** The most directories of removed members that are kept. The eldest make room. */
+/** Limit on the recorded data directories of removed members. The oldest are evicted. */
 const GONE_MAX = 4_096;
 const DIRECTORY = /^[0-9a-f]{16}$/;
 
-/** What a member says of itself: where it can be reached now, and with which directory it votes. */
+/** A member's announcement of its current address and the data directory with which it votes. */
 export interface IntroduceChange {
   readonly kind: "introduce";
   readonly id: NodeId;
   readonly directory: string;
-  /** It goes on in place of the directory that voted before, see {@link Voter}. */
+  /** This directory replaces the one that voted before; see {@link Voter}. */
   readonly claims?: boolean | undefined;
   /** undefined: as before. */
   readonly address: Address | undefined;
 }
 
-/** A node that is no member any more loses its vote. */
+/** Removes the vote of a node that is no longer a member. */
 export interface RetireChange {
   readonly kind: "retire";
   readonly id: NodeId;
 }
 
-/** Every member knows the first voters by now, so that from here on the others can go on without any of them. */
+/** Records that every member knows the first voters, so that from now on a majority can proceed without the rest. */
 export interface SettleChange {
   readonly kind: "settle";
 }
 
 export type VoterChange = IntroduceChange | RetireChange | SettleChange;
 
-/** By what a member votes. */
+/** A member's voting identity. */
 export interface Voter {
-  /** undefined: it turns out to lack something. */
+  /** The id of its data directory; undefined if that has turned out to be missing data. */
   readonly directory: string | undefined;
   /**
-   * An operator has accepted that data is lost, and has the directory take the place of the member's former one: without
-   * that no majority may be left.
+   * An operator has accepted data loss, so this directory replaces the member's previous one. Without that, no majority
+   * might remain.
    */
   readonly claims: boolean;
 }
 
-/** Whether the member votes as this. Who is alone decides alone, whatever became of its directory. */
+/** Whether the member has a vote with this identity. A sole member always has one, whatever its data directory. */
 export function isVoter(
   { layout, voters }: Pick<ClusterConfig, "layout" | "voters">,
   id: NodeId,
@@ -60,11 +60,11 @@ export function isVoter(
 }
 
 /**
- * How many votes decide: a majority. Voters that have lost their directory will never vote with it again, so a majority
- * of the others is enough, as long as these include one that took part in whatever was decided before. Where too many have
- * lost theirs for that, all others together decide: nobody is left who could decide something else.
+ * The votes needed for a decision, normally a majority. Voters that have lost their data directory will never vote with
+ * it again, so a majority of the others is enough, provided that it intersects every earlier majority. If too many are
+ * lost for that, all the remaining voters together decide, since none is left that could decide differently.
  *
- * @param lost voters that are there with another directory, as they say
+ * @param lost the number of voters that report a different data directory
  */
 export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number): number {
   const left = Math.max(1, size - lost);
@@ -72,8 +72,8 @@ export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number)
 }
 
 /**
- * Changes one vote at most: a majority of the voters before and one of those after it then always share a member. So a
- * member with another directory loses its vote by one change, and gets it back by the next.
+ * Changes at most one vote, so that majorities before and after always intersect. A member with a new data directory
+ * therefore loses its vote in one change and regains it in the next.
  *
  * @throws KvError as {@link checkVotesWithout}
  */
@@ -107,7 +107,8 @@ export function changedVoters(document: ClusterConfig, change: VoterChange): Clu
 }
 
 /**
- * Nobody talks to a member that is taken for dead. If its vote were needed, no plan could go on or be taken back.
+ * Checks that a majority of the voters remains. No node communicates with a member that is declared dead, so if its
+ * vote were needed, the rebalance could neither continue nor be cancelled.
  *
  * @throws KvError `members-refused`
  */
@@ -120,22 +121,22 @@ export function checkVotesWithout(
   const members = layout.fullMembers.filter(({ id }) => !layout.isDead(id));
   const living = members.filter(({ id }) => !dead.includes(id)).length;
   const names = dead.join(", ");
-  // Members without a vote, such as one whose disk was just replaced, get it back by themselves.
+  // Members without a vote, such as one whose disk was just replaced, regain it automatically.
   const detail =
     living >= majority(members.length)
       ? `without ${names} too few voters would remain to change the configuration: try again in a minute`
-      : `removing ${names} needs a majority of the ${members.length} members, and only ${living} would be left. Replace ${dead.length === 1 ? "it" : "them"} instead: start a node with the same id and an empty data directory for each, then follow \`kv status\` (docs/OPERATIONS.md, "Too few replicas")`;
+      : `removing ${names} needs a majority of the ${members.length} members, and only ${living} would be left. Replace ${dead.length === 1 ? "it" : "them"} instead: start a node with the same id and an empty data directory for each, then follow \`kv status\` (docs/operate/recovery.md)`;
   throw new KvError("members-refused", detail);
 }
 
-/** Whether the node is a member after any transfer that is under way. */
+/** Whether the node is still a member after the current rebalance, if any. */
 export function stays({ fullMembers, transfer }: Layout, id: NodeId): boolean {
   return (transfer?.to ?? fullMembers).some((member) => member.id === id);
 }
 
 /**
- * Which of the members that leave loses its vote next: first the dead, then those that are away. The others help to
- * decide until those that stay are enough without them.
+ * The leaving member that loses its vote next: dead ones first, then unreachable ones. The others keep voting until the
+ * remaining members have a majority without them.
  */
 export function nextToRetire(
   { layout, voters = new Map() }: Pick<ClusterConfig, "layout" | "voters">,
@@ -147,7 +148,9 @@ export function nextToRetire(
   return away ?? (areEnough ? leaving[0] : undefined);
 }
 
-/** The layout with the member's new address. Only the first epoch ends with it: nobody stores its members. */
+/**
+ * The layout with the member's new address. The epoch advances only if it is the first, whose members are not stored.
+ */
 function movedTo(layout: Layout, { id, address }: IntroduceChange): Layout {
   const isMoved = (member: Member): boolean =>
     member.id === id &&
@@ -165,7 +168,7 @@ function movedTo(layout: Layout, { id, address }: IntroduceChange): Layout {
   });
 }
 
-/** The directories that never count again, with those of members that have just left. */
+/** Adds the data directories of members that have just left to those that are never readmitted. */
 export function withGone(
   { gone = new Set() }: ClusterConfig,
   directories: Iterable<string>,
@@ -178,7 +181,10 @@ export function voterChangeJson(change: VoterChange): unknown {
   return { ...change, address: change.address && addressText(change.address) };
 }
 
-/** @throws KvError if part of it cannot be read. @returns undefined if it is no such change. */
+/**
+ * @returns undefined if the JSON is not a voter change
+ * @throws KvError if a field is invalid
+ */
 export function parseVoterChange(json: unknown): VoterChange | undefined {
   const fields = fieldsOf(json);
   if (fields?.get("kind") === "settle") return { kind: "settle" };
@@ -195,7 +201,7 @@ export function parseVoterChange(json: unknown): VoterChange | undefined {
   return { kind, id: parseNodeId(id), directory, claims, address: at };
 }
 
-/** @returns undefined if they cannot be read */
+/** @returns undefined if the JSON is invalid */
 export function parseVoters(json: unknown): ReadonlyMap<NodeId, string> | undefined {
   const entries = [...(fieldsOf(json) ?? [])];
   if (entries.length === 0) return undefined;
@@ -207,7 +213,7 @@ export function parseVoters(json: unknown): ReadonlyMap<NodeId, string> | undefi
   return voters;
 }
 
-/** @returns undefined if they cannot be read */
+/** @returns undefined if the JSON is invalid */
 export function parseGone(json: unknown): ReadonlySet<string> | undefined {
   const isList = Array.isArray(json) && json.every((id) => DIRECTORY.test(String(id)));
   return isList ? new Set(json.map(String)) : undefined;

@@ -1,4 +1,4 @@
-/** Most operations of one batch. */
+/** Maximum operations in one batch. */
 export const BATCH_ITEMS_MAX = 256;
-/** Longest body of a request with a batch. */
+/** Maximum body size of a batch request. */
 export const BATCH_BYTES_MAX = 4 * 1024 * 1024;

@@ -3,7 +3,7 @@ interface Waiting {
   readonly onTurn: () => void;
 }
 
-/** Room for so many bytes. Who finds none waits, and those who wait enter in the order in which they came. */
+/** A FIFO semaphore weighted by bytes: callers that do not fit wait, and are admitted in order of arrival. */
 export class ByteBudget {
   #bytesMax: number;
   #taken = 0;
@@ -17,25 +17,29 @@ export class ByteBudget {
     return this.#bytesMax;
   }
 
-  /** How many wait. */
+  /** The number of waiters. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
-  /** More room lets others in; with less, those who are in stay. */
+  /** Growing admits waiters; shrinking does not affect those already admitted. */
   resize(bytesMax: number): void {
     this.#bytesMax = bytesMax;
     this.#admit();
   }
 
-  /** @returns false: others wait, or there is no room. Whoever comes into an empty room finds some, however much it needs. */
+  /**
+   * Tries to reserve bytes. An unused budget admits any size.
+   *
+   * @returns false if others are waiting or the bytes do not fit
+   */
   enter(bytes: number): boolean {
     if (this.#waiting.size > 0 || !this.#fits(bytes)) return false;
     this.#taken += bytes;
     return true;
   }
 
-  /** Calls `onTurn`, later, once this one is in. @returns gives up the wait. */
+  /** Queues for a reservation, and calls `onTurn` later, once it is made. @returns a function that cancels the wait */
   wait(bytes: number, onTurn: () => void): () => void {
     const waiting = { bytes, onTurn };
     this.#waiting.add(waiting);

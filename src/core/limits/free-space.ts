@@ -1,29 +1,29 @@
 const MiB = 1024 * 1024;
 
-/** The watermark, unless an operator sets one: this many bytes, or a tenth of a small disk. */
+/** The default free-space watermark: this many bytes, or a tenth of a small disk. */
 const WATERMARK_BYTES = 256 * MiB;
 const WATERMARK_FRACTION = 1 / 10;
-/** The same for files: LevelDB makes one for every 2 MiB, and some more before it removes the old ones. */
+/** The watermark for free inodes. LevelDB creates a file per 2 MiB, and more before it removes old ones. */
 const WATERMARK_FILES = 128;
-/** Below this share of the watermark the node takes no repairs either. */
+/** Below this fraction of the watermark, the node also rejects repairs. */
 const RESERVE_FRACTION = 1 / 4;
-/** Below this share of the watermark it writes nothing at all. */
+/** Below this fraction of the watermark, it writes nothing at all. */
 const LAST_FRACTION = 1 / 16;
-/** A node that has stopped taking client writes goes on only when this multiple of the watermark is free. */
+/** A read-only node accepts client writes again only when this multiple of the watermark is free. */
 const RESUME_FACTOR = 5 / 4;
 /** Each byte of a batch is written to the log and, before the log is dropped, to a table as well. */
 const BYTES_ON_DISK = 2;
 
-/** Who wants to write: a client, or the cluster itself, which repairs replicas to make data safe again. */
+/** The origin of a write: a client, or a repair by the cluster. */
 export type WritePurpose = "client" | "repair";
 
 /**
- * Dropping records, and the notes that a node keeps about itself and others. They take little space, and
- * without them no node could join and take over part of a disk that repairs have filled.
+ * Record deletions and the node's own metadata. They take little space, and without them no node could join and take
+ * over partitions from a disk that repairs have filled.
  */
 export type MaintenanceWrite = "upkeep";
 
-/** What a disk has too little of. */
+/** The resource that a disk is short of. */
 export type DiskLack = "space" | "files";
 
 interface Measured {
@@ -34,12 +34,11 @@ interface Measured {
 }
 
 /**
- * Judges whether a disk has room for more. A node stops taking client writes while it can still do everything
- * else, because LevelDB cannot even be opened on a full disk.
+ * Decides which writes the free disk space allows. A node stops accepting client writes while it can still do
+ * everything else, because LevelDB cannot even be opened on a full disk.
  *
- * Between two measurements, what was written since is subtracted. Only a measurement can show that space has
- * come back, and client writes go on only when there is clearly more of it than the watermark, so that a node
- * does not keep switching.
+ * Between measurements, the bytes written are subtracted. Only a measurement can show that space was freed, and client
+ * writes resume only well above the watermark, so that the node does not flap.
  */
 export class FreeSpace {
   readonly #bytesMin: number | undefined;
@@ -76,12 +75,12 @@ export class FreeSpace {
     return this.#share >= fraction;
   }
 
-  /** What is scarcer, measured by what the node wants to keep free. */
+  /** The scarcer resource, relative to its watermark. */
   get scarcest(): DiskLack {
     return this.#shareOfFiles < this.#shareOfBytes ? "files" : "space";
   }
 
-  /** Whether enough is free to take client writes again. */
+  /** Whether enough is free to accept client writes again. */
   get hasFreeSpace(): boolean {
     return this.#share >= RESUME_FACTOR;
   }
@@ -109,7 +108,7 @@ export class FreeSpace {
   }
 }
 
-/** Without a watermark anything is enough. */
+/** A watermark of 0 disables the check. */
 function shareOf(free: number, watermark: number): number {
   return watermark === 0 ? Infinity : free / watermark;
 }

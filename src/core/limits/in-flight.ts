@@ -1,4 +1,4 @@
-/** Nothing is ever under way under this number. */
+/** A number that is never assigned. */
 export const NOT_IN_FLIGHT = 2 ** 32 - 1;
 /** Numbers fit into four bytes, and start again from 0 after the last. */
 const NUMBER_COUNT = NOT_IN_FLIGHT;
@@ -6,12 +6,12 @@ const NUMBER_COUNT = NOT_IN_FLIGHT;
 const SLOTS_FIRST = 64;
 
 /**
- * Everything that is under way, each item under a number that is not used again for a long time: an answer that
- * arrives after its request was given up finds nothing.
+ * A table of items in flight, each under a number that is not reused for a long time, so that a response to an
+ * abandoned request finds nothing.
  *
- * This is not a Map because requests come and go by the thousand. V8 links each outgrown table of a Map to the
- * next one; once the first table is old, everything that was ever in them survives all but the largest garbage
- * collections. That took seven times the processor time.
+ * It is not a Map because of the high turnover. V8 links each outgrown table of a Map to the next one, so once the
+ * first is in the old generation, all past entries survive until a major garbage collection. That took seven times the
+ * CPU time.
  */
 export class InFlight<T> {
   #values: (T | undefined)[] = Array.from({ length: SLOTS_FIRST });
@@ -36,7 +36,7 @@ export class InFlight<T> {
     return number;
   }
 
-  /** Frees the number. @returns what was under way under it, if anything. */
+  /** Frees the number. @returns its item, if any */
   take(number: number): T | undefined {
     const slot = this.#slotOf(number);
     if (this.#numbers[slot] !== number) return undefined;
@@ -47,7 +47,7 @@ export class InFlight<T> {
     return value;
   }
 
-  /** All that is under way now, in no order. */
+  /** All items in flight, in no particular order. */
   entries(): readonly (readonly [number: number, value: T])[] {
     const entries: [number, T][] = [];
     for (let slot = 0; entries.length < this.#size; slot++) {

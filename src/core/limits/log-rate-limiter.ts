@@ -1,6 +1,6 @@
 /**
- * Limits the log lines of one kind to `burst` at once and `perSecond` in the long run, so that they do not bury
- * all other lines when a cluster is in trouble. Pure: the caller brings the time.
+ * A token bucket for log lines of one kind, so that they do not bury all others during an incident. It allows `burst`
+ * lines at once and `perSecond` on average. The caller supplies the time.
  */
 export class LogRateLimiter {
   readonly #perMs: number;

@@ -36,7 +36,7 @@ export class RecentTimes {
     return Math.sqrt(squares / this.count);
   }
 
-  /** The smallest duration that `share` of all durations do not exceed. Quick for a share near 1. */
+  /** The smallest duration that `share` of all durations do not exceed. Fast for a share near 1. */
   quantile(share: number): number {
     assert(this.count > 0 && share > 0 && share <= 1, "a quantile of something");
     /** The longest so far, in order. */

@@ -1,10 +1,13 @@
 const KEYS_MAX = 1_000;
 
-/** What a follower was told last of some keys. Replicas log a change one after the other, so it comes up several times. */
+/**
+ * Deduplicates a change feed by the last state delivered for recent keys. Each replica logs a change separately, so it
+ * appears several times.
+ */
 export class RecentlyDelivered {
   readonly #states = new Map<string, string>();
 
-  /** Takes note of what the follower is told of a key. @returns whether that is new */
+  /** Records the state delivered for a key. @returns whether it differs from the previous one */
   add(key: string, state: string): boolean {
     const isNew = this.#states.get(key) !== state;
     this.#states.delete(key);

@@ -11,12 +11,11 @@ export interface Listing {
 }
 
 /**
- * Where a listing goes on, as clients carry it: opaque, sealed, and bound to one bucket and prefix. It names
- * the last key that was dealt with, so it stays valid whatever becomes of nodes, layouts and the page that it
- * came with.
+ * Converts listing positions to and from client cursors, which are opaque, signed, and bound to one bucket and prefix.
+ * A cursor contains the last key examined, so it stays valid across changes of nodes and layouts.
  *
- * The token leaves out the prefix, because the request names it again: cursor and prefix together are never
- * much longer than the longest key.
+ * The token omits the prefix, which the request repeats, so cursor and prefix together are never much longer than the
+ * longest key.
  */
 export class CursorTokens {
   readonly #seal: Seal;
@@ -50,7 +49,7 @@ export class CursorTokens {
   }
 }
 
-/** The bucket, 00, the length of the prefix, and the key: these bytes have only one reading. */
+/** The signed bytes, unambiguously encoded: the bucket, 00, the length of the prefix, and the key. */
 function about({ bucket, prefix }: Listing, key: Uint8Array): readonly Uint8Array[] {
   return [utf8(`${bucket}\0`), Uint8Array.of(prefix.length >> 8, prefix.length), key];
 }

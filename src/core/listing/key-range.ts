@@ -6,13 +6,13 @@ import { recordKeyIn } from "../record-key.ts";
 /** Keys of one bucket, in byte order. */
 export interface KeyRange {
   readonly bucket: BucketName;
-  /** What they begin with; empty: all of them. */
+  /** Their common prefix; empty for all keys. */
   readonly prefix: Uint8Array;
   /** The keys are above this one, which begins with the prefix too; undefined: from the first key on. */
   readonly after: Key | undefined;
 }
 
-/** What makes of any key the next one in byte order. */
+/** Appending this to a key yields its successor in byte order. */
 const NEXT_KEY = Uint8Array.of(0);
 
 export function isWithin({ prefix, after }: KeyRange, key: Key): boolean {
@@ -20,8 +20,8 @@ export function isWithin({ prefix, after }: KeyRange, key: Key): boolean {
 }
 
 /**
- * What a range that begins with this key, if it is there, is after: no key lies between the two. undefined: any key is
- * behind it.
+ * The greatest possible key below this one, to turn an inclusive start into an exclusive one; undefined if there is
+ * none.
  */
 export function keyBelow(key: Key): Key | undefined {
   const head = key.subarray(0, -1);
@@ -36,9 +36,9 @@ export function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
 }
 
 /**
- * The addresses between which the range lies in a partition, both exclusive.
+ * The exclusive storage key bounds of the range within a partition.
  *
- * @param through the last key that is asked for; undefined: all of the range
+ * @param through the last key requested; undefined for the entire range
  */
 export function boundsIn(
   { bucket, prefix, after }: KeyRange,
@@ -74,7 +74,7 @@ function justBelow(begin: Uint8Array, prefixBytes: number): Uint8Array {
 /** Above every address that begins with `begin`, and below whatever comes after them. */
 function justAbove(begin: Uint8Array): Uint8Array {
   let length = begin.length;
-  // Stops at the 00 behind the bucket's name at the latest.
+  // Stops at the 00 after the bucket name at the latest.
   while (begin[length - 1] === 0xff) length -= 1;
   const above = copyBytes(begin.subarray(0, length));
   above[length - 1] = (above[length - 1] ?? 0) + 1;

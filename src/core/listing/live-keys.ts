@@ -2,19 +2,20 @@ import { compareBytes } from "../encoding/bytes.ts";
 import type { Key } from "../ids.ts";
 import type { OrderedPage, PageEntry } from "./merge-pages.ts";
 
-/** What is alive in one partition, from the beginning of the page on. */
+/** The live keys of one partition, from the start of the page. */
 export interface LiveRun<T> {
   readonly live: readonly PageEntry<T>[];
-  /** All its keys up to this one were looked at; undefined: as many as the page asks for. */
+  /** The partition was scanned up to this key; undefined: as far as the page requires. */
   readonly reach: Key | undefined;
 }
 
 /**
- * Collects what is alive in a range, partition by partition, and decides how far the page reaches. It may reach less far
- * at any time: the keys beyond are then dropped, and nothing has to be read again. So no dead key is ever kept or sorted.
+ * Collects the live keys of a range, partition by partition, and decides where the page ends. The end can move down at
+ * any time: keys beyond it are dropped, and nothing has to be read again. Deleted and expired keys are never kept or
+ * sorted.
  *
- * Keys are spread over the partitions by hash. After a part of the partitions it is therefore clear how far about `keysMax`
- * live keys reach, and the others need not be read beyond that.
+ * Keys are spread over partitions by hash, so the first few partitions predict how far `keysMax` live keys extend, and
+ * the rest need not be read beyond that.
  */
 export class LiveKeys<T> {
   readonly #keysMax: number;
@@ -25,12 +26,12 @@ export class LiveKeys<T> {
     this.#keysMax = keysMax;
   }
 
-  /** Nothing beyond this key is needed any more; undefined: the page reaches the end of the range. */
+  /** The current end of the page; undefined if it extends to the end of the range. */
   get through(): Key | undefined {
     return this.#through;
   }
 
-  /** What was read further than the page reaches by now does no harm. */
+  /** Adds a partition's keys, ignoring those beyond the current end of the page. */
   add({ live, reach }: LiveRun<T>): void {
     if (reach !== undefined) this.shorten(reach);
     const end = this.#through;
@@ -39,14 +40,18 @@ export class LiveKeys<T> {
     }
   }
 
-  /** The page is to end at this key at the latest. */
+  /** Ends the page at this key at the latest. */
   shorten(through: Key): void {
     if (this.#through !== undefined && compareBytes(through, this.#through) >= 0) return;
     this.#through = through;
     this.#live = this.#live.filter(({ key }) => compareBytes(key, through) <= 0);
   }
 
-  /** Shortens the page if it would have far too many keys in the end. @param share of the partitions that were added */
+  /**
+   * Shortens the page if it is on course to have far too many keys.
+   *
+   * @param share the fraction of partitions added so far
+   */
   fit(share: number): void {
     const due = share * this.#keysMax;
     const most = Math.ceil(due + SPREAD * Math.sqrt(due) + 2);
@@ -54,7 +59,7 @@ export class LiveKeys<T> {
     this.#cut(most);
   }
 
-  /** @param bytesMax bound on the entries; there is one all the same */
+  /** @param bytesMax limit on the size of the entries; the first is always included */
   page(sizeOf: (entry: PageEntry<T>) => number, bytesMax: number): OrderedPage<T> {
     this.#live.sort(byKey);
     let bytes = 0;
@@ -74,7 +79,7 @@ export class LiveKeys<T> {
   }
 }
 
-/** How many standard deviations more than its share a part of the partitions may have. */
+/** How many standard deviations above their expected number of keys the partitions so far may have. */
 const SPREAD = 3;
 /** Sorting costs more than reading a few keys too many. */
 const SLACK = 1.2;

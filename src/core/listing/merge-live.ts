@@ -4,20 +4,19 @@ import { LIST_ENTRIES_MAX, mergePages } from "./merge-pages.ts";
 import type { MergedPages, OrderedPage } from "./merge-pages.ts";
 
 export interface MergedLive<T> extends MergedPages<T> {
-  /** What some of the replicas hold as alive, and others not: these may lack the key, or know that it was deleted. */
+  /** Keys that only some replicas list as live. The others may be missing the key, or may have a tombstone for it. */
   readonly doubtful: readonly Key[];
 }
 
 /**
- * What is certain of a range of which each of R replicas has told only the live keys, all judged by one reading of a
- * clock. Compared to replicas that tell everything, nothing is missing:
+ * Merges pages in which R replicas list only their live keys, all evaluated at the same timestamp. The result is as
+ * complete as with full listings:
+ * - A key that no replica lists is deleted, expired or unknown on each. Merging adds no versions and expiry is
+ *   permanent, so the merged record is not live either and need not be fetched.
+ * - A key that all replicas list comes with all of their records.
+ * - Any other key is doubtful, and its records are then requested from a quorum.
  *
- * - A key that none of them lists is dead or unknown on each of them. Merging records adds no version to theirs, and what
- *   has expired stays so. So the merge is dead too, and nobody has to see the records.
- * - A key that all of them list is there with everything that they hold of it.
- * - All others are doubtful, and a quorum is asked for whatever it holds of them.
- *
- * It does not matter how far each page reaches: a key counts only where all of them do.
+ * The pages may end at different keys; only keys covered by all of them count.
  */
 export function mergeLive<T>(pages: readonly OrderedPage<T>[]): MergedLive<T> {
   const { entries, through } = mergePages(pages);
@@ -25,13 +24,13 @@ export function mergeLive<T>(pages: readonly OrderedPage<T>[]): MergedLive<T> {
     .filter(({ values }) => values.length < pages.length)
     .map(({ key }) => key);
   if (doubtful.length <= LIST_ENTRIES_MAX) return { entries, through, doubtful };
-  // One request can ask for no more keys, so the page ends with the last of them.
+  // One request cannot look up more keys than this, so the page ends with the last of them.
   const asked = doubtful.slice(0, LIST_ENTRIES_MAX);
   const end = asked.at(-1);
   return { entries: upTo(entries, end), through: end, doubtful: asked };
 }
 
-/** The same once a quorum has told what it holds of the doubtful keys. Only that counts for them, because it is newer. */
+/** Resolves the doubtful keys with a quorum's records for them, which replace the older ones from the listing. */
 export function clearDoubts<T>(
   { entries, through, doubtful }: MergedLive<T>,
   told: MergedPages<T>,
@@ -48,7 +47,7 @@ export function clearDoubts<T>(
   return { entries: upTo(cleared, end), through: end };
 }
 
-/** undefined is behind all keys. */
+/** The lower of two page ends, where undefined is above all keys. */
 function lesser(a: Key | undefined, b: Key | undefined): Key | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   return compareBytes(a, b) < 0 ? a : b;

@@ -1,7 +1,7 @@
 import { compareBytes } from "../encoding/bytes.ts";
 import type { Key } from "../ids.ts";
 
-/** A replica is asked for no more entries at once. */
+/** Maximum entries requested from a replica at once. */
 export const LIST_ENTRIES_MAX = 1_000;
 
 export interface PageEntry<T> {
@@ -9,26 +9,26 @@ export interface PageEntry<T> {
   readonly value: T;
 }
 
-/** A beginning of an ordered sequence. */
+/** A prefix of an ordered sequence. */
 export interface OrderedPage<T> {
   /** In key order, each key once. */
   readonly entries: readonly PageEntry<T>[];
-  /** The sequence ends here. A page that does not end it holds an entry, or says how far it reaches. */
+  /** The sequence ends here. If it does not, the page has at least one entry or sets `through`. */
   readonly ended: boolean;
-  /** There are no further entries up to this key. It is given where the page reaches beyond its last entry. */
+  /** There are no further entries up to this key. Set if the page covers more than its last entry. */
   readonly through?: Key | undefined;
 }
 
 export interface MergedPages<T> {
-  /** Keys in order, each with the values that the pages have for it, as far as all pages reach. */
+  /** The keys that all pages cover, in order, each with its values from the pages. */
   readonly entries: readonly { readonly key: Key; readonly values: readonly T[] }[];
-  /** Nothing is certain beyond this key; undefined: the pages reach the end of all sequences. */
+  /** The last key covered; undefined if all sequences have ended. */
   readonly through: Key | undefined;
 }
 
 /**
- * What is certain of the union of sequences of which only beginnings are known: everything up to the
- * least of the keys that they reach. Beyond that, a page that stops earlier may have left something out.
+ * Merges prefixes of ordered sequences, up to the lowest of their ends. Beyond that key, the shortest page may be
+ * missing entries.
  */
 export function mergePages<T>(pages: readonly OrderedPage<T>[]): MergedPages<T> {
   const through = reachOf(pages);

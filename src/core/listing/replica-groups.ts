@@ -1,14 +1,14 @@
 import type { NodeId } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 
-/** Partitions that the same nodes hold: one request to each of these nodes covers them all. */
+/** Partitions with the same replicas, so that one request to each replica covers them all. */
 export interface ReplicaGroup {
   /** In the order of the first partition's preference list. */
   readonly replicas: readonly NodeId[];
   readonly partitions: readonly number[];
 }
 
-/** @param kindOf partitions of different kinds stand in different groups */
+/** @param kindOf partitions of different kinds go into different groups */
 export function replicaGroups(
   replicasOf: (partition: number) => readonly NodeId[],
   kindOf: (partition: number) => number = () => 0,

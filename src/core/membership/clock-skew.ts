@@ -8,12 +8,11 @@ function isOff({ offsetMs, errorMs }: ClockOffset, clockOffsetMaxMs: number): bo
 }
 
 /**
- * Judges this node's clock by those of the other members: it is unsafe when it differs from the clocks of a
- * majority of all members. The node's own clock never counts against itself, and neither does a clock that was
- * not read. A node that hears from nobody therefore goes on. In a cluster of two, neither clock is ever found
- * unsafe, because two nodes cannot tell which of them is wrong.
+ * Checks this node's clock against the other members': it is unsafe if it differs from a majority of all members.
+ * Neither its own clock nor one that could not be read counts against it, so a node that reaches no peers keeps
+ * serving. In a two-node cluster, neither clock is ever unsafe, because two nodes cannot determine which is wrong.
  *
- * @returns the members whose clocks contradict this node's; nobody when it is safe.
+ * @returns the members whose clocks contradict this node's; empty if it is safe
  */
 export function clocksAgainst(
   offsets: ReadonlyMap<NodeId, ClockOffset>,

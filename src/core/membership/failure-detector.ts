@@ -2,12 +2,14 @@ import { InFlight } from "../limits/in-flight.ts";
 import { RecentTimes } from "../limits/recent-times.ts";
 
 /**
- * `silent`: the peer owes answers and has given none for longer than its past explains. `late`: it
- * answers, but not always, or not in time.
+ * `silent`: the peer has requests pending and has not responded for longer than its history explains. `late`: it
+ * responds, but not to every request, or not in time.
  */
 export type PeerStatus = "silent" | "late" | "prompt";
 
-/** What operators are told of such a peer. `kv status` tells by it whether clients may be waiting. */
+/**
+ * The reason reported for a slow peer. `kv status` and the console compare it across releases, so its wording is fixed.
+ */
 export const LATE_PEER = "it answers late, or not every request";
 export const SILENT_PEER = "it leaves requests unanswered";
 
@@ -17,21 +19,23 @@ export interface FailureDetectorOptions {
 }
 
 const WINDOW = 64;
-/** With fewer answers nothing is concluded, and the longest patience applies. */
+/** With fewer samples, the maximum timeout applies. */
 const SAMPLES_LEAST = 8;
 /**
- * Standard deviations above the mean at which an answer is overdue: φ = 8 for a normal distribution
- * (Hayashibara et al., "The φ Accrual Failure Detector", 2004).
+ * Standard deviations above the mean at which a response is overdue: φ = 8 for a normal distribution (Hayashibara et
+ * al., "The φ Accrual Failure Detector", 2004).
  */
 const OVERDUE_DEVIATIONS = 5.6;
-/** The least deviation that is assumed, as a share of the mean: even answers that took equally long so far may vary. */
+/**
+ * The minimum assumed deviation, as a fraction of the mean, since response times that were constant so far may vary.
+ */
 const DEVIATION_LEAST_SHARE = 0.25;
-/** How long a peer that was late is asked after the others: it may answer heartbeats but no reads. */
+/** How long a slow peer is queried last. It may respond to heartbeats but not to reads, so one response is no proof. */
 const LATE_MS = 5_000;
 
 /**
- * What a request may wait for without any fault of the peer. `key`: it is answered after all others for the same key
- * that came before it. `disk`: it brings a large value, and others are stored before it.
+ * What a request may legitimately queue behind on a healthy peer. `key`: earlier requests for the same key. `disk`:
+ * other large values being stored.
  */
 export type DetectorThresholds = "key" | "disk";
 
@@ -41,23 +45,23 @@ interface Request {
 }
 
 /**
- * Judges one peer on one connection by the requests that it leaves unanswered, heartbeats and operations alike:
- * a peer that is asked nothing owes nothing. Times are the caller's monotonic milliseconds. A wrong verdict
+ * The failure detector for one peer on one connection. It considers only pending requests, both heartbeats and
+ * operations, so a peer with none is never suspected. Times are the caller's monotonic milliseconds. A wrong verdict
  * costs time, never correctness.
  */
 export class FailureDetector {
   readonly #options: FailureDetectorOptions;
   readonly #times = new RecentTimes(WINDOW);
   readonly #unanswered = new InFlight<Request>();
-  /** When the peer's disk was last known to be quick. */
+  /** When the peer's disk was last known to be fast. */
   #quickAt = Number.NEGATIVE_INFINITY;
   /** When it was last known to have stored something. */
   #storedAt = Number.NEGATIVE_INFINITY;
-  /** Since when the peer has owed an answer and said nothing. */
+  /** Since when the peer has had requests pending without sending any response. */
   #silentSince: number | undefined;
   #silent = false;
   #lateUntil = Number.NEGATIVE_INFINITY;
-  /** Requests sent before this moment were held up by something that is over, and say nothing about the present. */
+  /** Requests sent before this moment were delayed by a stall that has ended, and are ignored. */
   #judgedSince = Number.NEGATIVE_INFINITY;
 
   constructor(options: FailureDetectorOptions) {
@@ -72,28 +76,30 @@ export class FailureDetector {
     return this.#silent;
   }
 
-  /** The peer is prompt, whatever time it is. */
+  /** Whether the status is `prompt` regardless of the current time. */
   get isSpotless(): boolean {
     return !this.#silent && this.#lateUntil === Number.NEGATIVE_INFINITY;
   }
 
-  /** @returns the id by which the caller reports what becomes of this request. */
+  /** @returns the id with which the caller reports the request's result */
   sent(now: number, waitsFor?: DetectorThresholds): number {
     this.#silentSince ??= now;
     return this.#unanswered.add({ sentAt: now, waitsFor });
   }
 
-  /** The peer's disk was quick at this moment: if requests queued there until then, their key was busy, not the peer. */
+  /**
+   * Records that the peer's disk was fast at this moment, so earlier queueing was due to a busy key, not a slow peer.
+   */
   storedQuickly(at: number): void {
     this.#quickAt = at;
   }
 
-  /** The peer's disk has completed something by this moment: large values that wait there wait for others. */
+  /** Records that the peer's disk completed a write at this moment, so large values pending there were only queued. */
   stored(at: number): void {
     this.#storedAt = at;
   }
 
-  /** The request never left: the peer owes nothing for it. */
+  /** The request was never sent, so no response is due. */
   unsent(id: number): void {
     const sentAt = this.#unanswered.take(id)?.sentAt;
     if (this.#unanswered.size === 0 && this.#silentSince === sentAt) this.#silentSince = undefined;
@@ -115,7 +121,7 @@ export class FailureDetector {
     }
   }
 
-  /** The caller no longer waits for the answer, but the peer still owes it. */
+  /** The caller has stopped waiting for the response. The request still counts against the peer. */
   ended(id: number, now: number): void {
     const request = this.#unanswered.take(id);
     if (request === undefined) return;
@@ -125,7 +131,7 @@ export class FailureDetector {
     if (this.#owedMs(request, now) > patienceMs) this.#lateUntil = now + LATE_MS;
   }
 
-  /** This node itself was held up for `heldUpMs`: the silence in that time was not the peer's. */
+  /** Discounts `heldUpMs` during which this node itself was stalled, so that the peer is not blamed for it. */
   excuse(heldUpMs: number, now: number): void {
     if (this.#silentSince !== undefined) {
       this.#silentSince = Math.min(now, this.#silentSince + heldUpMs);
@@ -133,13 +139,13 @@ export class FailureDetector {
     this.#judgedSince = now;
   }
 
-  /** Must be called often, because a peer is found silent only here. */
+  /** Must be called frequently, because only this method marks a peer as unresponsive. */
   judge(now: number): void {
     if (now >= this.#lateUntil) this.#lateUntil = Number.NEGATIVE_INFINITY;
     if (this.#silentSince !== undefined && now - this.#silentSince > this.patienceMs()) {
       this.#silent = true;
     }
-    // A silent peer is judged by what it does next: once it answers again, it is prompt again.
+    // An unresponsive peer is not also marked as slow: it becomes prompt again with its next response.
     if (this.#silent) return;
     const isLate = this.#unanswered
       .entries()
@@ -156,7 +162,7 @@ export class FailureDetector {
     return now < this.#lateUntil ? "late" : "prompt";
   }
 
-  /** How long an answer may take before it is overdue. */
+  /** How long a response may take before it is overdue. */
   patienceMs(): number {
     const { peerSuspectAfterMinMs, peerSuspectAfterMaxMs } = this.#options;
     if (this.#times.count < SAMPLES_LEAST) return peerSuspectAfterMaxMs;
@@ -166,7 +172,7 @@ export class FailureDetector {
     return Math.min(peerSuspectAfterMaxMs, Math.max(peerSuspectAfterMinMs, overdue));
   }
 
-  /** For how long the answer may be the peer's fault. */
+  /** The part of the request's wait that is attributable to the peer. */
   #owedMs({ sentAt, waitsFor }: Request, now: number): number {
     if (waitsFor === undefined) return now - sentAt;
     return now - Math.max(sentAt, waitsFor === "key" ? this.#quickAt : this.#storedAt);

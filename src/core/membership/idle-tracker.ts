@@ -2,9 +2,9 @@ import type { NodeId } from "../ids.ts";
 import { isSameState } from "../messages/heartbeat.ts";
 import type { HeartbeatResponse } from "../messages/heartbeat.ts";
 
-/** At rest a node asks all of its peers together half as often as it otherwise asks one, */
+/** In idle mode, a node sends all of its peers together half as many heartbeats as it normally sends to one. */
 const PAUSES_PER_PEER = 2;
-/** but asks each so often that several answers fit into its right to act. */
+/** Limit on the idle heartbeat interval, so that several responses fit into one configuration lease. */
 const PAUSE_MS_MAX = 2_000;
 
 export interface IdleTrackerOptions {
@@ -13,8 +13,8 @@ export interface IdleTrackerOptions {
 }
 
 /**
- * For how long a node has had nothing to do: it has asked nobody anything but how it is, and all say of themselves what they
- * said before, the node itself included. Times are the caller's monotonic milliseconds.
+ * Tracks how long a node has been idle: it has sent only heartbeats, and no node, including itself, has reported a
+ * change of state. Times are the caller's monotonic milliseconds.
  */
 export class IdleTracker {
   readonly #options: IdleTrackerOptions;
@@ -33,7 +33,7 @@ export class IdleTracker {
     this.#said.set(node, answer);
   }
 
-  /** @param requests how many the node has sent so far, heartbeats left out */
+  /** @param requests the total sent by the node so far, excluding heartbeats */
   sent(requests: number, now: number): void {
     if (requests !== this.#requests) this.#since = now;
     this.#requests = requests;
@@ -43,7 +43,7 @@ export class IdleTracker {
     return now - this.#since >= this.#options.restAfterMs;
   }
 
-  /** Between two heartbeats to one peer while the node rests. */
+  /** The interval between heartbeats to one peer in idle mode. */
   pauseMs(peers: number): number {
     const { heartbeatEveryMs } = this.#options;
     const pauseMs = Math.min(PAUSES_PER_PEER * peers * heartbeatEveryMs, PAUSE_MS_MAX);

@@ -1,29 +1,28 @@
 import type { PeerStatus } from "./failure-detector.ts";
 
 /**
- * How far another member is up, as this node sees it. Each step includes those before it:
- *
- * - `away`: there is no connection to it.
- * - `connected`: it can be written to. It may be a new process on a directory that lacks what it once acknowledged.
- * - `answered`: it has answered a heartbeat on this connection, so what it says of itself can be relied on.
- * - `met`: it has also said what it remembers of this node's directory, so what either of the two holds counts.
- *   If it is no further, it is silent now.
- * - `late`: it answers, but not always, or not in time.
- * - `prompt`: it is likely to answer at once.
+ * This node's view of another member's liveness. Each level includes those before it:
+ * - `away`: not connected.
+ * - `connected`: it can receive writes, but may be a new process whose data directory is missing acknowledged data.
+ * - `answered`: it has responded to a heartbeat on this connection, so its reported state is current.
+ * - `met`: it has also reported its history of this node's data directory, so the data of both nodes can count. A peer
+ *   that stays at this level is currently unresponsive.
+ * - `late`: it responds, but not to every request, or not in time.
+ * - `prompt`: it is likely to respond immediately.
  */
 export type Liveness = "away" | "connected" | "answered" | "met" | "late" | "prompt";
 
-/** The highest first, because that is where peers are found as a rule. */
+/** Highest first, because most peers are at the highest level. */
 const STEPS: readonly Liveness[] = ["prompt", "late", "met", "answered", "connected", "away"];
 
 export function isAtLeast(presence: Liveness, step: Liveness): boolean {
   return STEPS.indexOf(presence) <= STEPS.indexOf(step);
 }
 
-/** What a node has noticed of another member. */
+/** What a node has observed about another member. */
 export interface LivenessSignals {
   readonly isConnected: boolean;
-  /** It has answered a heartbeat on the present connection. */
+  /** It has responded to a heartbeat on the current connection. */
   readonly hasResponded: boolean;
   /** It has sent a heartbeat since this node was started. */
   readonly hasAsked: boolean;

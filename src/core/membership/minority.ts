@@ -2,21 +2,21 @@ import type { BucketProperties } from "../buckets/bucket.ts";
 import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
 
 /**
- * How another member looks from this node. `ended`: nothing listens at its address any more, so it serves nobody.
- * `lost`: this node does not reach it, which says nothing about others.
+ * Another member's reachability from this node. `ended`: nothing listens at its address, so it serves no clients.
+ * `lost`: this node cannot reach it, but other nodes may.
  */
 export type Reachability = "reached" | "ended" | "lost";
 
 /**
- * Whether this node had better leave clients to others: more members are lost to it than it reaches, itself included,
- * and with them it has lost the quorum of some bucket. These members may well reach each other.
+ * Whether this node is on the minority side of a network partition and should leave clients to other nodes: it has lost
+ * more members than it reaches (including itself), and with them the quorum of some bucket.
  *
- * Members that have ended do not count, so the last one that runs goes on. Neither half of a cluster that is cut in the
- * middle is outnumbered, and no node of a cluster of two ever is. If each of three nodes or more loses all others at
- * once, each is outnumbered: none can tell this from a cut around itself alone, which is far more common, and none can
- * do what most clients ask for.
+ * Members that have stopped do not count, so the last running node keeps serving. Neither half of an even split is a
+ * minority, nor is either node of a two-node cluster. If three or more nodes all lose each other, each is in a
+ * minority: none can distinguish that from the far more common case that it alone is isolated, and none can serve most
+ * requests.
  *
- * @param isMember this node; otherwise it coordinates only, and does not count itself
+ * @param isMember false for a coordinator-only node, which does not count itself
  */
 export function isInMinority(
   sights: readonly Reachability[],

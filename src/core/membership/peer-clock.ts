@@ -4,7 +4,7 @@ export interface ClockOffset {
   readonly errorMs: number;
 }
 
-/** One question and its answer, on the asking node's monotonic clock. */
+/** One request and its response, timed on the requesting node's monotonic clock. */
 export interface ClockSample {
   readonly sentAt: number;
   readonly respondedAt: number;

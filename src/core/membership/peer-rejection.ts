@@ -8,27 +8,28 @@ import { refusalKindOf } from "./refusal-kind.ts";
 interface Host extends Pick<Introduction, "directoryId" | "remembered"> {
   readonly id: NodeId;
   readonly finality: Finalisation | undefined;
-  /** The directory with which the peer has shown a document that is not of this cluster. */
+  /** The id of the data directory with which the peer has presented another cluster's configuration. */
   readonly strangeId?: string | undefined;
 }
 
 /**
- * Why a node does not listen to a removed one: what it holds may have been deleted since, or is to be copied from others.
+ * The reason for rejecting a removed node, whose data may have since been deleted or is being copied from other
+ * replicas. Peers and `kv` parse the sentences in this file across releases, so their wording is fixed.
  *
- * @returns undefined: it was not removed
+ * @returns undefined if the node was not removed
  */
 export function removalOf(
   { gone, layout }: Pick<ClusterConfig, "gone" | "layout">,
   { peer, said }: { readonly peer: NodeId; readonly said: Introduction | undefined },
 ): string | undefined {
   const directory = said?.directoryId;
-  // A member that is leaving has its directory among the removed ones already.
+  // The data directory of a member that is still leaving is already listed as removed.
   const isGone = directory !== undefined && gone?.has(directory) === true;
   if (!layout.isDead(peer) && (!isGone || layout.isFullMember(peer))) return undefined;
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;
 }
 
-/** Whether that is the reason, and this node is the removed one: between two nodes, either may refuse the other. */
+/** Whether the reason says that this particular node was removed. Either side of a connection may reject the other. */
 export function isRemovalOf(node: NodeId, reason: string): boolean {
   return partsOfRefusal(reason)?.what === `'${node}' was removed from the cluster`;
 }
@@ -40,18 +41,18 @@ export function isRemovalOf(node: NodeId, reason: string): boolean {
  */
 export function claimsAsMember(said: Introduction | undefined): boolean {
   if (said?.established !== undefined) return said.established;
-  // Releases up to 0.5.0 do not say, but they remember the data directory of every member that they have met.
+  // Releases up to 0.5.0 do not send this field, but they record the data directory of every member that they have met.
   return said?.identity === undefined || said.remembered !== undefined;
 }
 
-/** Whether a node that is not a member is told this reason, which is more specific than "not a member". */
+/** Whether this reason is sent to a non-member, because it is more specific than "not a member". */
 export function isToldToStranger(node: NodeId, reason: string): boolean {
   return isRemovalOf(node, reason) || refusalKindOf(reason) === "other-cluster";
 }
 
 /**
- * Why a node keeps no connection to a peer that says this of itself, as a sentence for the operators of both; undefined:
- * it does.
+ * The reason for rejecting a peer with this introduction, worded for the operators of both nodes; undefined to accept
+ * it.
  */
 export function refusalOfPeer(
   host: Host,
@@ -73,14 +74,14 @@ function isUnrecognised(host: Host, said: Introduction): boolean {
   const identity = host.finality?.identity;
   if (said.identity === identity) return false;
   if (said.identity !== undefined && identity !== undefined) return true;
-  // One of the two is not final. It may have missed that its cluster is, or have an empty disk.
+  // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.
   const isStrange = said.directoryId !== undefined && said.directoryId === host.strangeId;
   return isStrange || (isNew(said.directoryId, host) && isNew(host.directoryId, said));
 }
 
 /**
- * Whether the other side remembers the node only with other directories. If both do so, neither has lost its disk: they
- * have never met.
+ * Whether the other side knows this node id only with other data directories. If that holds in both directions, neither
+ * has lost its disk: the two have never met.
  */
 function isNew(
   directoryId: string | undefined,
@@ -89,7 +90,7 @@ function isNew(
   return directoryId !== undefined && remembered.length > 0 && !remembered.includes(directoryId);
 }
 
-/** Such a reason as either side tells it: what is wrong, and what to do. @returns undefined for any other reason */
+/** Splits a rejection from either side into problem and advice. @returns undefined for any other reason */
 export function partsOfRefusal(reason: string): { what: string; advice: string } | undefined {
   const [, what, advice] =
     /^(?:refused: )?('[^']+' (?:belongs to another cluster|runs release|was removed).+?): (.+)$/.exec(

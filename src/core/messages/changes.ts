@@ -9,26 +9,26 @@ import { recordKey } from "../record-key.ts";
 import { recordOf } from "../version/record.ts";
 import type { KvRecord } from "../version/record.ts";
 
-/** A place in the log of one data directory. */
+/** A position in the change log of one data directory. */
 export interface LogPosition {
   readonly directory: string;
-  /** The last entry before it. */
+  /** The number of the last entry before this position. */
   readonly number: number;
 }
 
-/** Asks a member what has changed in a bucket. */
+/** Requests a page of a member's change log for a bucket. */
 export interface LogRequest {
   readonly bucket: BucketName;
   readonly prefix: Uint8Array;
-  /** The version of the cluster document since which the bucket can be followed. */
+  /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
-  /** Everything with a stamp up to it is known to the asker. */
+  /** The requester already has all changes up to this timestamp. */
   readonly fence: HlcTimestamp;
-  /** `end`: only tells where the log ends. undefined: the member chooses it by the fence. */
+  /** `end`: only report where the log ends. undefined: the member derives the position from the fence. */
   readonly position: LogPosition | "end" | undefined;
   /** At most {@link LOG_ENTRIES_MAX}. */
   readonly entriesMax: number;
-  /** Whether to tell what the keys hold. */
+  /** Whether to include each key's record metadata. */
   readonly withMetadata: boolean;
 }
 
@@ -37,21 +37,21 @@ export const LOG_ENTRIES_MAX = 1_000;
 export interface LogEntry {
   readonly number: number;
   readonly key: Key;
-  /** What the member holds by now: undefined if nothing, `unknown` if it cannot tell or was not asked to. */
+  /** The member's current record metadata; undefined if it has no record; `unknown` if unreadable or not requested. */
   readonly outline: KvRecord | "unknown" | undefined;
 }
 
 export interface LogResponse {
-  /** The member's clock, by which expiry is judged. */
+  /** The member's clock, for checking expiry. */
   readonly clock: HlcTimestamp;
-  /** Up to this stamp all replicas hold the same, for all that this member knows. */
+  /** The member's cluster GC watermark: all replicas agree up to this timestamp. */
   readonly clusterWatermark: HlcTimestamp;
   readonly directory: string;
-  /** Behind the entries of this answer; undefined: the log does not go back as far as the asker would need it. */
+  /** The position after these entries; undefined if the log does not reach back to the requested position. */
   readonly through: number | undefined;
-  /** Nothing follows at present. */
+  /** The log currently has no further entries. */
   readonly ended: boolean;
-  /** For these partitions the member holds all that it was ever asked to, and has told it. */
+  /** The partitions for which the member is in sync and this page is complete. */
   readonly counts: ReadonlySet<number>;
   /** In the order of their numbers, each key once. */
   readonly entries: readonly LogEntry[];
@@ -134,7 +134,7 @@ export function encodeLogPage(writer: ByteWriter, answer: LogResponse): void {
   }
 }
 
-/** @throws DecodeError; the answer then counts as unknown. */
+/** @throws DecodeError; the request's outcome then counts as unknown */
 export function decodeLogPage(reader: ByteReader, { bucket }: LogRequest): LogResponse {
   const clock = reader.u64() as HlcTimestamp;
   const clusterWatermark = reader.u64() as HlcTimestamp;

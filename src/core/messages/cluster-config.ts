@@ -13,17 +13,17 @@ import { parseVote, parseVoteRequest } from "./config-vote.ts";
 import type { ConfigVote, VoteRequest } from "./config-vote.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
 
-/** What members ask each other about the cluster document. All but the votes are answered with a document. */
+/** Requests between members about the cluster configuration. All except votes return a configuration. */
 export type ConfigRequest =
   | VoteRequest
-  /** Which document do you have? With `toTake` only a member answers that has room for another one. */
+  /** Returns the receiver's configuration. With `toTake`, only a member with space to store another one responds. */
   | { readonly ask: "tell"; readonly toTake?: boolean }
-  /** Take this one if it is newer, and answer when it is on your disk. */
+  /** Adopts this configuration if it is newer, and responds once it is on disk. */
   | { readonly ask: "adopt"; readonly document: unknown }
-  /** Make this change: the receiver is the member that puts changes in order. */
+  /** Applies this change. The receiver is the member that orders configuration changes. */
   | { readonly ask: "change"; readonly change: ConfigChange };
 
-/** Those that are no votes. */
+/** The requests that are not votes. */
 export type ConfigQuery = Exclude<ConfigRequest, VoteRequest>;
 
 export type ConfigResponse =
@@ -88,7 +88,7 @@ export function decodeConfigResponse(
   return { kind: "ok", value: { kind: "vote", vote } };
 }
 
-/** @throws DecodeError: a newer version may have written what this one cannot read. */
+/** @throws DecodeError, for example if a newer release wrote the configuration */
 export function readClusterConfig(json: unknown, layout: Layout): ClusterConfig {
   const document = readable(() => parseClusterConfig(json, layout));
   if (document === undefined) throw new DecodeError("invalid cluster configuration");

@@ -3,8 +3,8 @@ import { isNodeId } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
 
 /**
- * Names one attempt to decide the next cluster document. No two attempts have the same: `run` tells the starts of a node
- * apart.
+ * The Paxos ballot of one attempt to decide the next cluster configuration. It is unique because `run` distinguishes
+ * the starts of a node.
  */
 export interface ConfigBallot {
   readonly round: number;
@@ -12,9 +12,9 @@ export interface ConfigBallot {
   readonly by: NodeId;
 }
 
-/** The two phases in which a document is decided, and the news that one was. */
+/** The two Paxos phases that decide a configuration, and the announcement of the decision. */
 export type VoteRequest =
-  /** Promise to accept no document of this version from any earlier attempt, and tell what you have accepted. */
+  /** Prepare: promise to accept no lower ballot for this version, and report what was accepted so far. */
   | { readonly ask: "promise"; readonly version: number; readonly ballot: ConfigBallot }
   | {
       readonly ask: "accept";
@@ -22,32 +22,32 @@ export type VoteRequest =
       readonly ballot: ConfigBallot;
       readonly document: unknown;
     }
-  /** It was decided: go by it. */
+  /** Announces a decided configuration, which the receiver adopts. */
   | { readonly ask: "take"; readonly document: unknown };
 
-/** A document that a member has accepted, which may or may not be decided. */
+/** A configuration that a member has accepted, which may or may not be decided. */
 export interface AcceptedConfig {
   readonly ballot: ConfigBallot;
   readonly document: unknown;
 }
 
 export interface ConfigVote {
-  /** Names the directory that stands for the vote. */
+  /** The id of the data directory to which the vote is bound. */
   readonly directory: string;
   /** As in `Voter`. */
   readonly claims: boolean;
-  /** Version of the document that the member goes by. */
+  /** The version of the member's current configuration. */
   readonly version: number;
-  /** It did what it was asked. */
+  /** The member made the requested promise, or accepted the proposal. */
   readonly granted: boolean;
-  /** The latest attempt that it listens to. */
+  /** The highest ballot that it has promised. */
   readonly promised?: ConfigBallot | undefined;
   readonly accepted?: AcceptedConfig | undefined;
-  /** What it goes by, if that is of the version in question, or later. */
+  /** Its current configuration, if that has the proposed version or a later one. */
   readonly decided?: unknown;
-  /** For each member: how long ago this one last told it that it knows no newer document than the one before. */
+  /** For each member: the time since this voter last renewed that member's lease on the previous configuration. */
   readonly quietMs?: Readonly<Record<string, number>> | undefined;
-  /** The same of the nodes that coordinate only, and have not shown since that they go by the present one. */
+  /** The same for the coordinator-only nodes that have not yet shown that they use the current configuration. */
   readonly coordinatorsQuietMs?: number | undefined;
 }
 
@@ -56,7 +56,7 @@ export function isLater(a: ConfigBallot, b: ConfigBallot): boolean {
   return a.by === b.by ? a.run > b.run : a.by > b.by;
 }
 
-/** @returns undefined if it is no such request */
+/** @returns undefined if the JSON is not a vote request */
 export function parseVoteRequest(json: unknown): VoteRequest | undefined {
   const fields = fieldsOf(json) ?? new Map<string, unknown>();
   const [ask, document] = [fields.get("ask"), fields.get("document")];
@@ -67,7 +67,7 @@ export function parseVoteRequest(json: unknown): VoteRequest | undefined {
   return ask === "accept" ? { ask, version, ballot, document } : undefined;
 }
 
-/** @returns undefined if it is no vote */
+/** @returns undefined if the JSON is not a vote */
 export function parseVote(json: unknown): ConfigVote | undefined {
   const fields = fieldsOf(json);
   const directory = fields && textIn(fields, "directory");
@@ -91,14 +91,14 @@ export function parseVote(json: unknown): ConfigVote | undefined {
   };
 }
 
-/** @returns undefined if it is none */
+/** @returns undefined if the JSON is invalid */
 export function parseAccepted(json: unknown): AcceptedConfig | undefined {
   const fields = fieldsOf(json);
   const ballot = parseBallot(fields?.get("ballot"));
   return ballot && { ballot, document: fields?.get("document") };
 }
 
-/** @returns undefined if it is none */
+/** @returns undefined if the JSON is invalid */
 export function parseBallot(json: unknown): ConfigBallot | undefined {
   const fields = fieldsOf(json);
   const [round, run, by] = ["round", "run", "by"].map((name) => fields?.get(name));

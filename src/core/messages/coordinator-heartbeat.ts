@@ -3,12 +3,12 @@ import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import { isNodeId } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
 
-/** "I coordinate, hold no keys, and go by this cluster document." A member answers it like a heartbeat. */
+/** Announces a coordinator-only node and its configuration version. Members respond as they do to a heartbeat. */
 export interface CoordinatorHeartbeatMessage {
-  /** Names one process, and none after it. */
+  /** Unique to one process; it is not reused after a restart. */
   readonly from: NodeId;
   readonly documentVersion: number;
-  /** It coordinates nothing any more. */
+  /** The node has stopped coordinating requests. */
   readonly isLeaving: boolean;
 }
 

@@ -5,85 +5,92 @@ import { isNodeId } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
 
 /**
- * Which directory a node runs on, and how far that directory has come. A node that announces less
- * than its peers remember of it has lost something that it once acknowledged.
+ * Identifies a node's data directory and its progress. A node that reports less progress than its peers have recorded
+ * has lost data that it acknowledged.
  */
 export interface DirectoryState {
-  /** Random, made with the directory: 16 hex digits. */
+  /** 16 random hex digits, generated when the directory is created. */
   readonly directoryId: string;
   readonly startEpoch: number;
   /** Batches that the directory has committed and synced. */
   readonly position: number;
 }
 
-/** What a peer remembers of a node: the greatest directory state that the node ever announced. */
+/** A peer's history of a node: the most advanced directory state that the node has reported. */
 export interface RememberedDirectory extends DirectoryState {
   /**
-   * Ids of the node's directories before this one, the newest last. A peer that still remembers one of them is
-   * behind.
+   * The ids of the node's earlier data directories, newest last. A peer that still knows one of them is out of date.
    */
   readonly succeeded?: readonly string[] | undefined;
 }
 
-/** "I am up, this is my directory, and this is what I remember of yours." */
+/** A heartbeat request: the sender's data directory state, and its history of the receiver's. */
 export interface Heartbeat {
   readonly from: NodeId;
   readonly directory: DirectoryState;
-  /** What the sender remembers of the receiver. */
+  /** The sender's history of the receiver's data directory. */
   readonly remembered: RememberedDirectory | undefined;
 }
 
-/** How far a node has come with forgetting deletes: docs/design/005-forgetting.md. */
+/** A node's progress in tombstone garbage collection; see docs/design/005-forgetting.md. */
 export interface WatermarkState {
-  /** The node takes no client writes stamped up to here, and has said so since it last started. */
+  /**
+   * The write fence: the node rejects client writes up to this timestamp, and has reported so since it last started.
+   */
   readonly fence: HlcTimestamp;
-  /** Up to here, all replicas were found alike in the partitions of which this node is the first replica. */
+  /**
+   * Anti-entropy found all replicas equal up to this timestamp, in the partitions of which this node is the first
+   * replica.
+   */
   readonly compared: HlcTimestamp;
-  /** Up to here, the node has on its disk whatever any replica holds, or what supersedes it. */
+  /** The local GC watermark: up to here, the node's disk has everything that any replica has, or a newer version. */
   readonly floor: HlcTimestamp;
-  /** The highest fence of any node, in any run, that the node has heard of. */
+  /** The highest write fence that the node has seen from any node, in any run. */
   readonly highestFence: HlcTimestamp;
 }
 
-/** What a node says of itself when it is asked. */
+/** A node's own state, returned in response to a heartbeat. */
 export interface HeartbeatResponse {
   readonly directory: DirectoryState;
-  /** Version of its cluster document; 0: the node does not know yet whether it has the newest. */
+  /** The version of its cluster configuration; 0 if it does not yet know whether that is current. */
   readonly documentVersion: number;
-  /** Its wall clock at the moment of the answer, milliseconds since 1970. */
+  /** Its wall clock at the time of the response, in Unix milliseconds. */
   readonly wallMs: number;
-  /** Its directory may lack what it once acknowledged: it counts in no read or learn quorum. */
+  /** Its data directory may be missing acknowledged writes, so it counts in no read or query quorum. */
   readonly resynchronising: boolean;
-  /** Its disk is nearly full: it takes repairs, but no client writes. */
+  /** Its disk is nearly full: it accepts repairs, but no client writes. */
   readonly readOnly: boolean;
-  /** Members are changing, and the node still has something to copy or drop in the stage that its document is in. */
+  /** The node still has partitions to copy or drop in the current stage of a rebalance. */
   readonly transferring: boolean;
-  /** Its directory votes in place of the one that the cluster document names. */
+  /** Its data directory votes in place of the one listed in the cluster configuration. */
   readonly claims?: boolean | undefined;
-  /** Nobody acts by an earlier cluster document than this one any more. */
+  /** This configuration is in effect: no node uses an earlier one any more. */
   readonly counts?: boolean | undefined;
-  /** A node that coordinates only may still act by an earlier document: this one has told it of no later one. */
+  /**
+   * A coordinator-only node may still use an earlier configuration, because this node has not notified it of a later
+   * one.
+   */
   readonly lagging?: boolean | undefined;
-  /** It has started a moment ago, and will say which cluster document it has. */
+  /** It has just started, and will report its configuration version shortly. */
   readonly listening?: boolean | undefined;
-  /** Somebody wants to know how the node is that asked: it may tell its report. */
+  /** Requests a status report from the sender of the heartbeat. */
   readonly wantsReport?: boolean | undefined;
   readonly floor: WatermarkState;
 }
 
 const DIRECTORY_ID_BYTES = 8;
-/** The most former directories that are remembered. One that was forgotten costs a needless copy, never correctness. */
+/** Limit on the earlier data directories recorded. Evicting one can cause a needless resync, but never data loss. */
 export const SUCCEEDED_MAX = 16;
 const FLAG_RESYNCHRONISING = 1;
 const FLAG_READ_ONLY = 2;
 const FLAG_TRANSFERRING = 4;
-/** These two only where a majority decides: release 0.2.0 does not know them. */
+/** The next three are sent only with majority voting, because release 0.2.0 does not know them. */
 const FLAG_CLAIMS = 8;
 const FLAG_LISTENING = 16;
 const FLAG_COUNTS = 32;
-/** Only where nodes that coordinate only are let in: release 0.4.0 does not know it. */
+/** Sent only once coordinator-only nodes are admitted, because release 0.4.0 does not know it. */
 const FLAG_LAGGING = 64;
-/** Only to nodes that coordinate only. */
+/** Sent only to coordinator-only nodes. */
 const FLAG_WANTS_REPORT = 128;
 const FLAGS_KNOWN =
   FLAG_RESYNCHRONISING |
@@ -150,7 +157,7 @@ function flagsOf(answer: HeartbeatResponse): number {
   );
 }
 
-/** Whether the answers differ in nothing but the time. */
+/** Whether the responses are equal apart from the time. */
 export function isSameState(a: HeartbeatResponse, b: HeartbeatResponse): boolean {
   return (
     a.directory.position === b.directory.position &&
@@ -165,7 +172,7 @@ export function isSameState(a: HeartbeatResponse, b: HeartbeatResponse): boolean
   );
 }
 
-/** @throws DecodeError; the answer then counts as none. */
+/** @throws DecodeError; the heartbeat then counts as having no response */
 export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse {
   const reader = new ByteReader(payload);
   const directory = decodeDirectory(reader);

@@ -14,7 +14,7 @@ import type { RecordKey } from "../record-key.ts";
 import { recordOf } from "../version/record.ts";
 import type { KvRecord } from "../version/record.ts";
 
-/** What a replica holds of a range of keys, in some of its partitions. */
+/** Requests a replica's records for a key range in some of its partitions. */
 export interface ListRequest {
   readonly range: KeyRange;
   /** Ascending, each once. */
@@ -24,26 +24,26 @@ export interface ListRequest {
   /** Includes the recent writes of each record, for a caller that looks for differences. */
   readonly withRecent: boolean;
   /**
-   * Leaves out what is dead at this reading of a clock. The page may then reach far beyond its last entry. Only for
-   * replicas that know the feature `live-lists`, like `keys`.
+   * Omits keys that are deleted or expired at this timestamp, so the page may extend far beyond its last entry. Like
+   * `keys`, this requires the replica to support the feature `live-lists`.
    */
   readonly aliveAt?: HlcTimestamp | undefined;
-  /** Asks for these keys of the range alone, dead or alive; ascending, `entriesMax` of them. */
+  /** Requests only these keys, whether live or not; ascending, exactly `entriesMax` of them. */
   readonly keys?: readonly Key[] | undefined;
 }
 
-/** Outlines of the records, including dead ones unless only those alive were asked for. */
+/** Record metadata, including deleted and expired records unless `aliveAt` was set. */
 export interface ListResponse extends OrderedPage<KvRecord> {
-  /** The replica's clock, by which expiry is judged. */
+  /** The replica's clock, for checking expiry. */
   readonly clock: HlcTimestamp;
 }
 
 const PAGE_GOES_ON = 0x33;
 const PAGE_ENDS = 0x55;
-/** It goes on, behind a key that follows. */
+/** The listing continues after the key that follows this byte. */
 const PAGE_REACHES = 0x66;
 const BITMAP_BYTES = PARTITION_COUNT / 8;
-/** The two lengths that stand before the key and the record of an entry. */
+/** The two length fields before an entry's key and record. */
 const LENGTHS_BYTES = 6;
 
 export function encodeList(
@@ -67,7 +67,7 @@ export function encodeList(
   for (const key of keys ?? []) writeKey(writer, key);
 }
 
-/** What a list leaves out. Each has a kind of request of its own, because release 0.1.0 knows only the first. */
+/** Which records a listing includes. Each has its own request kind, because release 0.1.0 knows only the first. */
 export type ListSelection = "all" | "alive" | "keys";
 
 export function selectionOf({ aliveAt, keys }: ListRequest): ListSelection {
@@ -131,9 +131,10 @@ export function encodeListPage(
 }
 
 /**
- * Decodes the answer to this request. A key that is out of order, or was not asked for, is refused: it would
- * make the listing leave out others.
- * @throws DecodeError; the answer then counts as unknown.
+ * Decodes the response to this request. A key that is out of order or was not requested is rejected, because it would
+ * make the listing skip other keys.
+ *
+ * @throws DecodeError; the request's outcome then counts as unknown
  */
 export function decodeListPage(reader: ByteReader, request: ListRequest): ListResponse {
   const clock = reader.u64() as HlcTimestamp;
@@ -165,7 +166,7 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   return { clock, entries, ended, through };
 }
 
-/** What the keys of a page may be. */
+/** The range and partitions to which a page's keys must belong. */
 interface Asked {
   readonly range: KeyRange;
   readonly partitions: ReadonlySet<number>;

@@ -5,10 +5,10 @@ import type { NodeId } from "../ids.ts";
 import { parseRecordKey } from "../record-key.ts";
 import type { RecordKey } from "../record-key.ts";
 
-/** The most keys in one message: some 300 KB of them at their longest. */
+/** Maximum keys per message: about 300 KB at the maximum key length. */
 export const MISSED_KEYS_MAX = 256;
 
-/** A replica has missed writes of these keys: whoever is told sees to it that it gets them. */
+/** Hints: a replica missed writes of these keys, and the receiver is responsible for repairing them. */
 export interface MissedWrites {
   readonly replica: NodeId;
   /** Up to {@link MISSED_KEYS_MAX}. */

@@ -5,12 +5,15 @@ import { isNodeId } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
 
 /**
- * What a node says of itself to people who look after the cluster, as JSON in UTF-8: no node acts by it, and what a later
- * release adds passes through.
+ * A node's status report for operators, as UTF-8 JSON. Nodes only relay it, so fields added by later releases pass
+ * through.
  */
 export type Report = Uint8Array;
 
-/** The report of a node that coordinates only. Nobody can ask it, so it tells whoever wants to know. */
+/**
+ * The report of a coordinator-only node. It accepts no peer connections, so it pushes the report to members that want
+ * it.
+ */
 export interface PeerReportMessage {
   readonly from: NodeId;
   readonly report: Report;

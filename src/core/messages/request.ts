@@ -33,7 +33,7 @@ import type { PeerReportMessage } from "./report.ts";
 import { decodeScan, encodeScan } from "./scan.ts";
 import type { ScanRequest } from "./scan.ts";
 
-/** What a coordinator asks of a replica. */
+/** A request from a coordinator to a replica. */
 export type ReplicaRequest =
   | { readonly kind: "read"; readonly key: RecordKey }
   | { readonly kind: "digest"; readonly key: RecordKey }
@@ -50,7 +50,7 @@ export type ReplicaRequest =
   /** The two phases of a proposal for a key of a `strong` bucket. */
   | ({ readonly kind: "promise" } & PromiseRequest)
   | ({ readonly kind: "accept" } & AcceptRequest)
-  /** A record that other replicas hold already. */
+  /** A record that other replicas already store. */
   | { readonly kind: "repair"; readonly key: RecordKey; readonly record: KvRecord };
 
 export interface PromiseRequest {
@@ -65,13 +65,13 @@ export interface AcceptRequest {
   readonly purpose: WritePurpose;
 }
 
-/** What one node asks of another. */
+/** Any request between two nodes. */
 export type PeerRequest =
   | ReplicaRequest
   | { readonly kind: "heartbeat"; readonly heartbeat: Heartbeat }
-  /** How the node is, for people who ask this one. */
+  /** Requests the node's status report, on behalf of an operator. */
   | { readonly kind: "report" }
-  /** These three come from nodes that coordinate only. */
+  /** These three are sent by coordinator-only nodes. */
   | { readonly kind: "attend"; readonly attendance: CoordinatorHeartbeatMessage }
   | { readonly kind: "missed"; readonly missed: MissedWrites }
   | { readonly kind: "tell"; readonly told: PeerReportMessage }
@@ -95,7 +95,7 @@ const KIND_BYTES = 1;
 const ENVELOPE_BYTES = 12;
 const RECORD_KEY_BYTES_MAX = 2 + 3 + 64 + KEY_BYTES_MAX;
 
-/** The largest payload in a cluster with this bound on values. */
+/** The largest payload in a cluster with this limit on value size. */
 export function payloadBytesMax(valueBytesMax: number): number {
   return (
     KIND_BYTES + ENVELOPE_BYTES + RECORD_KEY_BYTES_MAX + RECORD_OVERHEAD_BYTES_MAX + valueBytesMax
@@ -218,7 +218,7 @@ function kindByte(request: PeerRequest): number {
   }
 }
 
-/** @throws DecodeError; the sender is then answered `damaged-message`, or `newer-message`. */
+/** @throws DecodeError; the sender then gets `damaged-message` or `newer-message` */
 export function decodeRequest(payload: Uint8Array): { envelope: Envelope; request: PeerRequest } {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
@@ -312,7 +312,7 @@ function decodeWrite(reader: ByteReader, durability: Durability): PeerRequest {
   return { kind: "write", key, record: lastRecord(reader, key), durability };
 }
 
-/** Copies the bytes, because the record is kept, and must not keep the whole chunk that it arrived in. */
+/** Copies the bytes, so that the retained record does not pin the entire chunk in which it arrived. */
 function lastRecord(reader: ByteReader, key: RecordKey): KvRecord {
   return recordOf(key, copyBytes(reader.rest()));
 }

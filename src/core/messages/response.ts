@@ -24,7 +24,7 @@ import type { ScanPage } from "./scan.ts";
 import { decodeVote, encodeVote } from "./vote.ts";
 import type { Vote } from "./vote.ts";
 
-/** A replica's record of a key, and its clock by which expiry is judged. */
+/** A replica's record of a key, and its clock for checking expiry. */
 export interface ReadResponse {
   readonly record: KvRecord | undefined;
   readonly clock: HlcTimestamp;
@@ -35,13 +35,13 @@ export interface DigestResponse {
   readonly clock: HlcTimestamp;
 }
 
-/** What a write has to know before it is stamped. */
+/** What a write needs to know before its timestamp is assigned. */
 export interface TimestampQueryResponse {
-  /** The newest stamp that the replica stores for the key. */
+  /** The highest timestamp that the replica stores for the key. */
   readonly newest: HlcTimestamp;
-  /** What the replica knows of a write of this id. */
+  /** The replica's entry for this write id, if it has one. */
   readonly known: KnownWrite | undefined;
-  /** In a siblings bucket: which versions the replica holds or has seen superseded. */
+  /** In a `siblings` bucket: the versions that the replica stores or has seen superseded. */
   readonly seen?: CausalContext | undefined;
   /** `lww` buckets only, and only from the coordinator's own replica: other replicas do not send it. */
   readonly recent?: RecentWrites;
@@ -50,7 +50,7 @@ export interface TimestampQueryResponse {
 const ANSWER_REFUSED = 1;
 const ANSWER_UNKNOWN = 2;
 const ANSWER_OK = 3;
-/** In the answer to a read: there is no record. To a learn request: the write id is not known. */
+/** For a read: there is no record. For a timestamp query: the write id is unknown. */
 const ANSWER_ABSENT = 4;
 
 export function encodeReadResponse(
@@ -136,7 +136,7 @@ export function encodeFailure(writer: ByteWriter, answer: Failure): void {
   }
 }
 
-/** @throws DecodeError; the answer then counts as unknown. */
+/** @throws DecodeError; the request's outcome then counts as unknown */
 export function decodeReadResponse(
   payload: Uint8Array,
   key: RecordKey,
@@ -263,7 +263,7 @@ function decodeFailure(reader: ByteReader, kind: number): Failure {
   throw new DecodeError(`invalid response for this request: kind ${kind}, ${index}`);
 }
 
-/** The answer, once nothing is left over. */
+/** Returns the response after checking that no bytes are left over. */
 function whole<T>(reader: ByteReader, answer: T): T {
   reader.finish();
   return answer;

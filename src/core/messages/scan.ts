@@ -8,26 +8,26 @@ import type { RecordKey } from "../record-key.ts";
 import { recordOf } from "../version/record.ts";
 import type { KvRecord } from "../version/record.ts";
 
-/** Asks for records of one partition in key order, beginning after the key `after`. */
+/** Requests the records of one partition in key order, starting after the key `after`. */
 export interface ScanRequest {
   readonly partition: number;
   readonly after: RecordKey | undefined;
-  /** Only this one; release 0.2.0 does not know it. undefined: all buckets. */
+  /** Restricts the scan to one bucket (not supported by release 0.2.0); undefined: all buckets. */
   readonly bucket?: BucketName | undefined;
 }
 
 export interface ScanPage {
   /** The next page begins after the last one. */
   readonly entries: readonly { readonly key: RecordKey; readonly record: KvRecord }[];
-  /** The partition ends here. A page that does not end it holds an entry. */
+  /** The partition ends here. If it does not, the page has at least one entry. */
   readonly ended: boolean;
 }
 
-/** Beside the partition: a bucket is named at the end. */
+/** Set in the partition field if a bucket name follows at the end. */
 const FLAG_BUCKET = 0x8000;
 const PAGE_GOES_ON = 0x33;
 const PAGE_ENDS = 0x55;
-/** The two lengths that stand before the key and the record of an entry. */
+/** The two length fields before an entry's key and record. */
 const LENGTHS_BYTES = 8;
 
 export function encodeScan(writer: ByteWriter, { partition, after, bucket }: ScanRequest): void {
@@ -62,7 +62,7 @@ export function encodeScanPage(writer: ByteWriter, { entries, ended }: ScanPage)
   }
 }
 
-/** Keys and records are views of what is read. @throws DecodeError; the answer then counts as unknown. */
+/** Keys and records are views of the input. @throws DecodeError; the request's outcome then counts as unknown */
 export function decodeScanPage(reader: ByteReader): ScanPage {
   const kind = reader.u8();
   if (kind !== PAGE_ENDS && kind !== PAGE_GOES_ON) throw new DecodeError("invalid page");

@@ -20,12 +20,12 @@ import { errorBytes, parseError, parseJson } from "./error.ts";
 import { lastRegister } from "./vote.ts";
 
 /**
- * What a replica of the key is asked to do. A `read` and a `repair`, of strong buckets only, write nothing and tell what
- * the key holds. A `read` proposes that anew only if no majority agrees on it, a `repair` in any case, to all replicas.
+ * The operation requested from a sequencer. `read` and `repair` (`strong` buckets only) change nothing and return the
+ * key's record. A `read` re-proposes it only if no majority agrees; a `repair` always does, to all replicas.
  */
 export type Intent = "write" | "read" | "repair";
 
-/** A whole write to a siblings or strong bucket, sent to a replica of the key, which mints the version. */
+/** A complete write to a `siblings` or `strong` key, sent to the replica that sequences it. */
 export interface SequencerRequest {
   readonly intent: Intent;
   readonly key: RecordKey;
@@ -34,7 +34,7 @@ export interface SequencerRequest {
   readonly content: Content | undefined;
   readonly ttlSeconds: number | undefined;
   readonly durability: Durability;
-  /** {@link USUAL_W}: that of the bucket, as the replica knows it. */
+  /** {@link USUAL_W} means the bucket's W in the sequencer's configuration. */
   readonly w: number;
   /** undefined: the client sent none. */
   readonly context: CausalContext | undefined;
@@ -42,7 +42,7 @@ export interface SequencerRequest {
   readonly condition: Condition | undefined;
 }
 
-/** How the write ended at the replica that coordinated it. */
+/** The result of the write on the sequencer. */
 export type SequencerResponse =
   | {
       readonly kind: "written";
@@ -51,7 +51,7 @@ export type SequencerResponse =
       /** What the client has seen by now. It includes this write if a causal context can express that. */
       readonly context: CausalContext;
     }
-  /** The condition does not hold. `record`: what a majority holds, as a linearizable read would find it. */
+  /** The condition failed. `record` is the key's state, as a linearizable read would return it. */
   | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
   | { readonly kind: "failed"; readonly error: KvError };
 

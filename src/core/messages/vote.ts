@@ -9,7 +9,7 @@ import { recordOf } from "../version/record.ts";
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import { asRegister } from "../version/strong/strong.ts";
 
-/** What a replica says to a proposal for a key of a `strong` bucket. */
+/** A replica's response to a prepare or accept request for a `strong` key. */
 export type Vote =
   /** Stored and synced. `record` comes only with a promise: what the replica had accepted by then. */
   | { readonly kind: "granted"; readonly record: StrongRecord | undefined }
@@ -28,7 +28,7 @@ export function encodeVote(writer: ByteWriter, vote: Vote): void {
   if (vote.record !== undefined) writer.bytes(vote.record.bytes);
 }
 
-/** @throws DecodeError; the answer then counts as unknown. */
+/** @throws DecodeError; the request's outcome then counts as unknown */
 export function decodeVote(
   payload: Uint8Array,
   key: RecordKey,

@@ -2,13 +2,12 @@ import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 
 /**
- * Why a transfer does not go on without a member:
- *
- * - `unreachable`: it does not answer.
- * - `outdated`: it does not go by the present cluster document yet.
- * - `resynchronising`: its directory lacks data, which is being copied from other replicas.
- * - `dropping`: it still holds keys that moved away from it earlier.
- * - `copying`: keys move to it, and it has not copied all of them yet.
+ * Why a rebalance is waiting for a member:
+ * - `unreachable`: it does not respond.
+ * - `outdated`: it does not have the current cluster configuration yet.
+ * - `resynchronising`: its data directory is missing data, which it is copying from other replicas.
+ * - `dropping`: it still stores partitions that it handed off earlier.
+ * - `copying`: it is gaining partitions and has not copied all of them yet.
  */
 export type Blocker = "unreachable" | "outdated" | "resynchronising" | "dropping" | "copying";
 
@@ -17,7 +16,7 @@ export interface AwaitedMember {
   readonly why: Blocker;
 }
 
-/** What a member says of itself. */
+/** The state that a member reports about itself. */
 export interface MemberReport {
   readonly documentVersion: number;
   readonly resynchronising: boolean;
@@ -25,9 +24,9 @@ export interface MemberReport {
 }
 
 /**
- * The members that have a part in the transfer which is under way: those that join, and those that gain partitions. Before
- * any partition moves they have to be there and to have dropped what they still hold of earlier times, which would bring
- * back what has been deleted since. Then they have to copy. All others have nothing to do, and may be away.
+ * The members that take part in the current rebalance: those that join or gain partitions. Before any partition moves,
+ * they must be up and have dropped data from earlier ownership, which could resurrect deleted keys. Then they must
+ * copy. All other members have nothing to do and may be down.
  */
 export function participants({
   buckets,
@@ -35,7 +34,7 @@ export function participants({
   voters,
 }: Pick<ClusterConfig, "buckets" | "layout" | "voters">): readonly NodeId[] {
   const members = layout.members.map(({ id }) => id);
-  // Before a majority decides, every member has to store each stage.
+  // Without majority voting, every member must store each stage.
   if (voters === undefined) return members;
   const alike = [...new Set(buckets.values())];
   const gaining = new Set(
@@ -46,7 +45,10 @@ export function participants({
   return members.filter((member) => gaining.has(member) || !layout.isFullMember(member));
 }
 
-/** @param report undefined: the member does not answer. @returns undefined if it has done its part of the stage */
+/**
+ * @param report undefined if the member does not respond
+ * @returns undefined if it has completed the current stage
+ */
 export function blockerOf(
   { layout, version }: Pick<ClusterConfig, "layout" | "version">,
   report: MemberReport | undefined,

@@ -2,25 +2,25 @@ import type { BucketName, NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Bucket } from "../layout/replica-set.ts";
 
-/** How many partitions of some buckets a member holds, before the transfer that is under way and after it. */
+/** How many partitions of some buckets a member owns, before and after the current rebalance. */
 export interface MemberOwnership {
   readonly id: NodeId;
   readonly now: number;
   readonly next: number;
-  /** Of those that it holds afterwards, how many it has to copy, or to compare because N falls. */
+  /** How many of its future partitions it must copy, or compare because N is being lowered. */
   readonly toCopy: number;
 }
 
-/** Buckets with one N lie alike. */
+/** Ownership for the buckets with one N, which all have the same placement. */
 export interface OwnershipBySize {
   readonly n: number;
-  /** N after the transfer. */
+  /** N after the rebalance. */
   readonly nextN: number;
   readonly buckets: readonly BucketName[];
   readonly members: readonly MemberOwnership[];
 }
 
-/** What each member holds of the buckets, by N, in the order of the ids. */
+/** Each member's partition ownership, grouped by N, with members in id order. */
 export function ownershipOf({ buckets, layout }: ClusterConfig): readonly OwnershipBySize[] {
   const alike = new Map<string, { readonly bucket: Bucket; readonly names: BucketName[] }>();
   for (const [name, bucket] of buckets) {

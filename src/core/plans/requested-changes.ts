@@ -3,18 +3,18 @@ import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Member } from "../layout/layout.ts";
 import type { ReplicaSizes } from "../layout/replica-set.ts";
 
-/** What the transfer that is under way is to achieve, in the terms of a plan. */
+/** The changes that the current rebalance makes, in the form of a plan. */
 export interface RequestedChanges {
   readonly join: readonly Member[];
-  /** Without the dead. */
+  /** Excludes members declared dead. */
   readonly leave: readonly NodeId[];
   readonly dead: readonly NodeId[];
-  /** Those that stay and get another zone or weight, as they will be. */
+  /** Remaining members that get a different zone or weight, with the new values. */
   readonly adjust: readonly Member[];
   readonly sizes: ReadonlyMap<BucketName, ReplicaSizes>;
 }
 
-/** @returns undefined if nothing is under way */
+/** @returns undefined if no rebalance is in progress */
 export function requestedBy({ buckets, layout }: ClusterConfig): RequestedChanges | undefined {
   const { fullMembers, transfer } = layout;
   if (transfer === undefined) return undefined;

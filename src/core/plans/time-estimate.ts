@@ -1,15 +1,15 @@
 import { assert } from "../assert.ts";
 
-/** Of the latest partitions that were copied. More would tell of a load or a network that was another one. */
+/** How many recent partition copies the estimate uses. Older ones may reflect a different load or network. */
 export const COPIES_TIMED = 16;
-/** Fewer say little about the next ones. */
+/** Minimum samples for an estimate. */
 const COPIES_LEAST = 4;
 
 /**
- * How long the copies that are left will take if they come as quickly as the latest ones.
+ * Estimates the time for the remaining copies from the rate of the recent ones.
  *
  * @param copiedAt when the latest copies ended, the newest last, on the clock of `now`
- * @returns undefined if that is not known: too few were made, or none for longer than the latest ones took together
+ * @returns undefined if there are too few samples, or no copy has finished for longer than the samples span
  */
 export function remainingMs(
   copiedAt: readonly number[],

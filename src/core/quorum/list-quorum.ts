@@ -6,7 +6,7 @@ import type { ListResponse } from "../messages/list.ts";
 import { Tally } from "./tally.ts";
 import type { QuorumSize, Verdict } from "./tally.ts";
 
-/** Collects the pages that R replicas of the same partitions hold. */
+/** Collects pages from R replicas of the same partitions. */
 export class ListQuorum {
   readonly #tally: Tally;
   readonly #pages: ListResponse[] = [];
@@ -32,7 +32,7 @@ export class ListQuorum {
     return this.#pages;
   }
 
-  /** The greatest reading of the answering replicas' clocks. */
+  /** The highest clock reading among the responding replicas. */
   get clock(): HlcTimestamp {
     return this.#pages.reduce<HlcTimestamp>(
       (max, { clock }) => (clock > max ? clock : max),

@@ -18,7 +18,7 @@ export interface Witness {
 }
 
 /**
- * The first round of a write: finds the newest stamp that the key has seen, and the replicas that already know
+ * The quorum of a write's timestamp query phase: finds the key's highest timestamp, and the replicas that already have
  * the write.
  */
 export class QueryQuorum {
@@ -46,7 +46,7 @@ export class QueryQuorum {
     if (known !== undefined) this.#witnesses.push({ node, write: known });
   }
 
-  /** Called when replicas have been silent for long: from now on the least number of answers will do. */
+  /** Called when responses are long overdue: from now on, the minimum number is enough. */
   hurry(): void {
     this.#hurried = true;
   }
@@ -66,12 +66,12 @@ export class QueryQuorum {
     return this.#newest;
   }
 
-  /** All that the answering replicas hold or have seen superseded, in a siblings bucket. */
+  /** In a `siblings` bucket: all versions that the responding replicas store or have seen superseded. */
   get seen(): CausalContext {
     return this.#seen;
   }
 
-  /** What the coordinator's own replica remembers of the key's writes, in an `lww` bucket. */
+  /** In an `lww` bucket: the key's recent writes on the coordinator's local replica. */
   get recent(): RecentWrites {
     return this.#recent;
   }

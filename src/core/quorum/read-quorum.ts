@@ -12,12 +12,12 @@ import type { Digest, KvRecord } from "../version/record.ts";
 import { Tally } from "./tally.ts";
 import type { QuorumSize, Verdict } from "./tally.ts";
 
-/** What is to be done with the R answers of a read; the caller does it. */
+/** What the caller must do with the R responses of a read. */
 export type ReadAction =
   | { readonly kind: "answer"; readonly record: KvRecord | undefined }
   /** Replicas disagree, and those in `from` have sent only digests. */
   | { readonly kind: "fetch"; readonly from: readonly NodeId[] }
-  /** Replicas disagree: `record`, the merge of all answers, is held by `holders` only. */
+  /** Replicas disagree: only `holders` have `record`, the merge of all responses. */
   | {
       readonly kind: "write-back";
       readonly record: KvRecord;
@@ -25,16 +25,18 @@ export type ReadAction =
     };
 
 /**
- * Replicas that must hold a version before a read may return it: W, so that it survives what an
- * acknowledged write survives; N − R + 1, to meet every later read of the same R; and R itself, as
- * many as hold it when all answers agree, to meet every later read with R' > N − R: reads never go back. This is the
- * write-back of Attiya, Bar-Noy and Dolev (JACM 1995), skipped when all R answers agree.
+ * How many replicas must have a version before a read may return it. It is the maximum of:
+ * - W, so that the version is as durable as an acknowledged write;
+ * - N − R + 1, to intersect every later read with the same R;
+ * - R, as when all responses agree, to intersect every later read with R' > N − R, so that reads are monotonic.
+ *
+ * This is the write-back of Attiya, Bar-Noy and Dolev (JACM 1995), skipped when all R responses agree.
  */
 export function writeBackQuorumSize({ n, r, w }: { n: number; r: number; w: number }): number {
   return Math.max(w, n - r + 1, r);
 }
 
-/** What one replica answered. They are kept in an array: searching a handful is faster than making a Map. */
+/** One replica's response. These are kept in an array, because searching a handful is faster than building a Map. */
 interface Held {
   readonly node: NodeId;
   readonly digest: Digest;
@@ -55,7 +57,10 @@ export class ReadQuorum {
   readonly #known: Known[] = [];
   #clock: HlcTimestamp = NO_TIMESTAMP;
 
-  /** @param horizon replicas drop deletes up to this stamp, each in its own time */
+  /**
+   * @param horizon replicas drop deletes up to this stamp, each in its own time
+   * @param clusterWatermark replicas remove tombstones up to this timestamp, each at its own pace
+   */
   constructor(key: RecordKey, size: QuorumSize, clusterWatermark = NO_TIMESTAMP) {
     this.#clusterWatermark = clusterWatermark;
     this.#key = key;
@@ -72,8 +77,9 @@ export class ReadQuorum {
   }
 
   /**
-   * Takes over from an earlier round of the same read which replicas hold which records.
-   * @returns those replicas.
+   * Imports the responses from an earlier round of the same read whose records are known.
+   *
+   * @returns the replicas that sent them
    */
   adopt(earlier: ReadQuorum): ReadonlySet<NodeId> {
     const nodes = new Set<NodeId>();
@@ -105,12 +111,12 @@ export class ReadQuorum {
     return this.#tally.yes;
   }
 
-  /** The greatest reading of any answering replica's clock: expiry is judged by it. */
+  /** The highest clock reading among the responding replicas, used to check expiry. */
   get clock(): HlcTimestamp {
     return this.#clock;
   }
 
-  /** Decides what to do with the R answers. Absence needs the quorum as much as a value does. */
+  /** Decides what to do with the R responses. Reporting absence needs a quorum, just as returning a value does. */
   finalAction(): ReadAction {
     assert(this.verdict() === "met", "an action needs the quorum");
     const [first] = this.#known;

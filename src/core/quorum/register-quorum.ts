@@ -13,13 +13,13 @@ import type { QuorumSize, Verdict } from "./tally.ts";
 interface Group {
   readonly digest: Digest;
   size: number;
-  /** What a replica of the group holds, once one has sent more than a digest. */
+  /** The group's record, once a replica has sent more than a digest. */
   found: { readonly record: KvRecord | undefined } | undefined;
 }
 
 /**
- * Looks for a proposal that a majority has accepted: it is decided, and nothing newer was decided when the read
- * began. While a write is on its way, replicas differ, and asking one more mostly tells.
+ * Looks for a proposal that a majority has accepted: it is decided, and nothing newer had been decided when the read
+ * started. While a write is in flight the replicas differ, and querying one more usually resolves that.
  */
 export class RegisterQuorum {
   readonly #tally: Tally;
@@ -31,7 +31,7 @@ export class RegisterQuorum {
     this.#tally = new Tally(size);
   }
 
-  /** A replica that holds something else than most counts as failed, so that another one is asked in its place. */
+  /** A replica outside the largest group counts as failed, so that the round queries another one. */
   judge(
     answer: ReplicaResponse<ReadResponse | DigestResponse>,
   ): ReplicaResponse<ReadResponse | DigestResponse> {
@@ -50,10 +50,7 @@ export class RegisterQuorum {
     this.#tally.add(node, answer.kind);
   }
 
-  /**
-   * Called when replicas have been silent for long: if the others differ, a proposal decides sooner than
-   * waiting.
-   */
+  /** Called when responses are long overdue: if those received differ, a proposal is faster than waiting. */
   hurry(): void {
     this.#hurried = true;
   }
@@ -64,22 +61,22 @@ export class RegisterQuorum {
     if (size >= needed) return this.#largest?.found === undefined ? "unreachable" : "met";
     const { told } = this;
     if (told + outstanding < needed) return "unreachable";
-    // A majority has to answer even if it does not agree, because the proposal that decides needs one.
+    // A majority must respond even if it disagrees, because the deciding proposal needs one.
     const mayAgree = size + outstanding >= needed && !this.#hurried;
     return told < needed || mayAgree ? "pending" : "unreachable";
   }
 
-  /** Replicas that told what they hold. */
+  /** The number of replicas that reported their state. */
   get told(): number {
     return this.#groups.reduce((sum, { size }) => sum + size, 0);
   }
 
-  /** The greatest reading of any answering replica's clock. */
+  /** The highest clock reading among the responding replicas. */
   get clock(): HlcTimestamp {
     return this.#clock;
   }
 
-  /** What was decided last, and how many replicas have said so. */
+  /** The latest decided record, and how many replicas reported it. */
   get decided(): { readonly record: KvRecord | undefined; readonly acked: number } {
     const largest = this.#largest;
     assert(largest?.found !== undefined, "a majority agrees");

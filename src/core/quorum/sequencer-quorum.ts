@@ -4,7 +4,7 @@ import type { NodeId } from "../ids.ts";
 import type { SequencerResponse } from "../messages/sequencer.ts";
 import type { Verdict } from "./tally.ts";
 
-/** The one replica that was asked to mint a write. */
+/** A quorum of one: the replica to which a write was forwarded for sequencing. */
 export class SequencerQuorum {
   #isSent = false;
   #answer: ReplicaResponse<SequencerResponse> | undefined;
@@ -14,7 +14,7 @@ export class SequencerQuorum {
     this.#isSent = true;
   }
 
-  /** A failure that applied nothing, and that another replica may not run into, counts as a refusal. */
+  /** Converts a failure to a rejection if nothing was applied and another replica might succeed. */
   judge(answer: ReplicaResponse<SequencerResponse>): ReplicaResponse<SequencerResponse> {
     if (answer.kind !== "ok" || answer.value.kind !== "failed") return answer;
     const { error } = answer.value;
@@ -36,12 +36,12 @@ export class SequencerQuorum {
     return this.#answer?.kind === "ok" ? this.#answer.value : undefined;
   }
 
-  /** The error that the replica refused with, if it sent more than a reason. */
+  /** The error with which the replica rejected the write, if it sent more than a reason code. */
   get refusal(): KvError | undefined {
     return this.#refusal;
   }
 
-  /** What is known of the write without an {@link end}: a silent replica may still carry it out. */
+  /** The write's outcome if there is no {@link end}: an unresponsive replica may still perform it. */
   failedOutcome(): Outcome {
     return this.#isSent && this.#answer?.kind !== "refused" ? "unknown" : "not-applied";
   }

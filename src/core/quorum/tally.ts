@@ -2,7 +2,7 @@ import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
 import type { NodeId } from "../ids.ts";
 
-/** `unreachable`: even if all outstanding replicas say yes, the quorum is not met. */
+/** `unreachable`: the quorum cannot be met even if all outstanding replicas succeed. */
 export type Verdict = "pending" | "met" | "unreachable";
 
 export interface QuorumSize {
@@ -11,9 +11,9 @@ export interface QuorumSize {
 }
 
 /**
- * Counts the answers of one round. Pure: the caller owns time and I/O, so the simulator and
- * production run this same code. Only replicas of the preference list count, each once (strict
- * quorum); an answer after the verdict is still counted.
+ * Counts the responses of one round. It is pure: the caller owns time and I/O, so the simulator and production run the
+ * same code. Only replicas in the preference list count, each once (strict quorum). A response after the verdict is
+ * still counted.
  */
 export class Tally {
   readonly #replicas: readonly NodeId[];
@@ -33,12 +33,12 @@ export class Tally {
     return this.#needed;
   }
 
-  /** Replicas that did what was asked. */
+  /** Replicas that succeeded. */
   get yes(): number {
     return this.#yes;
   }
 
-  /** Replicas that have not answered, asked or not. */
+  /** Replicas that have not responded, including those not yet contacted. */
   get outstanding(): number {
     return this.#replicas.length - this.#answered.length;
   }
@@ -55,7 +55,7 @@ export class Tally {
     return this.#refused;
   }
 
-  /** All answers so far, of whatever kind. */
+  /** All responses so far, successful or not. */
   get answered(): number {
     return this.#answered.length;
   }

@@ -7,7 +7,7 @@ import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { Verdict } from "./tally.ts";
 import { WriteQuorum } from "./write-quorum.ts";
 
-/** One phase of a proposal. A replica that has promised a higher ballot to another proposal refuses. */
+/** The quorum of one Paxos phase. A replica that has promised a higher ballot counts as rejecting. */
 export class VoteQuorum extends WriteQuorum {
   #outbid: Ballot = NO_BALLOT;
   #hurried = false;
@@ -29,14 +29,14 @@ export class VoteQuorum extends WriteQuorum {
     }
   }
 
-  /** Called when replicas have been silent for long. */
+  /** Called when responses are long overdue. */
   hurry(): void {
     this.#hurried = true;
   }
 
   /**
-   * Once outbid, a proposer does not wait long for silent replicas: it tries again above the higher ballot, and
-   * then finds out what became of this one.
+   * Once preempted, a proposer does not wait long for unresponsive replicas: it retries above the higher ballot, and
+   * then finds out what happened to this proposal.
    */
   override verdict(): Verdict {
     const verdict = super.verdict();
@@ -44,7 +44,7 @@ export class VoteQuorum extends WriteQuorum {
     return verdict === "pending" && isOver ? "unreachable" : verdict;
   }
 
-  /** The highest ballot that stood in the way; {@link NO_BALLOT}: none did. */
+  /** The highest ballot that preempted this one; {@link NO_BALLOT} if none did. */
   get outbid(): Ballot {
     return this.#outbid;
   }

@@ -4,7 +4,7 @@ import type { NodeId } from "../ids.ts";
 import { Tally } from "./tally.ts";
 import type { QuorumSize, Verdict } from "./tally.ts";
 
-/** Counts durable acknowledgements: of a client's write, or of a write-back. */
+/** Counts the durable acknowledgements of a client write or a read repair. */
 export class WriteQuorum {
   readonly #tally: Tally;
   #sent = 0;
@@ -14,7 +14,7 @@ export class WriteQuorum {
     this.#tally = new Tally(size);
   }
 
-  /** The write is on its way to one more replica. */
+  /** Records that the write was sent to one more replica. */
   send(): void {
     this.#sent += 1;
   }
@@ -24,7 +24,7 @@ export class WriteQuorum {
     if (answer.kind === "refused" && answer.reason === "no-space") this.#lacksSpace = true;
   }
 
-  /** Some replica refused for lack of space. */
+  /** Whether a replica rejected the write for lack of disk space. */
   get lacksSpace(): boolean {
     return this.#lacksSpace;
   }
@@ -35,8 +35,8 @@ export class WriteQuorum {
   }
 
   /**
-   * `unreachable` is final as soon as one replica has applied the write or is in doubt. Until then the verdict
-   * stays `pending`, because the remaining answers may still prove that nothing was applied.
+   * `unreachable` is final as soon as one replica has applied the write or may have. Until then the verdict stays
+   * `pending`, because the remaining responses may still prove that nothing was applied.
    */
   verdict(): Verdict {
     const verdict = this.#tally.verdict();
@@ -50,8 +50,8 @@ export class WriteQuorum {
   }
 
   /**
-   * What is known of a write whose quorum was not met. Every replica that it was sent to must have
-   * refused it to prove that it was not applied: silence and doubt are no proof.
+   * The outcome of a write whose quorum was not met. It is `not-applied` only if every replica to which it was sent
+   * rejected it; a missing or ambiguous response proves nothing.
    */
   failedOutcome(): Outcome {
     return this.#tally.refused >= this.#sent ? "not-applied" : "unknown";

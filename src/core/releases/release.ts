@@ -1,4 +1,4 @@
-/** The program version of a member that says nothing of its program. */
+/** The release assumed for a peer that sends no introduction. */
 export const SILENT_RELEASE = "0.1.0";
 
 /** Whether a release came before another one: major, minor and patch number, in this order. */
@@ -8,12 +8,12 @@ export function isEarlier(release: string, than: string): boolean {
   return at >= 0 && (a[at] ?? 0) < (b[at] ?? 0);
 }
 
-/** Whether the text begins like a release; only later ones may have anything behind the numbers. */
+/** Whether the text is a release number, optionally with a suffix that a later release may add. */
 export function isRelease(text: unknown): text is string {
   return typeof text === "string" && /^\d{1,5}\.\d{1,5}\.\d{1,5}(-[\w.-]{1,32})?$/.test(text);
 }
 
-/** The release without its patches, which bring no formats. */
+/** The release with its patch number set to 0, since patch releases add no formats. */
 export function withoutPatch(release: string): string {
   return `${release.split(".", 2).join(".")}.0`;
 }

@@ -2,9 +2,9 @@ import { SUCCEEDED_MAX } from "../messages/heartbeat.ts";
 import type { DirectoryState, RememberedDirectory } from "../messages/heartbeat.ts";
 
 /**
- * What is remembered of a member after it has announced a directory. While the directory stays the same, the
- * greatest value of each number is kept. Another directory takes its place only when the member says that it
- * lacks nothing: until then the member may still have to be told what it lost.
+ * Updates a member's directory history with the state that it reported. For the same data directory, the maximum of
+ * each number is kept. A new directory replaces it only once the member reports that it is in sync, because until then
+ * the member may still need the history to detect what it lost.
  */
 export function remember(
   known: RememberedDirectory | undefined,
@@ -29,18 +29,18 @@ export function withId(ids: readonly string[], id: string): readonly string[] {
   return [...ids.filter((other) => other !== id), id].slice(-SUCCEEDED_MAX);
 }
 
-/** What a directory held when one of its runs had ended. */
+/** A data directory's position at the end of one of its runs. */
 export interface EndedRun {
   readonly epoch: number;
   readonly position: number;
 }
 
 /**
- * Whether a peer remembers more of a node than the node's directory has. Then the directory was wiped,
- * exchanged, restored or rolled back. What the peer heard from a run is held against what the directory had when
- * that run ended: what it has committed since proves nothing.
+ * Whether a peer has recorded more progress for this node than its data directory has, which means that the directory
+ * was wiped, replaced, restored or rolled back. The peer's record of a run is compared with the directory's position at
+ * the end of that run, because later commits prove nothing.
  *
- * `predecessors` are directories that this one is known to have succeeded.
+ * @param predecessors the directories that this one is known to have replaced
  */
 export function contradicts(
   remembered: DirectoryState,
@@ -52,7 +52,7 @@ export function contradicts(
   const { startEpoch, position } = remembered;
   if (startEpoch === own.startEpoch) return position > own.position;
   const [oldest] = own.runs;
-  // Its runs of that time are not known any more.
+  // Runs this old are no longer recorded, so compare with the oldest that is.
   if (oldest !== undefined && startEpoch < oldest.epoch) return position > oldest.position;
   const run = own.runs.find(({ epoch }) => epoch === startEpoch);
   return run === undefined || position > run.position;

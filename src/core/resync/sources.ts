@@ -5,7 +5,7 @@ import type { Bucket } from "../layout/replica-set.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../record-key.ts";
 import type { RecordKey } from "../record-key.ts";
 
-/** The partitions that a node must hold for some bucket. */
+/** The partitions that a node owns for at least one bucket. */
 export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
   const alike = [...new Set(buckets.values())];
   const partitions = Array.from({ length: layout.partitionCount }, (_, i) => i);
@@ -19,7 +19,7 @@ export interface Copy {
   readonly document: ClusterConfig;
   readonly partition: number;
   readonly node: NodeId;
-  /** Keys are moving, and the node gains the partition. Otherwise its directory has lost it. */
+  /** True for an inbound transfer in a rebalance; false for a resync after data loss. */
   readonly isInbound: boolean;
 }
 
@@ -30,10 +30,10 @@ export function sourcesOf(copy: Copy): readonly NodeId[] {
 }
 
 /**
- * Whether the replicas in `copied` have, together, everything that was acknowledged, for each bucket.
+ * Whether the replicas in `copied` together have every acknowledged write, for each bucket.
  *
- * A node that gains the partition copies from all former replicas but those in `away`. It then also has what fewer than
- * W replicas hold, so that a client that wrote with w=1 finds its write again in its session.
+ * An inbound transfer must copy from all previous replicas except those in `away`. It then also gets writes that fewer
+ * than W replicas have, so that a client that wrote with w=1 still reads its write in its session.
  */
 export function areEnough(
   copied: ReadonlySet<NodeId>,
@@ -48,8 +48,8 @@ export function areEnough(
 }
 
 /**
- * Whether a directory that has copied the partition by one document has copied enough by the other, too. A copy leaves
- * out buckets that the node did not know.
+ * Whether a copy made under the configuration `before` is also sufficient under `after`. A copy omits buckets that the
+ * node did not know at the time.
  */
 export function coversCopy(
   { partition, node }: Pick<Copy, "node" | "partition">,
@@ -67,8 +67,8 @@ export function coversCopy(
 const NOBODY: ReadonlySet<NodeId> = new Set();
 
 /**
- * For each bucket of which the node has something to copy: the other replicas that have it, and the fewest of them that
- * have, together, everything that was acknowledged. While the partition moves, these are its former replicas.
+ * For each bucket that the node must copy: the other replicas that have it, and how many of them together have every
+ * acknowledged write. While the partition is moving, these are its previous replicas.
  */
 function sharers({
   document: { layout, buckets },
@@ -84,15 +84,18 @@ function sharers({
     const sources = layout.sources(partition, bucket);
     const others = sources.filter((other) => other !== node);
     const holdAll = othersThatHoldAll(bucket);
-    // An operator has accepted that what only the dead had is lost.
+    // An operator has accepted the loss of writes that only the dead members had.
     if (sources.length < holdAll) return [{ others, needed: others.length }];
-    // Where N falls, the node is a former replica itself, and one of those that hold all.
+    // If N is being lowered, the node is itself a previous replica and counts towards the number needed.
     const own = sources.includes(node) ? 1 : 0;
     return [{ others, needed: isInbound ? holdAll - own : Math.min(bucket.n - own, holdAll) }];
   });
 }
 
-/** A node that is only becoming a replica of the key may lack it, even if it holds the partition's other buckets. */
+/**
+ * Whether the node should have the key. A node that is only becoming its replica may not, even if it owns the partition
+ * for other buckets.
+ */
 export function isSourceOf(
   { buckets, layout }: ClusterConfig,
   key: RecordKey,
@@ -102,7 +105,7 @@ export function isSourceOf(
   return bucket !== undefined && layout.sources(partitionOfRecordKey(key), bucket).includes(node);
 }
 
-/** @returns undefined unless both are replicas of the key: otherwise it says nothing that only one of them holds it. */
+/** @returns undefined unless both nodes are replicas of the key; otherwise a difference between them means nothing */
 export function bucketOfBoth(
   { buckets, layout }: ClusterConfig,
   key: RecordKey,

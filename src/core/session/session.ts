@@ -7,7 +7,7 @@ import type { RecordKey } from "../record-key.ts";
 import type { KvRecord } from "../version/record.ts";
 import type { VersionIdentity } from "../version/version.ts";
 
-/** Keys that a session remembers one by one: its token has to fit a header. */
+/** Limit on the keys that a session tracks individually, because its token must fit into a header. */
 export const SEEN_MAX = 32;
 
 /** 64 bits of a key's hash, 16 hex digits. */
@@ -20,30 +20,29 @@ export function fingerprintOf(key: RecordKey): Fingerprint {
 /** What a session has seen of one key, by reading or writing it. */
 export interface Seen {
   readonly key: Fingerprint;
-  /** The most replicas of the key that may lack what was seen: any `lacking` + 1 of them show it. */
+  /** At most this many replicas may be missing what was seen, so any `lacking` + 1 of them include it. */
   readonly lacking: number;
-  /** Stamp of the newest version; NO_TIMESTAMP if no single version stands for all that was seen. */
+  /** The timestamp of the newest version; NO_TIMESTAMP if no single version represents all that was seen. */
   readonly stamp: HlcTimestamp;
-  /** 32-bit hash of that version's write id, because two versions may have the same stamp. */
+  /** 32-bit hash of that version's write id, because two versions may have the same timestamp. */
   readonly writer: number;
 }
 
 export interface SessionState {
   /**
-   * The session's clock. It is at least as late as all versions seen of keys that are no longer remembered, all
-   * attempts in doubt, and all clock readings by which something was shown as expired.
+   * The session's clock. It is at least as high as the versions of all evicted keys, all attempts with an unknown
+   * outcome, and all clock readings at which a value was returned as expired.
    */
   readonly clock: HlcTimestamp;
-  /** The greatest `lacking` of all keys that are no longer remembered. */
+  /** The highest `lacking` of all evicted keys. */
   readonly lacking: number;
-  /** The key that was seen last comes last. */
+  /** Most recently seen last. */
   readonly seen: readonly Seen[];
 }
 
 /**
- * What a client has seen so far, whichever nodes it asked. No read in the session may show less, and no write
- * of a key may be older (the four session guarantees of Terry et al., PDIS 1994). Only the token that the
- * client carries keeps this state.
+ * What a client has seen so far, through any node. No read in the session may return less, and no write may be ordered
+ * before it (the four session guarantees of Terry et al., PDIS 1994). This state exists only in the client's token.
  */
 export class Session {
   readonly state: SessionState;
@@ -52,17 +51,19 @@ export class Session {
     this.state = state;
   }
 
-  /** How many replicas of the key show, together, all that was seen of it; 1 if nothing was. */
+  /**
+   * How many replicas must be read to get everything that the session has seen of the key; 1 if it has seen nothing.
+   */
   reachOf(key: Fingerprint): number {
     return 1 + (this.#find(key)?.lacking ?? this.state.lacking);
   }
 
-  /** The same for all keys at once. */
+  /** The maximum of {@link reachOf} over all keys. */
   get reach(): number {
     return 1 + Math.max(this.state.lacking, ...this.state.seen.map(({ lacking }) => lacking));
   }
 
-  /** The session's next write of the key must have a greater stamp than this. */
+  /** The session's next write of the key must have a higher timestamp than this. */
   timestampOf(key: Fingerprint): HlcTimestamp {
     const stamp = this.#find(key)?.stamp ?? NO_TIMESTAMP;
     return stamp > this.state.clock ? stamp : this.state.clock;
@@ -80,10 +81,10 @@ export class Session {
   }
 
   /**
-   * Whether the session has seen something newer than this record. If enough replicas were asked, disks have
-   * lost it.
+   * Whether the session has seen something newer than this record. If enough replicas were read, it was lost from disk.
    *
    * @param horizon an absent record may have been a delete up to this stamp, which replicas have dropped since
+   * @param clusterWatermark a missing record may be a garbage-collected tombstone up to this timestamp
    */
   hasSeenNewer(
     key: Fingerprint,
@@ -93,7 +94,7 @@ export class Session {
     return (record?.stamp ?? clusterWatermark) < (this.#find(key)?.stamp ?? NO_TIMESTAMP);
   }
 
-  /** @param lacking the most replicas that may lack what the record tells */
+  /** @param lacking the maximum number of replicas that may be missing the record */
   afterRead(key: Fingerprint, record: KvRecord | undefined, lacking: number): Session {
     if (record === undefined) return this;
     if (record.mode === "siblings") return this.#saw({ ...SEVERAL, key, lacking });
@@ -118,15 +119,15 @@ export class Session {
   }
 
   /**
-   * After a write that may not supersede all that the session has seen of the key. A replica that holds the new
-   * version may lack the rest, and later reads must show both.
+   * The session after a write that may not supersede everything it has seen of the key. A replica with the new version
+   * may be missing the rest, and later reads must return both.
    */
   afterWriteBeside(key: Fingerprint, lacking: number): Session {
     const both = Math.max(lacking, this.reachOf(key) - 1);
     return this.at(this.timestampOf(key)).#saw({ ...SEVERAL, key, lacking: both });
   }
 
-  /** The same session with its clock at this reading, unless it is later already. */
+  /** The session with its clock advanced to at least this reading. */
   at(clock: HlcTimestamp): Session {
     return clock > this.state.clock ? new Session({ ...this.state, clock }) : this;
   }
@@ -134,8 +135,8 @@ export class Session {
   #saw(seen: Seen): Session {
     const others = this.state.seen.filter(({ key }) => key !== seen.key);
     if (others.length < SEEN_MAX) return new Session({ ...this.state, seen: [...others, seen] });
-    // The oldest of those that most replicas hold: from now on the session asks as many for any key that it forgot.
-    // What it asks for such keys already costs nothing more.
+    // Evict the oldest of the most widely replicated keys, because its `lacking` then applies to every untracked key.
+    // Values up to the session's current `lacking` add no cost.
     const costOf = ({ lacking }: Seen): number => Math.max(lacking, this.state.lacking);
     const forgotten = others.reduce((least, it) => (costOf(it) < costOf(least) ? it : least));
     return new Session({

@@ -3,7 +3,7 @@ import { crc32OfText, hash32 } from "../encoding/hash.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { VersionIdentity } from "./version.ts";
 
-/** What is left of a safe integer above so many digits fits into 31 bits, and so do they. */
+/** Splitting a safe integer at this many base-36 digits gives two parts that each fit into 31 bits. */
 const HALF_DIGITS = 5;
 const HALF = 36 ** HALF_DIGITS;
 

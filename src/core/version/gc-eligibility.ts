@@ -8,9 +8,9 @@ import type { SiblingsRecord } from "./siblings/siblings-record.ts";
 import type { Version } from "./version.ts";
 
 /**
- * Whether a replica may drop the record once nothing stamped up to `horizon` can come back for its key. It may
- * if the record is a tombstone, or a value that has expired by every clock. Records of siblings and strong
- * buckets are kept, because they hold more than a version: a causal context, or promised ballots.
+ * Whether a replica may garbage-collect the record, given that no version up to the cluster GC watermark can reappear.
+ * It may if the record is a tombstone, or a value that has expired by every clock. `siblings` and `strong` records are
+ * kept, because they also contain a causal context or promised ballots.
  */
 export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   if (record.mode !== "lww" || record.stamp > clusterWatermark) return false;
@@ -19,7 +19,7 @@ export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp):
   );
 }
 
-/** Whether a record that is kept has a value that {@link withoutExpired}, or a proposal, takes out of it. */
+/** Whether a `siblings` or `strong` record has an expired value for {@link withoutExpired} or a proposal to remove. */
 export function hasExpired(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   if (record.mode === "lww") return false;
   return record.versions.some(
@@ -40,8 +40,8 @@ export function withoutExpired(
 }
 
 /**
- * Whether the version had expired when the slowest clock showed `horizon`. If all clocks were ahead then, a value that
- * was written since may expire before the horizon, but its stamp is above it.
+ * Whether the version had expired when the slowest clock showed the watermark. The timestamp is checked too: if all
+ * clocks were ahead at that time, a later write can have an expiry below the watermark, but its timestamp is above it.
  */
 function isExpiredEverywhere(
   { stamp, expiresAt }: Version,

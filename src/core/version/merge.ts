@@ -6,9 +6,9 @@ import { mergeSiblings } from "./siblings/siblings.ts";
 import { mergeStrong } from "./strong/strong.ts";
 
 /**
- * How the versions of one key become one record, whatever brings a version to a replica: a client's write, a read
- * repair, a copy. It is commutative, associative and idempotent. It returns one of its arguments, by identity,
- * when the result equals it: `merge(key, stored, x) === stored` tells the replica that there is nothing to write.
+ * Merges two records of one key, whether the incoming one is from a client write, a read repair or a copy. The merge is
+ * commutative, associative and idempotent. It returns one of its arguments, by identity, if the result equals it, so
+ * `merge(key, stored, x) === stored` means that there is nothing to write.
  */
 export function merge(key: RecordKey, stored: KvRecord | undefined, incoming: KvRecord): KvRecord {
   if (stored === undefined) return incoming;
@@ -21,7 +21,7 @@ export function merge(key: RecordKey, stored: KvRecord | undefined, incoming: Kv
   return mergeStrong(key, stored, incoming);
 }
 
-/** A directory that was put back may hold what a removed bucket had, whose name was used again since. */
+/** Modes can differ if a restored data directory has a record of a removed bucket whose name has since been reused. */
 function ofLaterBucket(a: KvRecord, b: KvRecord): KvRecord {
   if (a.stamp === b.stamp) return a.mode > b.mode ? a : b;
   return a.stamp > b.stamp ? a : b;

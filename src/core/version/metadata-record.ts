@@ -8,27 +8,27 @@ import type { DamagedRecord, Digest, KvRecord, NewerRecord } from "./record.ts";
 import { decodeStored } from "./unconfirmed.ts";
 import type { UnconfirmedRecord } from "./unconfirmed.ts";
 
-/** No record begins with it, nor does an unconfirmed one. */
+/** The first byte of a metadata entry, distinct from that of records and unconfirmed records. */
 const MARK = 0xfe;
 /** Mark, size, checksum. */
 const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
 
 /**
- * What can be said of a stored record without reading its values. Of a record whose values stand apart, this is stored
+ * A stored record's metadata, available without reading its values. With key-value separation, this is what is stored
  * under its key:
  *
- *     mark 0xfe | size of the record, 4 | its checksum, 4 | its outline, with recent writes
+ *     mark 0xfe | size of the record, 4 | its checksum, 4 | its metadata, with recent writes
  *     | CRC-32 of record key and everything before, 4
  *
  * Its frame is that of a record: the first byte says how to read it, and the checksum is at the end.
  */
 export class MetadataRecord {
   readonly kind = "outlined";
-  /** The record without its values, or with them if they do not stand apart. */
+  /** The record, without its values if they are stored separately. */
   readonly record: KvRecord;
   /** Size of the record with its values. */
   readonly recordBytes: number;
-  /** That of the record with its values; undefined: they do not stand apart. */
+  /** The checksum of the full record; undefined if its values are not stored separately. */
   readonly #checksum: Uint8Array | undefined;
   #digest: Digest | undefined;
 
@@ -38,17 +38,17 @@ export class MetadataRecord {
     this.#checksum = apart?.checksum;
   }
 
-  /** `record` has its values. */
+  /** Whether `record` includes its values. */
   get hasValues(): boolean {
     return this.#checksum === undefined;
   }
 
-  /** That of the record with its values. */
+  /** The digest of the full record. */
   get digest(): Digest {
     return (this.#digest ??= this.#digestNow());
   }
 
-  /** Whether this is the outline of the record with these bytes, of which only size and checksum are looked at. */
+  /** Whether this is the metadata of the full record with these bytes. Compares only size and checksum. */
   isOf(bytes: Uint8Array): boolean {
     if (this.#checksum === undefined || bytes.length !== this.recordBytes) return false;
     return equalBytes(checksumOf(bytes), this.#checksum);
@@ -62,7 +62,7 @@ export class MetadataRecord {
   }
 }
 
-/** What stands under the key of a record whose values are stored apart. */
+/** Encodes the entry stored under the key of a record whose values are stored separately. */
 export function metadataBytes(key: RecordKey, record: KvRecord): Uint8Array {
   const outline = metadataOf(key, record, true);
   const writer = new ByteWriter(HEAD_BYTES + outline.bytes.length + CHECKSUM_BYTES);
@@ -78,7 +78,7 @@ export function isMetadataEntry(bytes: Uint8Array): boolean {
   return bytes[0] === MARK;
 }
 
-/** Reads what is stored under a key, whether the record's values stand apart or not. */
+/** Decodes what is stored under a key, with or without key-value separation. */
 export function decodeMetadataRecord(
   key: RecordKey,
   bytes: Uint8Array,

@@ -5,17 +5,17 @@ import type { HlcTimestamp } from "../hlc.ts";
 import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
 
 /**
- * The writes of a key that a record has merged recently, live or superseded. By them a retry of a write is
+ * The writes of a key that a record has merged recently, live or superseded. They make writes idempotent: a retry is
  * recognised, even after other writes came in between. Entries as stored, newest first:
  *
- *     stamp, 8 | hash of the write id, 8 | hash of the content, 4
+ *     timestamp, 8 | hash of the write id, 8 | hash of the content, 4
  *
  * Entries are ordered as their bytes are. What is kept depends only on the set of writes (the newest RECENT_MAX
  * of those within RECENT_MS of the newest), so merging stays commutative, associative and idempotent.
  */
 export type RecentWrites = Uint8Array;
 
-/** A write that a record knows. */
+/** An entry among a record's recent writes. */
 export interface KnownWrite {
   readonly stamp: HlcTimestamp;
   readonly contentHash: number;
@@ -27,7 +27,7 @@ export const RECENT_ENTRY_BYTES = 20;
 const STAMP_BYTES = 8;
 const ID_HASH_BYTES = 8;
 
-/** The one entry of a version that was minted just now. */
+/** The single entry for a newly created version. */
 export function recentOf(
   stamp: HlcTimestamp,
   { idHash, contentHash }: WriteIdentity,
@@ -64,8 +64,8 @@ export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | 
 }
 
 /**
- * Whether all writes since the one with this stamp are known. They are if that write is: what is trimmed is
- * always older than what stays.
+ * Whether all writes since the one with this timestamp are listed. They are if that write is, because the oldest
+ * entries are evicted first.
  */
 export function remembersSince(recent: RecentWrites, stamp: HlcTimestamp): boolean {
   for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {
@@ -75,8 +75,8 @@ export function remembersSince(recent: RecentWrites, stamp: HlcTimestamp): boole
 }
 
 /**
- * Whether a write with this stamp, which is not among the entries, may have been merged and trimmed again:
- * because of many newer writes, or of a single one whose clock was far ahead.
+ * Whether a write with this timestamp that is not listed may have been merged and then evicted, by many newer writes or
+ * by a single one whose clock was far ahead.
  */
 export function hasEvicted(recent: RecentWrites, stamp: HlcTimestamp): boolean {
   if (recent.length === 0) return false;
@@ -98,7 +98,7 @@ function follows(a: RecentWrites, b: RecentWrites): boolean {
   return b.length >= older && equalBytes(a.subarray(RECENT_ENTRY_BYTES), b.subarray(0, older));
 }
 
-/** Lists that differ mostly do so in their newest entry, which is told without a call into Node. */
+/** Lists that differ usually do so in their newest entry, which can be compared without a native call. */
 function isSame(a: RecentWrites, b: RecentWrites): boolean {
   return a.length === b.length && compareEntries(a, 0, b, 0) === 0 && equalBytes(a, b);
 }
@@ -141,12 +141,12 @@ function trimmed(sorted: RecentWrites): RecentWrites {
   return part(sorted, 0, end);
 }
 
-/** Makes no view where the part is the whole. */
+/** Avoids creating a view if the range covers the entire list. */
 function part(recent: RecentWrites, start: number, end: number): RecentWrites {
   return end - start === recent.length ? recent : recent.subarray(start, end);
 }
 
-/** The oldest stamp that is kept, counted from the newest entry. */
+/** The oldest timestamp that is kept, relative to the newest entry. */
 function oldestKept(recent: RecentWrites): number {
   return timestampAt(recent, 0) - RECENT_MS * TIMESTAMPS_PER_MS;
 }

@@ -8,10 +8,10 @@ import { encodeSiblings } from "./siblings/siblings-record.ts";
 import type { Version } from "./version.ts";
 
 /**
- * The record without its values. Merged outlines show which versions the merged records have, and which of them
- * are dead: values decide between two versions only where everything else is equal.
+ * The record without its values. Merging metadata yields the same versions as merging the full records, because values
+ * break a tie between two versions only if everything else is equal.
  *
- * @param withRecent keeps the recent writes; two such outlines are equal exactly when the records are
+ * @param withRecent keeps the recent writes; two such results are equal exactly when the records are
  */
 export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false): KvRecord {
   const recent = withRecent ? record.recent : EMPTY_BYTES;

@@ -22,15 +22,16 @@ import type { StrongRecord } from "./strong/strong-record.ts";
 /** What a replica stores for a key; the bucket's mode decides which of the three it is. */
 export type KvRecord = LwwRecord | SiblingsRecord | StrongRecord;
 
-/** Bytes that are not a valid record of this key: they are never served, and never taken for absence. */
+/** A corrupt record: bytes that are not a valid record of this key. It is never served, and never treated as absent. */
 export interface DamagedRecord {
   readonly kind: "damaged";
   readonly reason: "checksum" | "format";
 }
 
 /**
- * A record that a newer version wrote. It is kept as it is, and neither served nor taken for absence. For this a record
- * of whatever version begins with its format and ends with a CRC-32 of record key and everything before.
+ * A record that a newer release wrote. It is kept unchanged, and neither served nor treated as absent. To make it
+ * recognisable, every record format starts with its format number and ends with a CRC-32 of the record key and all
+ * preceding bytes.
  */
 export interface NewerRecord {
   readonly kind: "newer";
@@ -61,8 +62,8 @@ export function decodeRecord(
 }
 
 /**
- * Flags, stamp and actor identify the version exactly; the checksum stands for the rest, recent writes
- * included. Two records with the same dot that differ elsewhere look equal once in 2^32 cases.
+ * Flags, timestamp and actor identify the version exactly; the checksum covers the rest, including recent writes. Two
+ * records with the same dot that differ elsewhere collide once in 2^32 cases.
  */
 export function digestOf(record: KvRecord | undefined): Digest {
   if (record === undefined) return NO_RECORD;
@@ -70,10 +71,10 @@ export function digestOf(record: KvRecord | undefined): Digest {
 }
 
 /**
- * Whether the bytes are the sound record of a deleted key of an `lww` bucket. Nothing is decoded, because a listing may
- * pass hundreds of thousands of them.
+ * Whether the bytes are an intact `lww` tombstone. Nothing is decoded, because a listing may skip hundreds of thousands
+ * of them.
  *
- * @param key as found in the storage: the checksum covers it, so it is right if the record is
+ * @param key the unvalidated storage key; the checksum covers it too
  */
 export function isSoundTombstone(key: Uint8Array, bytes: Uint8Array): boolean {
   return isTombstone(bytes) && isSound(key, bytes);
@@ -95,6 +96,6 @@ function decodeChecked(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRec
 export function recordOf(key: RecordKey, bytes: Uint8Array): KvRecord {
   const record = decodeRecord(key, bytes);
   if (record.kind === "newer") throw new NewerFormatError("a newer release wrote the record");
-  if (record.kind === "damaged") throw new DecodeError(`record damaged: ${record.reason}`);
+  if (record.kind === "damaged") throw new DecodeError(`corrupt record: ${record.reason}`);
   return record;
 }

@@ -4,12 +4,11 @@ import { decodeRecord } from "./record.ts";
 import type { DamagedRecord, KvRecord, NewerRecord } from "./record.ts";
 
 /**
- * What was written to a key whose stored record is damaged. It is durable, but the replica answers no question
- * from it until it was merged with what a quorum of peers holds, because the damaged record may have been
- * newer.
+ * A write to a key whose stored record is corrupt. It is durable, but the replica serves no reads from it until it has
+ * been merged with the records of a quorum of peers, because the corrupt record may have been newer.
  *
- * On disk it is the record behind one byte that no record begins with. The doubt is thus stored with the record
- * itself, and code that only knows records takes it for a damaged one.
+ * On disk it is the record prefixed with a byte that no record starts with. The flag is thus stored atomically with the
+ * record, and code that knows only records treats it as corrupt.
  */
 export interface UnconfirmedRecord {
   readonly kind: "unconfirmed";
@@ -22,7 +21,7 @@ export function unconfirmedBytes({ bytes }: KvRecord): Uint8Array {
   return concatBytes([Uint8Array.of(MARK), bytes]);
 }
 
-/** What a replica finds stored under a key. */
+/** Decodes what a replica has stored under a key. */
 export function decodeStored(
   key: RecordKey,
   bytes: Uint8Array,

@@ -3,7 +3,7 @@ import type { WriteId } from "../ids.ts";
 import type { Version } from "./version.ts";
 
 /**
- * What all encodings of a version have in common: a byte of flags and, somewhere behind it,
+ * What all encodings of a version have in common: a byte of flags and, somewhere after it,
  *
  *     expiry, 8? | write id | content type? | content encoding?
  */

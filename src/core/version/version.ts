@@ -2,7 +2,7 @@ import { timestampOfMs } from "../hlc.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { ActorId, WriteId } from "../ids.ts";
 
-/** Bound on a stored Content-Type or Content-Encoding, in characters. */
+/** Limit on a stored Content-Type or Content-Encoding, in characters. */
 export const CONTENT_HEADER_LENGTH_MAX = 255;
 /** Longest lifetime that a version may be given: ten years. */
 export const TTL_SECONDS_MAX = 10 * 366 * 24 * 3_600;
@@ -14,17 +14,17 @@ export interface Content {
   readonly contentEncoding: string | undefined;
 }
 
-/** Tells any two versions of a key apart for clients: attempts of one write differ by their stamps. */
+/** Distinguishes any two versions of a key for clients. Attempts of the same write differ in their timestamps. */
 export interface VersionIdentity {
   readonly stamp: HlcTimestamp;
   readonly writeId: WriteId;
 }
 
-/** One write of one key. Its dot is (actor, stamp); `content` is undefined in a tombstone. */
+/** One write of one key. Its dot is (actor, timestamp); `content` is undefined in a tombstone. */
 export interface Version extends VersionIdentity {
   readonly actor: ActorId;
   readonly content: Content | undefined;
-  /** Milliseconds since 1970 from which on the version counts as absent; undefined: it stays. */
+  /** The time from which the version counts as absent, in Unix milliseconds; undefined if it never expires. */
   readonly expiresAt: number | undefined;
 }
 

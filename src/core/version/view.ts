@@ -6,12 +6,12 @@ import { writeIdentity } from "./write-identity.ts";
 
 export interface RecordView {
   /**
-   * The only value. Where there is none, the newest version: a delete, or a value that has expired. undefined: there are
-   * several values, or no version at all.
+   * The single value or, if there is none, the newest tombstone or expired value; undefined if there are several values
+   * or no versions.
    */
   readonly version: Version | undefined;
   readonly expired: boolean;
-  /** All values of a siblings record, newest first. Dead versions are not among them. */
+  /** All values of a `siblings` record, newest first, without tombstones and expired values. */
   readonly siblings: readonly Version[];
   /** The record has a version that is not shown, or only as absent, because it has expired. */
   readonly hidesExpired: boolean;
@@ -25,9 +25,9 @@ const NOTHING: RecordView = {
 };
 
 /**
- * What a reader is shown of a record at this reading of the clock. Two versions with the same write id and
- * content are two attempts of one write, and are shown as one. The record and its context keep both until a
- * write that has seen them supersedes them.
+ * What a read returns for a record at this clock reading. Two versions with the same write id and content are attempts
+ * of one write, and are returned as one. The record and its context keep both until a write that has seen them
+ * supersedes them.
  */
 export function viewOf(record: KvRecord | undefined, clock: HlcTimestamp): RecordView {
   if (record === undefined) return NOTHING;
@@ -55,7 +55,7 @@ export function isLive({ versions }: KvRecord, clock: HlcTimestamp): boolean {
   return versions.some((version) => isAlive(version, clock));
 }
 
-/** Whether the outline is not enough to say what a reader is shown: only values tell two versions of one write id apart. */
+/** Whether metadata is not enough to determine the view, because only values distinguish versions with one write id. */
 export function needsValues(outline: KvRecord | undefined, clock: HlcTimestamp): boolean {
   if (outline?.mode !== "siblings") return false;
   const alive = outline.versions.filter((version) => isAlive(version, clock));
@@ -66,7 +66,7 @@ function isAlive(version: Version, clock: HlcTimestamp): boolean {
   return version.content !== undefined && !isExpired(version, clock);
 }
 
-/** Each write once. */
+/** Removes duplicate attempts of the same write. */
 function folded(newestFirst: readonly Version[]): readonly Version[] {
   return newestFirst.filter(
     (version, at) => !newestFirst.slice(0, at).some((newer) => isSameWrite(newer, version)),
@@ -78,7 +78,7 @@ function isSameWrite(a: Version, b: Version): boolean {
   return a.writeId === b.writeId && contentHashOf(a) === contentHashOf(b);
 }
 
-/** The time to live is left out, because versions do not tell it: each attempt expires at a time of its own. */
+/** The TTL is excluded, because versions store only their expiry, which differs between attempts. */
 function contentHashOf({ writeId, content }: Version): number {
   return writeIdentity({ writeId, content, ttlSeconds: undefined }).contentHash;
 }

@@ -33,7 +33,7 @@ test("an error says of each replica that failed why it did", async () => {
   );
   const write = await cluster.errorOf(cluster.node(1).put(key, "v"));
   expect(write.message).toContain(
-    "answered (n2 cannot be reached, n3 cannot be reached); nothing was written",
+    "responded (n2 cannot be reached, n3 cannot be reached); nothing was written",
   );
 });
 

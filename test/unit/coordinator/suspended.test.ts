@@ -7,7 +7,11 @@ const HOUR_MS = 3_600_000;
 
 test.each([
   ["put", true, "ok"],
-  ["put", false, { code: "starting-or-draining", outcome: "unknown", data: { reason: "paused" } }],
+  [
+    "put",
+    false,
+    { code: "starting-or-draining", outcome: "unknown", data: { reason: "no-majority" } },
+  ],
   ["get", true, "ok"],
   ["get", false, { code: "starting-or-draining", outcome: "not-applied" }],
 ] as const)(

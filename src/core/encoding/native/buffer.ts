@@ -1,5 +1,5 @@
 /**
- * This folder has what Node does faster than JavaScript. In a bundle for browsers the modules of `plain` stand in its
- * place, as `browser` in package.json says.
+ * This folder re-exports Node's native implementations. Browser bundles replace it with `plain`, through the `browser`
+ * field of package.json.
  */
 export { Buffer } from "node:buffer";

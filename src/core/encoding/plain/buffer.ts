@@ -1,10 +1,10 @@
 type Encoding = "latin1" | "binary" | "hex" | "base64" | "base64url";
 
-/** So many arguments fit into one call. */
+/** A safe number of arguments for one function call. */
 const CHARACTERS_AT_ONCE = 8_192;
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
-/** What core uses of Node's Buffer. */
+/** The subset of Node's Buffer that src/core uses, for browsers. */
 export class Buffer extends Uint8Array {
   static allocUnsafe(length: number): Buffer {
     return new Buffer(length);
@@ -70,7 +70,7 @@ export class Buffer extends Uint8Array {
     return bytes.length;
   }
 
-  /** @returns the offset behind it */
+  /** @returns the offset after the value */
   writeUInt16BE(value: number, at: number): number {
     if (value < 0 || value > 0xffff) throw new RangeError(`${value} does not fit into two bytes`);
     this[at] = value >>> 8;
@@ -78,7 +78,7 @@ export class Buffer extends Uint8Array {
     return at + 2;
   }
 
-  /** @returns the offset behind it */
+  /** @returns the offset after the value */
   writeUInt32BE(value: number, at: number): number {
     if (value < 0 || value > 0xffffffff) throw new RangeError(`${value} exceeds four bytes`);
     this[at] = value >>> 24;

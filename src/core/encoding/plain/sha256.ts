@@ -39,7 +39,7 @@ export function sha256(message: Uint8Array): Uint8Array {
   return new Uint8Array(output.buffer);
 }
 
-/** Makes the other 48 words of the first 16. */
+/** Expands the first 16 words into the other 48. */
 function schedule(words: Int32Array): void {
   for (let t = 16; t < words.length; t++) {
     const [w2, w15] = [words[t - 2] ?? 0, words[t - 15] ?? 0];

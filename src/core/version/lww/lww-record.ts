@@ -23,31 +23,31 @@ import type { Version } from "../version.ts";
 
 /**
  * The record of a key in an `lww` bucket: one version, and the key's recent writes. `bytes` is its encoding,
- * the same on disk and on the wire. The coordinator that mints a record encodes it once, and its checksum is
+ * the same on disk and on the wire. The coordinator that creates a record encodes it once, and its checksum is
  * checked wherever it arrives:
  *
- *     format 2 | mode 1 | flags | stamp, 8 | actor, 12 | expiry, 8? | write id | content type?
+ *     format 2 | mode 1 | flags | timestamp, 8 | actor, 12 | expiry, 8? | write id | content type?
  *     | content encoding? | recent: count, entries of 20 | value
  *     | CRC-32 of record key and everything before, 4
  *
  * Format 1 had neither expiry nor recent writes; it is still read.
  *
- * The checksum covers the record key, so a record found under another key counts as damaged too. The record has
+ * The checksum covers the record key, so a record found under another key counts as corrupt too. The record has
  * a checksum of its own because LevelDB, as bound here, returns wrong bytes silently after a bit flip.
  *
- * Replicas compare stamps and pass bytes on, so the other fields of a version are decoded only on demand.
+ * Replicas compare timestamps and pass bytes on, so the other fields of a version are decoded only on demand.
  */
 export class LwwRecord {
   readonly kind = "record";
   readonly mode = "lww";
   readonly stamp: HlcTimestamp;
   readonly bytes: Uint8Array;
-  /** Where in `bytes` the count of recent writes stands; 0 in format 1, which has none. */
+  /** The offset in `bytes` of the count of recent writes; 0 in format 1, which has none. */
   readonly recentAt: number;
   #version: Version | undefined;
   #digest: string | undefined;
 
-  /** Only for the codec below, which has checked that `bytes` are undamaged. */
+  /** Only for the codec below, which has validated `bytes`. */
   constructor(bytes: Uint8Array, stamp: HlcTimestamp, recentAt: number) {
     this.bytes = bytes;
     this.stamp = stamp;
@@ -69,12 +69,12 @@ export class LwwRecord {
     return [this.version];
   }
 
-  /** Told without decoding the version. */
+  /** Whether the version has an expiry, read from the flags without decoding it. */
   get expires(): boolean {
     return ((this.bytes[FLAGS_OFFSET] ?? 0) & FLAG_EXPIRY) !== 0;
   }
 
-  /** Kept, because every read of a cached record asks for it. */
+  /** Memoised, because every read of a cached record needs it. */
   get digest(): string {
     return (this.#digest ??= lwwDigest(this));
   }
@@ -83,7 +83,7 @@ export class LwwRecord {
 export const FORMAT_WITHOUT_RECENT = 1;
 export const MODE_LWW = 1;
 const FLAGS_OFFSET = 2;
-/** Flags, stamp and actor. */
+/** The end of the flags, timestamp and actor. */
 const IDENTITY_END = FLAGS_OFFSET + 1 + 8 + ACTOR_BYTES;
 const FIXED_BYTES = IDENTITY_END + 1 + CHECKSUM_BYTES;
 
@@ -124,8 +124,9 @@ export function withRecent(key: RecordKey, record: LwwRecord, recent: RecentWrit
 }
 
 /**
- * Decodes bytes whose checksum was found right.
- * @param reader stands behind the mode and ends before the checksum.
+ * Decodes bytes whose checksum has been verified.
+ *
+ * @param reader positioned after the mode, and ending before the checksum
  * @throws DecodeError
  */
 export function decodeLww(bytes: Uint8Array, reader: ByteReader): LwwRecord {
@@ -143,7 +144,7 @@ export function decodeLww(bytes: Uint8Array, reader: ByteReader): LwwRecord {
   return new LwwRecord(bytes, stamp, recentAt);
 }
 
-/** Whether bytes that are a record are a tombstone of the present format. */
+/** Whether the bytes of a record are a tombstone in the current format. */
 export function isTombstone(bytes: Uint8Array): boolean {
   return bytes[0] === FORMAT && bytes[1] === MODE_LWW && bytes[FLAGS_OFFSET] === FLAG_TOMBSTONE;
 }

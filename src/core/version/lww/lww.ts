@@ -6,10 +6,9 @@ import type { LwwRecord } from "./lww-record.ts";
 import type { Content } from "../version.ts";
 
 /**
- * Last write wins: the greater of (stamp, tombstone over value, actor, write id). This is one total order on
- * whole versions, the same on every replica. Other stores compare values first, or nothing beyond the stamp;
- * their replicas can then disagree for ever, or bring deleted values back. The recent writes of both sides are
- * remembered together.
+ * Last write wins, ordered by (timestamp, tombstone over value, actor, write id). This is a total order on versions and
+ * is the same on every replica. With a weaker tie-break, such as the timestamp alone, replicas could disagree
+ * permanently or resurrect deleted values. The recent writes of both records are merged.
  */
 export function mergeLww(key: RecordKey, stored: LwwRecord, incoming: LwwRecord): LwwRecord {
   const [winner, loser] =
@@ -29,7 +28,7 @@ function compareVersions(a: LwwRecord, b: LwwRecord): number {
   if (xDead !== yDead) return xDead ? 1 : -1;
   if (x.actor !== y.actor) return x.actor < y.actor ? -1 : 1;
   if (x.writeId !== y.writeId) return x.writeId < y.writeId ? -1 : 1;
-  // Two contents under one dot and write id mean a bug elsewhere; replicas converge all the same.
+  // Two contents under one dot and write id mean a bug elsewhere, but replicas must still converge.
   const byExpiry = (x.expiresAt ?? Infinity) - (y.expiresAt ?? Infinity) || 0;
   return byExpiry === 0 ? compareContents(x.content, y.content) : byExpiry;
 }

@@ -2,12 +2,12 @@ import type { Sibling } from "./sibling.ts";
 import type { ActorEntry } from "./siblings-record.ts";
 
 /**
- * The entries without their dead versions, as if a write had superseded these and left nothing in their place. This is
- * safe at any time: a replica that holds a version of an actor holds, or has discarded, all earlier ones, so nothing is
- * discarded that nobody has looked at.
+ * Removes dead (deleted or expired) versions, as if a write had superseded them without adding a version. This is
+ * always safe: a replica that has a version of an actor has, or has discarded, all earlier ones, so no unseen version
+ * is discarded.
  *
- * One stamp tells which versions of an actor are gone. So a dead one stays while an older one of its actor lives, but
- * without its value.
+ * A single timestamp per actor records what was discarded, so a dead version stays, without its value, as long as an
+ * older version of its actor is live.
  */
 export function withoutDead(
   entries: readonly ActorEntry[],

@@ -15,16 +15,16 @@ import { isExpired } from "../version.ts";
 import type { Version } from "../version.ts";
 
 const STAMP_BYTES = 8;
-/** Where the expiry stands, behind flags and stamp. */
+/** The offset of the expiry, after flags and timestamp. */
 const EXPIRY_AT = 1 + STAMP_BYTES;
-/** Flags, stamp, length of the value. */
+/** Flags, timestamp and value length. */
 const FIXED_BYTES = 1 + STAMP_BYTES + 4;
 
 /**
  * One of the versions of a siblings record. Its bytes are merged and passed on as they are; the other fields
  * are decoded only on demand:
  *
- *     flags | stamp, 8 | expiry, 8? | write id | content type? | content encoding? | value: length 4, bytes?
+ *     flags | timestamp, 8 | expiry, 8? | write id | content type? | content encoding? | value: length 4, bytes?
  */
 export class Sibling {
   readonly actor: ActorId;
@@ -57,7 +57,7 @@ export class Sibling {
     return (this.#version ??= decode(this.actor, this.bytes));
   }
 
-  /** Whether it has no value for a reader at this reading of the clock, told without decoding the version. */
+  /** Whether it is deleted or expired at this clock reading, determined without decoding the version. */
   isDeadAt(clock: HlcTimestamp): boolean {
     const flags = this.bytes[0] ?? 0;
     if (flags & FLAG_TOMBSTONE) return true;
@@ -66,8 +66,8 @@ export class Sibling {
   }
 
   /**
-   * The same version without its value, once nobody is shown it any more. The bit of the tombstone makes these bytes
-   * greater than those with the value, so every replica that merges the two keeps these.
+   * The same version without its value, for use once it is no longer visible. The tombstone flag makes these bytes
+   * compare greater than the original's, so every replica that merges the two keeps these.
    */
   get emptied(): Sibling {
     const reader = new ByteReader(this.bytes);

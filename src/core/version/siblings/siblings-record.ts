@@ -19,19 +19,19 @@ export const MODE_SIBLINGS = 2;
 /** What a record knows of one actor: a row of its dotted version vector. */
 export interface ActorEntry {
   readonly actor: ActorId;
-  /** This actor's versions up to this stamp are superseded, whether or not they were ever held here. */
+  /** This actor's versions up to this timestamp are superseded, whether or not they were ever stored here. */
   readonly discarded: HlcTimestamp;
-  /** The versions above `discarded`, stamps ascending. */
+  /** The versions above `discarded`, in ascending timestamp order. */
   readonly siblings: readonly Sibling[];
 }
 
 /**
  * The record of a key in a `siblings` bucket: a dotted version vector set (Almeida, Baquero and Gonçalves,
  * "Scalable and Accurate Causality Tracking", 2014), and the key's recent writes. One state has one encoding,
- * so replicas that hold the same hold equal bytes:
+ * so replicas with the same state have equal bytes:
  *
  *     format 2 | mode 2 | recent: count, entries of 20 | actors, 2
- *     | for each, ascending: actor, 12 | discarded, 8 | siblings, 2 | siblings, stamps ascending
+ *     | for each, ascending: actor, 12 | discarded, 8 | siblings, 2 | siblings, timestamps ascending
  *     | CRC-32 of record key and everything before, 4
  */
 export class SiblingsRecord {
@@ -48,7 +48,7 @@ export class SiblingsRecord {
     this.entries = entries;
   }
 
-  /** The greatest stamp that the record knows of, whether its version is live or discarded. */
+  /** The highest timestamp in the record, whether its version is live or discarded. */
   get stamp(): HlcTimestamp {
     return this.entries.reduce<HlcTimestamp>((max, entry) => {
       const newest = newestOf(entry);
@@ -56,7 +56,7 @@ export class SiblingsRecord {
     }, NO_TIMESTAMP);
   }
 
-  /** What a reader of the record has seen: all versions that it holds, and all that they superseded. */
+  /** What a reader of the record has seen: all of its versions, and all that they superseded. */
   get context(): CausalContext {
     return new Map(this.entries.map((entry) => [entry.actor, newestOf(entry)]));
   }
@@ -70,7 +70,7 @@ export class SiblingsRecord {
   }
 }
 
-/** The newest of this actor's versions that is held or discarded. */
+/** The timestamp of this actor's newest version, stored or discarded. */
 export function newestOf({ discarded, siblings }: ActorEntry): HlcTimestamp {
   return siblings.at(-1)?.stamp ?? discarded;
 }
@@ -105,8 +105,9 @@ export function encodeSiblings(
 }
 
 /**
- * Decodes bytes whose checksum was found right.
- * @param reader stands behind the mode and ends before the checksum.
+ * Decodes bytes whose checksum has been verified.
+ *
+ * @param reader positioned after the mode, and ending before the checksum
  * @throws DecodeError
  */
 export function decodeSiblings(bytes: Uint8Array, reader: ByteReader): SiblingsRecord {

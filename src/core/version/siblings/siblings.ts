@@ -14,10 +14,9 @@ import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
 import type { Version } from "../version.ts";
 
 /**
- * Concurrent versions are kept beside each other until a write that has seen them supersedes them. For each
- * actor, the merge keeps the greater `discarded` stamp, and all versions of both sides that are above it.
- * Taking only those of the other side's versions that are newer than one's own newest would not be commutative,
- * and would lose acknowledged versions.
+ * Concurrent versions are kept as siblings until a write that has seen them supersedes them. For each actor, the merge
+ * keeps the higher `discarded` timestamp and all versions of both sides above it. Taking only the other side's versions
+ * that are newer than the newest local one would not be commutative, and would lose acknowledged versions.
  */
 export function mergeSiblings(
   key: RecordKey,
@@ -56,12 +55,12 @@ function coversEntry(whole: ActorEntry, part: ActorEntry): boolean {
 }
 
 /**
- * The record with the new version in place of exactly those that its writer has seen, and of those that are dead
- * at this reading of the clock. The new version must be minted above everything that the record and the context know
- * of its actor: a dot is never reused.
+ * Adds a version that supersedes exactly those in its causal context, and drops those that are deleted or expired at
+ * `clock`. Its timestamp must be above everything that the record and the context know of its actor, so that a dot is
+ * never reused.
  *
- * A delete that leaves values is no version itself: it takes away what its writer has seen. Only a key without
- * any value keeps its last delete, to tell of it.
+ * A delete that leaves other values only removes what its writer has seen, and is not stored. A tombstone is kept only
+ * for a key with no values left, so that reads can report the delete.
  */
 export function supersede(
   key: RecordKey,
@@ -90,7 +89,7 @@ export function supersede(
   return encodeSiblings(key, [...known.filter((other) => other !== own), entry], remembered);
 }
 
-/** The values that would be left beside a write with this context, at this reading of the clock. */
+/** The values that would remain as siblings of a write with this context, at this clock reading. */
 export function survivors(
   before: SiblingsRecord | undefined,
   { context, clock }: { readonly context: CausalContext; readonly clock: HlcTimestamp },
@@ -126,7 +125,7 @@ function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
   for (const sibling of [...a.siblings, ...b.siblings]) {
     if (sibling.stamp <= discarded) continue;
     const other = byTimestamp.get(sibling.stamp);
-    // Two contents under one dot mean a bug elsewhere; replicas converge all the same.
+    // Two contents under one dot mean a bug elsewhere, but replicas must still converge.
     if (other === undefined || compareBytes(sibling.bytes, other.bytes) > 0) {
       byTimestamp.set(sibling.stamp, sibling);
     }

@@ -12,21 +12,20 @@ import { supersede, survivors } from "./siblings.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
 import type { Version } from "../version.ts";
 
-/** Bound on all siblings of a key together, as far as the replica that mints a further one knows them. */
+/** Limit on the total size of a key's siblings, as known to the sequencer of a new one. */
 const SIBLINGS_BYTES_MAX = 4 * 1024 * 1024;
 /**
- * Bound on all versions of a key together, as `siblingsMax` counts only values. A dead version stays while an older one
- * of its actor lives, and costs some 50 bytes.
+ * Limit on all versions of a key, since `siblingsMax` counts only values. A deleted or expired version stays as long as
+ * an older one of its actor is live, and takes about 50 bytes.
  */
 const VERSIONS_MAX = 1_024;
 const REPLICAS_MOST = 7;
 /**
- * Bound on the merge of siblings that replicas minted while they could not reach each other: it has to fit one
- * message.
+ * Limit on the merged size of siblings that replicas created during a network partition; it must fit into one message.
  */
 export const MERGED_SIBLINGS_BYTES_MAX = REPLICAS_MOST * SIBLINGS_BYTES_MAX;
 
-/** The newest stamp that is known of the key, from whatever source: a new version is stamped above it. */
+/** The key's highest timestamp from any source. A new version's timestamp must be above it. */
 export function newestKnown(
   learned: HlcTimestamp,
   before: SiblingsRecord | undefined,
@@ -40,8 +39,8 @@ export function newestKnown(
 }
 
 /**
- * Called before anything is minted. The bound holds for clients' writes only: what replicas have to tell each
- * other is never refused. A delete leaves no sibling, so it is never refused either.
+ * Checks `siblingsMax` before a version is created. The limit applies only to client writes, never to replication. A
+ * delete adds no sibling, so it is never rejected either.
  *
  * @param write.clock versions that have expired by then do not count
  * @throws KvError `too-many-siblings`
@@ -67,9 +66,9 @@ export function checkSiblings(
 }
 
 /**
- * The record that the minter sends to the replicas.
+ * The record that the sequencer sends to the replicas.
  *
- * @param write.clock what has expired by then is dropped: it must be no later than a right clock can show
+ * @param write.clock versions expired by then are dropped, so it must not be ahead of a correct clock
  * @throws KvError `context-too-large`, `too-many-siblings`
  */
 export function successor(
@@ -102,10 +101,9 @@ export function successor(
 }
 
 /**
- * What the writer has seen after its write: its context and, if possible, its own version. A context covers all
- * of an actor's versions up to a stamp. It can therefore include the new version only if the writer has seen
- * every earlier one of the same actor: no other is live, and none was superseded by a write that the writer
- * does not know of.
+ * The causal context to return after a write: the writer's context plus, if possible, its new version. A context covers
+ * all of an actor's versions up to a timestamp, so it can include the new version only if the writer has seen every
+ * earlier one of that actor: no other is live, and none was superseded by a write unknown to the writer.
  */
 export function seenBy(
   { actor, stamp }: Version,

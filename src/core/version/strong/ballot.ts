@@ -6,8 +6,8 @@ import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
 
 /**
- * Identifies one proposal for a key: (stamp, actor), the stamp first. Its 20 bytes, one character each, sort as
- * the pairs do, so ballots are compared with `<`. No two proposals for a key have the same ballot.
+ * Identifies one proposal for a key: (timestamp, actor). Its 20 bytes, one character each, sort like the pairs, so
+ * ballots are compared with `<`. No two proposals for a key have the same ballot.
  */
 export type Ballot = string & { readonly __brand: "Ballot" };
 

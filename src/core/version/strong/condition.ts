@@ -3,23 +3,23 @@ import { remembersSince } from "../recent-writes.ts";
 import type { RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
 
-/** What must hold of a key for a write to take place, in one step with the write (RFC 9110, section 13.1). */
+/** A write's precondition, checked atomically with the write (RFC 9110, section 13.1). */
 export interface Condition {
-  /** The key's present version must have one of these ETags; `*`: any will do. An empty list is never met. */
+  /** The key's current version must have one of these ETags; `*` matches any. An empty list never matches. */
   readonly ifMatch?: readonly string[] | undefined;
-  /** The key's present version must have none of these ETags; `*`: there must be no present version. */
+  /** The key's current version must have none of these ETags; with `*`, there must be no current version. */
   readonly ifNoneMatch?: readonly string[] | undefined;
 }
 
 /**
- * Clients ask for a repair by a write on this condition, `If-Match: "none"`. No version has the ETag, so nodes that take
- * it for a condition write nothing either.
+ * Clients request a repair by writing with this condition, `If-Match: "none"`. No version has that ETag, so nodes that
+ * treat it as an ordinary condition also write nothing.
  */
 export const REPAIR: Condition = { ifMatch: ['"none"'] };
 
 /**
- * So do they by any other ETags that no version can have, weak ones among them: such a write cannot take place, so it
- * needs no disk space to be refused.
+ * Whether `If-Match` lists only ETags that no version can have, including weak ones. Such a write can never succeed, so
+ * it runs as a repair, which a nearly full disk still accepts.
  */
 export function isRepair({ ifMatch = [] }: Condition = {}): boolean {
   const isImpossible = (etag: string): boolean =>
@@ -41,9 +41,9 @@ export function isMet(condition: Condition | undefined, present: Version | undef
 }
 
 /**
- * Whether it is certain that a write whose condition does not hold, and which is not among these recent writes,
- * never took place and never will. Such a write can only follow a version that its condition names. A version
- * never returns, and all writes since the named ones are known.
+ * Whether a write whose condition failed, and which is not among these recent writes, provably never was and never will
+ * be applied. It could only have followed a version that its condition lists. Versions never reappear, so this is
+ * proven if all writes since the listed versions are known.
  */
 export function isRuledOut(condition: Condition | undefined, recent: RecentWrites): boolean {
   return (

@@ -18,7 +18,7 @@ export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + CHECKSUM_BYTES;
 
 /**
  * What a replica keeps for a key of a `strong` bucket: the state of a CASPaxos acceptor (Rystsov, "CASPaxos:
- * Replicated State Machines without logs", 2018, section 2.2). All replicas that accepted a proposal hold
+ * Replicated State Machines without logs", 2018, section 2.2). All replicas that accepted a proposal store
  * exactly the bytes that its proposer made:
  *
  *     format 2 | mode 3 | promised, 20 | accepted, 20 | held: a record of one version, or nothing
@@ -59,18 +59,14 @@ export class StrongRecord {
     return this.held?.versions ?? [];
   }
 
-  /**
-   * A ballot stands for one value, so the two ballots identify the whole state. A register that holds nothing
-   * counts as no record.
-   */
+  /** Each ballot has one value, so the two ballots identify the entire state. An empty register counts as no record. */
   get digest(): string {
     return this.held === undefined ? "" : this.accepted + this.promised;
   }
 
   /**
-   * Whether the only promise since the accepted proposal is the one that came with it. Otherwise another
-   * proposal may be under way that builds on an older one: the promise may be another replica's, copied into a
-   * register that was lost.
+   * Whether the only promise since the accepted proposal is the one that came with it. Otherwise a proposal that builds
+   * on an older value may be in flight, since the promise may have been copied from another replica during a resync.
    */
   get isUncontested(): boolean {
     return this.promised === ballotAfter(this.accepted);
@@ -99,8 +95,9 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
 }
 
 /**
- * Decodes bytes whose checksum was found right.
- * @param reader stands behind the mode and ends before the checksum.
+ * Decodes bytes whose checksum has been verified.
+ *
+ * @param reader positioned after the mode, and ending before the checksum
  * @throws DecodeError
  */
 export function decodeStrong(bytes: Uint8Array, reader: ByteReader): StrongRecord {

@@ -8,7 +8,7 @@ import type { StrongRecord } from "./strong-record.ts";
 
 const NOTHING = { promised: NO_BALLOT, accepted: NO_BALLOT, held: undefined };
 
-/** An acceptor's state after a proposal; `undefined`: an earlier promise stands against it, and nothing changes. */
+/** An acceptor's state after a request; undefined if an earlier promise rejects it, and nothing changes. */
 type Next = StrongRecord | undefined;
 
 /**
@@ -26,13 +26,12 @@ export function accept(stored: StrongRecord | undefined, proposal: StrongRecord)
 }
 
 /**
- * A register changes only by rounds of proposals, never by merging. Merging is for registers that are copied
- * into a data directory that has lost its own. Such a directory counts in no quorum until it has copied enough.
- * The replicas that it copies from have, together, accepted and promised all that the lost register had, as far
- * as anybody relied on it.
+ * Merges registers during a resync; otherwise a register changes only through proposals. The resyncing replica counts
+ * in no quorum until it has copied from enough others that, together, have accepted and promised everything in the lost
+ * register on which any node relied.
  *
- * The copy may hold as accepted what the lost register had promised not to accept. That does no harm as long as
- * nobody takes it for a vote: see {@link StrongRecord.isUncontested}.
+ * The copy may show as accepted a proposal that the lost register had promised to reject. That is harmless as long as
+ * it is not counted as a vote; see {@link StrongRecord.isUncontested}.
  */
 export function mergeStrong(
   key: RecordKey,

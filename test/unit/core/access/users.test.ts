@@ -64,7 +64,7 @@ describe("the file of users", () => {
     [text({ a: { role: "root" } }), "the role of 'a' must be one of reader, writer, operator"],
     [
       text({ a: { role: "reader", bucket: "b" } }),
-      "'a' has the unknown field 'bucket'; there are role, buckets",
+      "'a' has the unknown field 'bucket'; valid fields are role, buckets",
     ],
     [
       text({ a: { role: "reader", buckets: "b" } }),

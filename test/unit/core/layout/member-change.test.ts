@@ -164,7 +164,7 @@ describe("a weight", () => {
     expect(() => changedConfig(THREE, heavy)).toThrow(
       expect.objectContaining({
         code: "upgrade-incomplete",
-        message: "weights work once the upgrade to 0.3.0 or a later release is final",
+        message: "weights are available once the upgrade to 0.3.0 or a later release is final",
       }),
     );
   });

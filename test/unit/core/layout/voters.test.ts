@@ -43,7 +43,7 @@ test("a member is not taken for dead while its vote is needed", () => {
   const two = new Map(["n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
   const three = new Map(["n1", "n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
   expect(() => checkVotesWithout([parseNodeId("n3")], { layout, voters: two })).toThrow(
-    "without n3 too few members",
+    "without n3 too few voters",
   );
   expect(() => checkVotesWithout([parseNodeId("n3")], { layout, voters: three })).not.toThrow();
   expect(() => checkVotesWithout([], { layout, voters: two })).not.toThrow();
@@ -62,7 +62,7 @@ test("no living member loses its vote so that a dead one would be needed", () =>
     { kind: "retire", id: N2 },
     { kind: "introduce", ...lostDisk },
   ] as const) {
-    expect(() => changedConfig(document, change)).toThrow("without n3 too few members");
+    expect(() => changedConfig(document, change)).toThrow("without n3 too few voters");
   }
   const without = changedConfig(document, { kind: "retire", id: N3 });
   expect(changedConfig(without, { kind: "retire", id: N2 }).voters?.size).toBe(1);

@@ -283,9 +283,11 @@ describe("siblings", () => {
 
   test("a dot that the record or the context knows is never minted again", () => {
     const record = write(undefined, { replica: 1, stamp: 5, name: "a" });
-    expect(() => write(record, { replica: 1, stamp: 5, name: "b" })).toThrow("a dot");
+    expect(() => write(record, { replica: 1, stamp: 5, name: "b" })).toThrow("a new dot");
     const context = new Map([[actorOf(1), 9 as HlcTimestamp]]);
-    expect(() => write(undefined, { replica: 1, stamp: 9, name: "b", context })).toThrow("a dot");
+    expect(() => write(undefined, { replica: 1, stamp: 9, name: "b", context })).toThrow(
+      "a new dot",
+    );
   });
 
   test("two clients that interleave read, merge and write 100 times leave never more than two siblings", () => {

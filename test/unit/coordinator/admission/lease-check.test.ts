@@ -1,0 +1,22 @@
+import { expect, test } from "vitest";
+import { checkLease } from "../../../../src/coordinator/admission/lease-check.ts";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+
+/** An operation that started at configuration version 1, and whose lease is renewed at this version. */
+function renewedAt(version: number): Promise<void> | undefined {
+  const config = { ...firstClusterConfig(parsePeers("n1=h1:1")), version };
+  const modules = { document: () => config, rightToAct: () => Promise.resolve() };
+  return checkLease({ version: 1, outcome: "unknown", until: 0 }, modules);
+}
+
+test("an operation counts if the configuration advanced by one version during a pause", async () => {
+  await expect(renewedAt(2)).resolves.toBeUndefined();
+});
+
+test("it fails with the reason paused if the configuration advanced further", async () => {
+  await expect(renewedAt(3)).rejects.toMatchObject({
+    code: "starting-or-draining",
+    data: { reason: "paused", outcome: "unknown" },
+  });
+});
