@@ -1,10 +1,10 @@
 import "./badge.css";
 import type { ComponentChildren } from "preact";
 
-/** `quiet`: neither good nor bad. */
+/** `quiet` is neutral. */
 export type Tone = "good" | "warn" | "bad" | "quiet";
 
-/** A state in a word or two. The word says it, the colour only repeats it. */
+/** A status label. The text carries the meaning; the colour only reinforces it. */
 export function Badge({ tone, children }: { tone: Tone; children: ComponentChildren }) {
   return <span class={`badge ${tone}`}>{children}</span>;
 }

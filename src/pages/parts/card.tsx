@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 
 interface CardProps {
   readonly title: ComponentChildren;
-  /** Stands at the end of the line with the title. */
+  /** Shown at the right end of the title row. */
   readonly aside?: ComponentChildren;
   readonly class?: string;
   readonly children: ComponentChildren;

@@ -5,20 +5,20 @@ import { ErrorNotice } from "./notice.tsx";
 
 interface DialogProps {
   readonly title: string;
-  /** What the button says that does it, as a verb: "Delete", not "OK". */
+  /** The label of the confirm button. Use a verb: "Delete", not "OK". */
   readonly action: string;
   /** Label of the button that closes the dialog. The default is "Cancel". */
   readonly dismiss?: string;
   readonly isDangerous?: boolean;
   /** false: the action is disabled, because the input is invalid. */
   readonly isReady?: boolean;
-  /** The dialog stays open, and shows the error, if it rejects. */
+  /** Performs the action. If it rejects, the dialog stays open and shows the error. */
   readonly onAct: () => Promise<void>;
   readonly onClose: () => void;
   readonly children: ComponentChildren;
 }
 
-/** Asks before something is done. It is open as long as it is rendered. */
+/** A modal confirmation dialog. It is open for as long as it is rendered. */
 export function Dialog(props: DialogProps) {
   const { title, action, isDangerous = false, isReady = true, onAct, onClose, children } = props;
   const element = useRef<HTMLDialogElement>(null);

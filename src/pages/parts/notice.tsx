@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import type { Tone } from "./badge.tsx";
 import { Refusal } from "./request.ts";
 
-/** Something to read before anything else. Screen readers say at once what is bad. */
+/** A prominent message. Screen readers announce a `bad` one immediately. */
 export function Notice({ tone, children }: { tone: Tone; children: ComponentChildren }) {
   return (
     <div class={`notice ${tone}`} role={tone === "bad" ? "alert" : "status"}>
@@ -12,7 +12,7 @@ export function Notice({ tone, children }: { tone: Tone; children: ComponentChil
   );
 }
 
-/** Why something did not work, in the node's own words, and what its error means. */
+/** Shows an error's message, with a link to the documentation of its code. */
 export function ErrorNotice({ error }: { error: unknown }) {
   const code = error instanceof Refusal ? error.code : undefined;
   return (
@@ -29,7 +29,7 @@ export function ErrorNotice({ error }: { error: unknown }) {
   );
 }
 
-/** What stands in the place of a list that has nothing in it. */
+/** The placeholder for an empty list. */
 export function Empty({ children }: { children: ComponentChildren }) {
   return <div class="empty">{children}</div>;
 }

@@ -1,11 +1,11 @@
 import "./prose.css";
 
-/** Longer words, such as lists of addresses, have to break somewhere. */
+/** Longer words, such as address lists, may wrap. */
 const WORD_MAX = 24;
 
-/** Text in which `commands` stand between backticks, as the nodes write it. */
+/** Renders a message in which `commands` are enclosed in backticks. */
 export function Prose({ text }: { text: string }) {
-  // Every second part stood between two of them.
+  // The parts at odd indexes were between backticks.
   return (
     <>
       {text.split("`").map((part, at) => (at % 2 === 1 ? <Command key={at} text={part} /> : part))}

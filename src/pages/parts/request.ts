@@ -2,7 +2,7 @@ import { signal } from "@preact/signals";
 
 const TOKEN = "quorate-token";
 
-/** The token of the user, if the nodes have users. It ends with the tab. */
+/** The user's access token; empty if there is none. It is kept until the tab closes. */
 export const token = signal(sessionStorage.getItem(TOKEN) ?? "");
 
 export function logIn(as: string): void {
@@ -13,7 +13,7 @@ export function logIn(as: string): void {
 
 /** An error as the node reported it: a problem document (RFC 9457). */
 export class Refusal extends Error {
-  /** One of docs/errors.md; undefined: the answer was no problem document. */
+  /** A code from docs/errors.md; undefined if the response was not a problem document. */
   readonly code: string | undefined;
   readonly status: number;
   readonly problem: Readonly<Record<string, unknown>>;
@@ -29,7 +29,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Nothing answered: the node that serves this page is down, or the way to it. */
+/** The request got no response: the serving node is down or unreachable. */
 export class NoResponse extends Error {
   constructor(cause: unknown) {
     super(`${location.host} is not responding`, { cause });
@@ -37,15 +37,15 @@ export class NoResponse extends Error {
 }
 
 export interface RequestOptions extends RequestInit {
-  /** Answers with these statuses are no errors. By default all below 400. */
+  /** Statuses to accept in addition to those below 400. */
   readonly fine?: readonly number[];
 }
 
 /**
- * Asks the node that serves this page.
+ * Sends a request to the node that serves this page.
  *
- * @param path relative to the page, such as `v1/nodes`, so that it also works behind a proxy that adds a folder
- * @throws Refusal when the node refuses, NoResponse when there is none
+ * @param path relative to the page, such as `v1/nodes`, so that it works behind a proxy that adds a path prefix
+ * @throws Refusal for an error response, NoResponse if there is no response
  */
 export async function sendRequest(
   path: string,
@@ -60,11 +60,11 @@ export async function sendRequest(
 
 export async function requestJson<T>(path: string, asked?: RequestOptions): Promise<T> {
   const answer = await sendRequest(path, asked);
-  // The node may end in the middle of its answer.
+  // The node may stop in the middle of its response.
   return (await answer.json().catch(noResponse)) as T;
 }
 
-/** Whoever aborts a question knows why, unless its time is up; and nonsense is an answer, too. */
+/** Converts a network error or timeout to `NoResponse`. A deliberate abort and invalid JSON are rethrown unchanged. */
 function noResponse(error: unknown): never {
   const isOther =
     error instanceof SyntaxError || (error instanceof DOMException && error.name === "AbortError");

@@ -1,5 +1,5 @@
 interface SearchFieldProps {
-  /** What screen readers call it. */
+  /** The accessible name. */
   readonly label: string;
   readonly placeholder: string;
   readonly value: string;

@@ -7,7 +7,7 @@ import { newest } from "./known.ts";
 import { Places } from "./places.tsx";
 import { planVersion, refreshPlan } from "./plan/current.ts";
 
-/** Who belongs to the cluster, who holds what, and which buckets there are. */
+/** The Cluster view: members, partition map and buckets. */
 export function Cluster() {
   const [, part, name] = place.value;
   const count = newest.value?.buckets.length;

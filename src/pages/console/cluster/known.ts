@@ -3,13 +3,13 @@ import { newestOf } from "../../../health/progress.ts";
 import { layoutOf } from "../../../health/placement.ts";
 import { nodes } from "../node/nodes.ts";
 
-/** What the nodes that answered say of the cluster. */
+/** The cluster status reported by each node that responded. */
 export const statuses = computed(() =>
   (nodes.value?.nodes ?? []).flatMap(({ status }) => status ?? []),
 );
 
-/** The word of a node that knows the newest change; undefined: no member answered. */
+/** The status from the node with the newest configuration; undefined if no member responded. */
 export const newest = computed(() => newestOf(statuses.value));
 
-/** Who holds what; undefined: this page would place keys differently from the nodes. */
+/** The partition layout; undefined if this page would place keys differently from the nodes. */
 export const layout = computed(() => newest.value && layoutOf(newest.value));

@@ -7,7 +7,7 @@ import { InProgress } from "./plan/in-progress.tsx";
 import { isOperator } from "./plan/current.ts";
 import { RingCard } from "./ring/ring-card.tsx";
 
-/** The members, and which keys each of them holds. */
+/** The Members tab: the partition map, the member table and the rebalance editor. */
 export function Places() {
   if (newest.value === undefined) {
     return <Empty>No cluster member responded. See the Health page for details.</Empty>;

@@ -14,13 +14,13 @@ import { ServingNodeAway } from "./serving-node-away.tsx";
 import { hasUnsaved } from "./unsaved.ts";
 
 export interface View {
-  /** The first part of its place; the first view has none. */
+  /** The first segment of the view's path; empty for the home view. */
   readonly path: string;
   readonly title: string;
   readonly Content: ComponentType;
 }
 
-/** What is around every view: the way to the others, who is logged in, and whether the node still answers. */
+/** The layout around every view: navigation, login state, and a notice if the serving node stops responding. */
 export function Frame({ views }: { views: readonly [View, ...View[]] }) {
   const [first] = place.value;
   const view = views.find(({ path }) => path === (first ?? "")) ?? views[0];
@@ -28,7 +28,7 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
   const found = verdict.value;
   const isAsked = error instanceof Refusal && error.status === 401;
   const title = isAsked ? "Quorate: log in" : titleOf(found, view);
-  // Together with what the page says.
+  // A layout effect, so that the title changes in the same frame as the content.
   useLayoutEffect(() => {
     document.title = title;
   }, [title]);
@@ -89,13 +89,15 @@ function titleOf(found: Verdict | undefined, { path, title }: View): string {
   return path === "" ? state : `${title} – ${state}`;
 }
 
-/** The address says which view is open, so this link must not change it. */
+/** Moves the focus without following the link, because the URL fragment selects the view. */
 function skip(event: Event): void {
   event.preventDefault();
   document.getElementById("content")?.focus();
 }
 
-/** People have several clusters, and look at one through any of its nodes. */
+/**
+ * Shows the cluster ID and the serving node, since a user may have several clusters open through any of their nodes.
+ */
 function Where({ node, nodes: all }: Nodes) {
   const cluster = all.find(({ status }) => status !== null)?.status?.clusterId;
   return (

@@ -5,7 +5,7 @@ import { Notice } from "../../parts/notice.tsx";
 import { refreshNodes } from "../node/nodes.ts";
 import { confirmLeave } from "./unsaved.ts";
 
-/** Stands in the place of everything else while the nodes want to know who asks. */
+/** The login form, which replaces the page while the node responds with 401. */
 export function LogIn() {
   const [typed, setTyped] = useState("");
   const send = (event: Event): void => {

@@ -1,7 +1,7 @@
 import { computed, signal } from "@preact/signals";
 import { confirmLeave } from "./unsaved.ts";
 
-/** Where in the console somebody is. It stands behind the # of the address, so that a link leads there. */
+/** The current route. It is kept in the URL fragment, so that every view can be linked to. */
 const hash = signal(location.hash);
 /** The position in the browser's history of the entry that is shown. */
 let position = historyPosition(0);
@@ -24,7 +24,7 @@ function historyPosition(ifNew: number): number {
   return ifNew;
 }
 
-/** As it stands there, for views whose places are more than words between slashes. */
+/** The raw fragment, for views whose routes are more than path segments. */
 export const address = computed<string>(() => hash.value);
 
 /** The parts of the path, decoded: `#/keys/default/a%2Fb` is `["keys", "default", "a/b"]`. */
@@ -37,7 +37,7 @@ export const place = computed<readonly string[]>(() =>
     .filter((part, index) => part !== "" || index > 0),
 );
 
-/** For `href`. */
+/** Builds the `href` of a route. */
 export function linkTo(...parts: readonly string[]): string {
   return `#/${parts.map(encodeURIComponent).join("/")}`;
 }
@@ -52,7 +52,7 @@ export function leaveFor(link: string): void {
   hash.value = location.hash;
 }
 
-/** People cut addresses off in the middle. */
+/** Tolerates a truncated URL, whose last escape may be incomplete. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);

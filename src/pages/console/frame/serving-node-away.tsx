@@ -1,7 +1,7 @@
 import { Notice } from "../../parts/notice.tsx";
 import { nodes } from "../node/nodes.ts";
 
-/** The node that serves this page has ended. The page stays, and the other nodes have it as well. */
+/** Shown when the node that served this page stops responding. It points to the console on other nodes. */
 export function ServingNodeAway() {
   const known = nodes.value;
   const others = known?.dev?.filter(

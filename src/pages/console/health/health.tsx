@@ -7,7 +7,7 @@ import { Findings } from "./verdict/findings.tsx";
 import { isStale } from "./verdict/current.ts";
 import { Headline } from "./verdict/headline.tsx";
 
-/** What is wrong, what clients notice of it, and what to do. */
+/** The Health view: problems, their effect on clients, and how to fix them. */
 export function Health() {
   return (
     <div class={`health ${isStale.value ? "stale" : ""}`}>

@@ -1,9 +1,13 @@
 import { NoResponse, Refusal } from "../../parts/request.ts";
 
-/** After a failure that passes by itself a page asks again so often. */
+/** The delay before a retry after a transient error. */
 const AGAIN_MS = 5_000;
 
-/** Asks again in a while if the failure may be over by then. @returns what takes it back */
+/**
+ * Schedules a retry if the error is transient.
+ *
+ * @returns a function that cancels the retry
+ */
 export function againLater(error: unknown, ask: () => void): (() => void) | undefined {
   const passes =
     error instanceof NoResponse || (error instanceof Refusal && error.problem["retry"] === "after");

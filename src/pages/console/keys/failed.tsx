@@ -1,6 +1,6 @@
 import { ErrorNotice } from "../../parts/notice.tsx";
 
-/** Stands in the place of what could not be read. */
+/** Shown instead of content that failed to load, with a retry button. */
 export function Failed({ error, onAgain }: { error: unknown; onAgain: () => void }) {
   return (
     <div class="stack">

@@ -12,7 +12,7 @@ interface PaneProps {
   readonly folder: ByteText;
 }
 
-/** What is open beside the list of keys. */
+/** The detail pane beside the key list. */
 export function Pane({ bucket, place: { key, pane }, folder }: PaneProps) {
   if (pane === "changes") return <Changes key={folder} bucket={bucket} prefix={key ?? folder} />;
   if (pane === "new") return <NewKey key={folder} bucket={bucket} folder={folder} />;

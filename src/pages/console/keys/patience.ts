@@ -1,2 +1,2 @@
-/** Somebody who looks at a page waits longer than a program would, rather than read an error. */
+/** The request timeout. It is long because a user would rather wait than see an error. */
 export const PATIENCE_MS = 10_000;

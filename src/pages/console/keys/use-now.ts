@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 const TICK_MS = 5_000;
 
 /**
- * The time, for what says how long ago something was.
+ * Returns the current time and re-renders periodically, for relative times such as "3 minutes ago".
  *
  * @param deadline an ISO 8601 time at which the component also renders, without waiting for the next tick
  */
@@ -19,6 +19,6 @@ export function useNow(deadline?: string): number {
     const timer = setTimeout(() => setNow(Date.now()), Math.min(TICK_MS, leftMs + 1));
     return () => clearTimeout(timer);
   }, [deadline, now]);
-  // A value that was read since the last tick was not written in the future.
+  // Do not return the last tick: a value written since then would appear to be in the future.
   return Math.max(now, Date.now());
 }

@@ -2,14 +2,14 @@ import { useCallback, useEffect, useState } from "preact/hooks";
 import { againLater } from "./again.ts";
 
 export interface ResponseState<T> {
-  /** The last answer; undefined: there was none yet. */
+  /** The last response; undefined before the first one. */
   readonly value: T | undefined;
-  /** Why there is no newer one; undefined: there is, or it is awaited. */
+  /** The error of the last request, if it failed. */
   readonly error: unknown;
   readonly again: () => void;
 }
 
-/** Asks when the component appears, when the inputs change, and whenever somebody wants it again. */
+/** Sends a request on mount, when the inputs change, and when `again` is called. Transient errors are retried. */
 export function useResponse<T>(
   ask: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],

@@ -1,6 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
 
-/** Whether somebody can see the page. A browser opens few connections to a node, and pages that nobody sees would take them all. */
+/**
+ * Whether the tab is visible. Browsers limit the connections per host, and long polls from hidden tabs would use them
+ * all.
+ */
 export function useVisible(): boolean {
   const [isVisible, setVisible] = useState(document.visibilityState === "visible");
   useEffect(() => {

@@ -1,6 +1,9 @@
 import type { Nodes } from "./nodes-response.ts";
 
-/** All nodes have the same buckets, of which there may be thousands. So only the node that answers tells them. */
+/**
+ * Copies the serving node's bucket list into every report. All nodes have the same buckets, possibly thousands, so the
+ * response lists them once.
+ */
 export function withCommonBuckets(answer: Nodes): Nodes {
   const own = answer.nodes.find(({ node }) => node === answer.node)?.status;
   if (own === undefined || own === null) return answer;

@@ -3,7 +3,7 @@ import { majority } from "../../../core/buckets/bucket.ts";
 import { LATE_PEER } from "../../../core/membership/failure-detector.ts";
 import type { DevNode, NodeReport } from "./nodes-response.ts";
 
-/** What a node does, in a word or two. */
+/** The status label of a node. */
 export interface NodeState {
   readonly word: string;
   readonly tone: "good" | "warn" | "bad" | "quiet";
@@ -12,11 +12,11 @@ export interface NodeState {
 const READY: NodeState = { word: "Ready", tone: "good" };
 const NOT_READY: NodeState = { word: "Not ready", tone: "warn" };
 
-/** @param dev what `kv dev` knows of its process */
+/** @param dev the state of the node's process in `kv dev` */
 export function nodeStateOf({ state, status }: NodeReport, dev?: DevNode): NodeState {
   if (dev?.state === "paused") return { word: "Paused", tone: "bad" };
   if (state === "unreachable") return { word: "Down", tone: "bad" };
-  // Nodes of earlier releases say no more.
+  // Nodes of earlier releases report no detailed status.
   if (status === null) return state === "ready" ? READY : NOT_READY;
   if (typeof status.clockProblem === "string") return { word: "Clock skew", tone: "bad" };
   if (typeof status.cutOff === "string") return { word: "Isolated", tone: "bad" };

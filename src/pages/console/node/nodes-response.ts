@@ -1,40 +1,40 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
 
-/** What a node did in one interval. */
+/** A node's requests in one interval. */
 export interface TrafficSample {
-  /** How many reads took how long: one count for each bound, and one for all that were slower. */
+  /** A latency histogram: one count for each upper bound, and one overflow count. */
   readonly reads: readonly number[];
   readonly writes: readonly number[];
-  /** Requests that were answered with an error of the node or the cluster, not of the client. */
+  /** The number of requests that failed with a server error. Client errors do not count. */
   readonly failed: number;
 }
 
 export interface Traffic {
   readonly intervalMs: number;
-  /** When the newest sample ended, in milliseconds since 1970. */
+  /** When the newest sample ended, as Unix time in milliseconds. */
   readonly endedAtMs: number;
-  /** Upper bounds of the counts in each sample. */
+  /** The upper bounds of the histograms. */
   readonly boundsMs: readonly number[];
   /** The oldest first. */
   readonly samples: readonly TrafficSample[];
 }
 
-/** One node, as `GET /v1/nodes` tells it. */
+/** One node in the response of `GET /v1/nodes`. */
 export interface NodeReport {
   readonly node: string;
   readonly state: "ready" | "not-ready" | "unreachable";
-  /** Why it is not ready, or not reached. */
+  /** Why the node is not ready or is unreachable. */
   readonly reason: string | null;
   readonly status: ClusterStatus | null;
   readonly traffic: Traffic | null;
 }
 
-/** For a node of which the one that was asked says nothing. */
+/** A placeholder report for a node that the response does not list. */
 export function unheard(node: string): NodeReport {
   return { node, state: "unreachable", reason: null, status: null, traffic: null };
 }
 
-/** What `kv dev` can do with its nodes: it started their processes. */
+/** A node whose process `kv dev` has started and can control. */
 export interface DevNode {
   readonly node: string;
   readonly url: string;
@@ -42,7 +42,7 @@ export interface DevNode {
 }
 
 export interface Nodes {
-  /** The node that answered. */
+  /** The node that served the request. */
   readonly node: string;
   readonly nodes: readonly NodeReport[];
   /** Null unless `kv dev` runs these nodes. */

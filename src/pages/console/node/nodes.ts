@@ -6,22 +6,24 @@ import type { Nodes } from "./nodes-response.ts";
 export type * from "./nodes-response.ts";
 
 const POLL_MS = 2_000;
-/** A node that is paused takes questions and never answers. One that awaits others does so for less than this. */
+/**
+ * A paused node accepts requests but never responds. A node that is waiting for its peers responds sooner than this.
+ */
 const ANSWER_MS_MAX = 6_000;
 
-/** The last answer; undefined: there was none yet. */
+/** The last response; undefined before the first one. */
 export const nodes = signal<Nodes | undefined>(undefined);
-/** Why there is no newer one; undefined: there is. */
+/** The error of the last request, if it failed. */
 export const nodesError = signal<unknown>(undefined);
 
 let asked = 0;
 let told = 0;
 
-/** Asks at once, as after a change, and not only when it is time again. */
+/** Refreshes the nodes immediately, for example after a change, without waiting for the next poll. */
 export async function refreshNodes(): Promise<void> {
   asked += 1;
   const turn = asked;
-  /** An answer may come after that to a later question, and would take the page back in time. */
+  /** Responses can arrive out of order. An older one must not replace a newer one. */
   const isNews = (): boolean => {
     const isLater = turn > told;
     if (isLater) told = turn;
@@ -40,7 +42,7 @@ export async function refreshNodes(): Promise<void> {
   }
 }
 
-/** Keeps {@link nodes} up to date while somebody looks. Call it once. */
+/** Keeps {@link nodes} up to date while the tab is visible. Call it once. */
 export function pollNodes(): void {
   const next = async (): Promise<void> => {
     if (document.visibilityState === "visible") await refreshNodes();

@@ -10,7 +10,7 @@ import { VerdictPanel } from "./panels/verdict.tsx";
 import type { Session } from "./play/session.ts";
 import { Stage } from "./stage/stage.tsx";
 
-/** Where a node has its console. Only a page that was opened from there knows that there is one. */
+/** The URL of the console, if a node serves this page. The link is shown only if the user came from there. */
 const CONSOLE = new URL("../", location.href).href;
 
 export function App({ session }: { session: Session }) {

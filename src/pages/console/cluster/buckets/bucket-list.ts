@@ -5,9 +5,9 @@ import { refreshNodes } from "../../node/nodes.ts";
 import { CHANGE_PARAMETERS } from "../plan/plan-requests.ts";
 import { refreshPlan } from "../plan/current.ts";
 
-/** All buckets that the user may use, with all their properties; undefined: nobody has said yet. */
+/** The buckets that the user can access, with all their properties; undefined until the first response. */
 export const bucketList = signal<BucketList | undefined>(undefined);
-/** Why there is no newer list. */
+/** The error of the last refresh, if it failed. */
 export const bucketsError = signal<unknown>(undefined);
 
 export async function refreshBuckets(signal?: AbortSignal): Promise<void> {
@@ -19,7 +19,11 @@ export async function refreshBuckets(signal?: AbortSignal): Promise<void> {
   }
 }
 
-/** @param isNew it must not exist yet; otherwise it must */
+/**
+ * Creates or updates a bucket.
+ *
+ * @param isNew true: the bucket must not exist yet; false: it must exist
+ */
 export async function putBucket(name: string, given: BucketGiven, isNew: boolean): Promise<void> {
   await requestJson<Bucket>(pathOf(name), {
     method: "PUT",

@@ -13,10 +13,10 @@ import { bucketList, bucketsError, refreshBuckets } from "./bucket-list.ts";
 import { listed } from "../../../../health/names.ts";
 import { SearchField } from "../../../parts/search-field.tsx";
 
-/** From this many buckets on one looks for them by name. */
+/** The search field appears from this many buckets on. */
 const SEARCHED_FROM = 8;
 
-/** All buckets, each with what a client can rely on. */
+/** The bucket list, with the guarantees of each bucket. */
 export function Buckets({ chosen }: { readonly chosen: string | undefined }) {
   const [search, setSearch] = useState("");
   const [isCreating, setCreating] = useState(false);

@@ -14,15 +14,15 @@ import { guaranteesOf } from "./guarantees.ts";
 import { givenBy, NAMES, outcomeOf } from "./typed.ts";
 import type { Typed } from "./typed.ts";
 
-/** What most people choose first. */
+/** The properties that are shown outside of "Advanced properties". */
 const FIRST: readonly PropertyName[] = ["mode", "n", "r", "w", "ttlSeconds", "changes"];
 
-/** Creates a bucket, or changes one. What it will promise is seen while one chooses. */
+/** The form that creates or edits a bucket. It shows the resulting guarantees while the user types. */
 export function BucketForm({
   bucket,
   onClose,
 }: {
-  /** undefined: a new one. */
+  /** The bucket to edit; undefined creates a new one. */
   readonly bucket?: Bucket;
   readonly onClose: () => void;
 }) {
@@ -108,7 +108,7 @@ function Outcome({ outcome }: { readonly outcome: ReturnType<typeof outcomeOf> }
   );
 }
 
-/** Leaves the form for a plan with the same change. */
+/** Leaves the form and opens the rebalance editor with the same change of n. */
 function planCopies(bucket: string, { n, ...others }: BucketGiven): void {
   const names = Object.keys(others).join(", ");
   if (names !== "" && !confirm(`A rebalance changes only n. Discard your changes to ${names}?`))
@@ -119,9 +119,9 @@ function planCopies(bucket: string, { n, ...others }: BucketGiven): void {
 
 interface PropertyProps {
   readonly name: PropertyName;
-  /** undefined: nobody has touched it. */
+  /** The typed text; undefined if the user has not edited the field. */
   readonly value: string | undefined;
-  /** What it is unless something is typed. It may follow other properties. */
+  /** The default value, which may depend on other properties. */
   readonly usual: string;
   readonly isFixed: boolean;
   readonly onInput: (text: string) => void;

@@ -1,12 +1,12 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { byName } from "../words.ts";
 
-/** The most buckets that a page shows at once: a cluster has up to 4,096. */
+/** The maximum number of buckets on a page. A cluster can have up to 4,096. */
 export const SHOWN_MAX = 100;
 
 /**
- * The buckets that have all words of a search in their name or their mode, in the order of their names; those whose name
- * begins with the search come first.
+ * Returns the buckets whose name or mode matches every word of the search, sorted by name. Names that start with the
+ * first word come first.
  */
 export function found(buckets: readonly Bucket[], search: string): readonly Bucket[] {
   const words = search

@@ -4,9 +4,9 @@ import { queryQuorumMin } from "../../../../core/buckets/query-quorum-size.ts";
 
 export type GuaranteeInputs = Omit<Bucket, "name">;
 
-/** What clients of a bucket can rely on, as docs/CONSISTENCY.md has it. */
+/** The guarantees of a bucket as sentences, following docs/CONSISTENCY.md. */
 export interface Guarantees {
-  /** What becomes of an acknowledged write, and what a read shows. */
+  /** The durability of an acknowledged write, and the consistency of reads. */
   readonly main: readonly [survival: string, reads: string];
   readonly more: readonly string[];
 }
@@ -82,7 +82,7 @@ function availabilityOf({ n, r, w }: GuaranteeInputs): string {
   if (n === 1) return "While the only replica of a key is down, the key is unavailable.";
   if (most === 0) return `Reads and writes need all ${numeral(n)} replicas of a key.`;
   const goOn = `continue while any ${numeral(most)} of the ${numeral(n)} replicas of a key ${are(most)} down`;
-  // Without a majority of the members nobody knows whether others have changed who holds the keys.
+  // Without a majority of the members, a node cannot rule out that partition ownership has changed.
   const isDecided = r + w <= n || n === 2 || n - most >= majority(n);
   const also = isDecided ? "" : " A majority of the cluster's members must also be up.";
   if (reads === writes) return `Reads and writes ${goOn}.${also}`;
@@ -132,7 +132,7 @@ const UNITS = [
   [1, "second"],
 ] as const;
 
-/** Exact, in the largest unit that allows it. */
+/** Formats a duration exactly, in the largest unit that divides it. */
 export function spanText(seconds: number): string {
   const [size, unit] = UNITS.find(([each]) => seconds % each === 0) ?? [1, "second"];
   const count = seconds / size;

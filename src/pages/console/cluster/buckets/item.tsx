@@ -9,7 +9,7 @@ import { BucketForm } from "./form.tsx";
 import { guaranteesOf } from "./guarantees.ts";
 import { RemoveBucket } from "./remove.tsx";
 
-/** A bucket and what it promises. Open, it tells the rest. */
+/** One bucket with its main guarantees. When expanded, it also shows the other guarantees and all properties. */
 export function BucketItem({
   bucket,
   isOpen,

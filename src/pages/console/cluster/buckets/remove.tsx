@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { Dialog } from "../../../parts/dialog.tsx";
 import { removeBucket } from "./bucket-list.ts";
 
-/** Nobody can undo it, so the name is typed once more. */
+/** Confirms the removal of a bucket. Removal is irreversible, so the user must type the name. */
 export function RemoveBucket({
   name,
   onClose,

@@ -14,10 +14,10 @@ import { sizesAfter } from "../../../../core/layout/quorum-resize.ts";
 
 export const NAMES = Object.keys(PROPERTIES) as readonly PropertyName[];
 
-/** What is typed into the fields, as text. Empty: not given. */
+/** The text of each form field. An empty field is not sent. */
 export type Typed = Readonly<Partial<Record<PropertyName, string>>>;
 
-/** What the fields of a bucket show. */
+/** The field texts for an existing bucket. */
 export function typedOf(bucket: Bucket): Typed {
   return Object.fromEntries(
     NAMES.filter((name) => name in bucket).map((name) => [name, String(bucket[name] ?? "none")]),
@@ -25,7 +25,7 @@ export function typedOf(bucket: Bucket): Typed {
 }
 
 /**
- * What the fields ask for: nothing that the bucket's mode does not have, and nothing that stays as it is.
+ * Parses the form into a request. Unchanged properties, and those that the mode does not have, are omitted.
  *
  * @returns a message that quotes the first invalid field, if there is one
  */
@@ -47,10 +47,10 @@ export function givenBy(typed: Typed, bucket?: Bucket): BucketGiven | string {
 }
 
 /**
- * All properties that the bucket would have.
+ * Computes all properties that the bucket would have after the change.
  *
- * @param members of the cluster
- * @returns a text: why it cannot be
+ * @param members the number of cluster members
+ * @returns an error message if the change is invalid
  */
 export function outcomeOf(
   given: BucketGiven,

@@ -7,13 +7,13 @@ import { unheard } from "../../node/nodes-response.ts";
 import type { Nodes } from "../../node/nodes-response.ts";
 
 export interface MemberState extends NodeState {
-  /** Without a full stop; undefined: the word says it all. */
+  /** An explanation without a full stop; undefined if the label is enough. */
   readonly why?: string | undefined;
 }
 
 type Seen = ClusterStatus["members"][number];
 
-/** What a node says of itself, and what the others say of it. */
+/** Combines a member's own status with how its peers see it. */
 export function memberStateOf(
   id: string,
   { dev, nodes }: Pick<Nodes, "dev" | "nodes">,
@@ -48,7 +48,7 @@ function whyOf(status: ClusterStatus): string | undefined {
   return `it serves no reads for ${resync.partitions} partitions until they are resynced`;
 }
 
-/** Others ask such a member last. */
+/** Returns "Slow" if a peer's failure detector suspects the member. Peers query such a member last. */
 function lateOf(others: readonly Seen[]): MemberState | undefined {
   const late = others.find(({ state }) => state === "suspect");
   if (late === undefined) return undefined;

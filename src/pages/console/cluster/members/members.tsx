@@ -17,13 +17,13 @@ import { listed } from "../../../../health/names.ts";
 
 const NOBODY = { dev: null, nodes: [] };
 
-/** Who belongs to the cluster, and how each of them is. */
+/** The member table, with the status of each member. */
 export function Members({ aside }: { readonly aside?: ComponentChildren }) {
   const status = newest.value;
   if (status === undefined) return null;
   const rows = rowsOf(status, nodes.value ?? NOBODY, ring.value);
   const zones = new Set(rows.map(({ zone }) => zone)).size;
-  // What nobody has chosen is no news.
+  // Hide columns in which every member has the default value.
   const columns = {
     zone: rows.some(({ zone }) => zone !== undefined),
     weight: rows.some(({ weight }) => weight !== 1),
@@ -64,7 +64,7 @@ export function Members({ aside }: { readonly aside?: ComponentChildren }) {
 
 interface RowProps {
   readonly row: MemberRow;
-  /** Those that are shown. */
+  /** Which optional columns are shown. */
   readonly columns: { readonly zone: boolean; readonly weight: boolean };
 }
 

@@ -12,11 +12,11 @@ export interface MemberRow {
   readonly weight: number;
   readonly release: string | undefined;
   readonly state: MemberState;
-  /** undefined: it is not known what it holds. */
+  /** undefined if the member's partition ownership is unknown. */
   readonly holder: Holder | undefined;
 }
 
-/** All members, in the order of their names. */
+/** Builds one row per member, sorted by name. */
 export function rowsOf(
   newest: ClusterStatus,
   answer: Pick<Nodes, "dev" | "nodes">,
@@ -26,7 +26,7 @@ export function rowsOf(
   const releases = new Map(upgradeOf(statuses).members.map(({ id, release }) => [id, release]));
   const holders = new Map(ring?.holders.map((holder) => [holder.id, holder]));
   const known = new Map(newest.members.map((member) => [member.id, member]));
-  // A plan that is only written names members whom no node knows yet.
+  // A draft plan can include members that no node knows yet.
   const ids = [...new Set([...known.keys(), ...holders.keys()])].toSorted(byName);
   return ids.map((id) => {
     const [holder, member] = [holders.get(id), known.get(id)];
@@ -41,7 +41,11 @@ export function rowsOf(
   });
 }
 
-/** Who comes or goes is well, and that it does so is the news. @param state undefined: it is no member yet */
+/**
+ * Shows a healthy member as joining or leaving during a rebalance.
+ *
+ * @param state undefined if the node is not a member yet
+ */
 function withFate(state: MemberState | undefined, holder: Holder | undefined): MemberState {
   if (state === undefined) return { tone: "quiet", word: "Planned" };
   if (state.tone !== "good" || holder === undefined || holder.fate === "stays") return state;

@@ -14,12 +14,12 @@ import { sentence } from "../words.ts";
 interface ConfirmProps {
   readonly given: PlanGiven;
   readonly plan: Plan;
-  /** What may be lost; undefined: nothing. */
+  /** A description of the data at risk; undefined if there is none. */
   readonly stake: string | undefined;
   readonly onClose: () => void;
 }
 
-/** Who leaves is asked first, and what may be lost with the dead is asked apart from it. */
+/** Confirms a rebalance. Possible data loss from removing dead members is confirmed in a second dialog. */
 export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
   const [isLossAsked, askLoss] = useState(false);
   const goesOn = useRef(false);

@@ -3,9 +3,9 @@ import type { Layout } from "../../../../core/layout/layout.ts";
 import type { Bucket } from "../../../../core/layout/replica-set.ts";
 
 /**
- * How much of what moves has been copied, from 0 to 1. Members that did not answer count as if they had copied nothing.
+ * Returns the progress of the transfer, from 0 to 1. Members that did not respond count as having copied nothing.
  *
- * @returns undefined: the copying has not begun
+ * @returns undefined if the transfer has not started
  */
 export function copiedShare(
   layout: Layout,

@@ -5,21 +5,21 @@ import { requestJson, Refusal } from "../../../parts/request.ts";
 import { refreshNodes } from "../../node/nodes.ts";
 import { newest } from "../known.ts";
 
-/** The change that is under way, as only operators see it. */
+/** The status of the rebalance in progress. Only operators can read it. */
 export const planStatus = signal<PlanStatus | undefined>(undefined);
 
-/** What became of the last change that was seen here under way. */
+/** The result of the last rebalance that this page saw in progress. */
 export const ended = signal<{ readonly plan: Plan; readonly isDone: boolean } | undefined>(
   undefined,
 );
 
-/** The last change that was seen here under way, until it has ended. */
+/** The rebalance that this page saw in progress, until it ends. */
 const watched = signal<Plan | undefined>(undefined);
 
-/** Whether the user may change members and buckets; undefined: nobody has said yet. */
+/** Whether the user may change members and buckets; undefined until the first response. */
 export const isOperator = signal<boolean | undefined>(undefined);
 
-/** Asks for the plan. Who may not see it may not change the cluster either. */
+/** Fetches the plan. This also detects the user's role: a user who may not read the plan may not change the cluster. */
 export async function refreshPlan(signal?: AbortSignal): Promise<void> {
   try {
     const status = await requestJson<PlanStatus>("v1/plan", { signal: signal ?? null });
@@ -30,12 +30,12 @@ export async function refreshPlan(signal?: AbortSignal): Promise<void> {
   } catch (error) {
     if (signal?.aborted === true) return;
     planStatus.value = undefined;
-    // Any other refusal, as while most members are away, says nothing about the user.
+    // Other errors, such as the loss of a majority, say nothing about the user's role.
     isOperator.value = !(error instanceof Refusal && error.code === "forbidden");
   }
 }
 
-/** Differs when the plan may have changed. */
+/** A value that changes whenever the plan may have changed. */
 export function planVersion(): string {
   const { documentVersion, transfer } = newest.value ?? {};
   return `${documentVersion} ${transfer?.stage}`;
@@ -45,7 +45,7 @@ async function end(): Promise<void> {
   const plan = watched.value;
   if (plan === undefined) return;
   watched.value = undefined;
-  // What is known of the members may be from before the end.
+  // The cached member list may predate the end of the rebalance.
   await refreshNodes();
   const status = newest.value;
   if (status !== undefined) ended.value = { plan, isDone: isReached(status, plan) };

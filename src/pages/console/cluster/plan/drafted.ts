@@ -2,7 +2,7 @@ import { signal } from "@preact/signals";
 import { previewed } from "./previewed.ts";
 import type { Step } from "./steps.ts";
 
-/** The plan that somebody is writing; undefined: nobody does. It survives a look at another view. */
+/** The steps of the draft plan; undefined if the editor is closed. The draft survives navigation to another view. */
 export const drafted = signal<readonly Step[] | undefined>(undefined);
 
 export function discard(): void {

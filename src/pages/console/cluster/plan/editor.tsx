@@ -24,7 +24,10 @@ const STEPS: readonly (readonly [label: string, step: Step])[] = [
   ["Change replica count", { kind: "copies", bucket: "", n: "" }],
 ];
 
-/** Several changes in one, so that each key is copied once. What they do is seen before they begin. */
+/**
+ * The rebalance editor. It combines several changes into one plan, so that each key is copied once, and previews the
+ * result.
+ */
 export function PlanEditor() {
   const steps = drafted.value ?? [];
   const given = givenBy(steps, newest.value?.members ?? []);

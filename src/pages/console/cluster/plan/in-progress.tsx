@@ -12,7 +12,7 @@ import { Ownership } from "./ownership.tsx";
 import { listed } from "../../../../health/names.ts";
 import { sentence } from "../words.ts";
 
-/** The change that the cluster is making, until its end. */
+/** The progress of the current rebalance, or the result of the last one. */
 export function InProgress() {
   const [isAsking, setAsking] = useState(false);
   const progress = progressOf(statuses.value);

@@ -4,7 +4,7 @@ import { byName } from "../words.ts";
 
 const NAMED_MAX = 4;
 
-/** What each member holds now and afterwards, and how much it has to copy for that. */
+/** Tables of each member's current and planned share of the keys, and of how much it must copy. */
 export function Ownership({ plan }: { readonly plan: Plan }) {
   return (
     <>

@@ -3,17 +3,17 @@ import { requestJson, Refusal } from "../../../parts/request.ts";
 import { refreshNodes } from "../../node/nodes.ts";
 import { refreshPlan } from "./current.ts";
 
-/** A change may have to wait until a member that is away cannot act by the former state any more. */
+/** A long timeout: a change may have to wait until the configuration lease of an unreachable member expires. */
 export const CHANGE_PARAMETERS = "timeout=20000";
 
 export interface Preview {
-  /** null: nothing would change. */
+  /** null if nothing would change. */
   readonly plan: Plan | null;
-  /** What may be lost, in the node's words; undefined: nothing. */
+  /** The node's description of the data at risk; undefined if there is none. */
   readonly stake: string | undefined;
 }
 
-/** What a plan would do. Whether something may be lost is one of the things to see. */
+/** Previews a plan with a dry run. Possible data loss is returned as part of the preview instead of being thrown. */
 export async function previewOf(given: PlanGiven, signal: AbortSignal): Promise<Preview> {
   const post = (more: Partial<PlanGiven>): Promise<PlanStatus> =>
     postPlan({ ...given, ...more, dryRun: true }, signal);
@@ -26,13 +26,13 @@ export async function previewOf(given: PlanGiven, signal: AbortSignal): Promise<
   }
 }
 
-/** Begins it; it then goes on by itself. */
+/** Starts the rebalance, which then continues in the background. */
 export async function makePlan(given: PlanGiven): Promise<void> {
   await postPlan(given);
   await Promise.all([refreshNodes(), refreshPlan()]);
 }
 
-/** Takes back all that is under way. */
+/** Cancels every change in progress. */
 export async function cancelPlan(): Promise<void> {
   await requestJson<PlanStatus>(`v1/plan?${CHANGE_PARAMETERS}`, { method: "DELETE" });
   await Promise.all([refreshNodes(), refreshPlan()]);

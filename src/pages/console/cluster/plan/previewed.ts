@@ -1,5 +1,5 @@
 import { signal } from "@preact/signals";
 import type { Plan } from "../../../../client/calls/plan-calls.ts";
 
-/** What the cluster would do, if the plan that somebody is writing were made. The ring shows it. */
+/** The dry-run result of the draft plan, which the partition map shows. */
 export const previewed = signal<Plan | undefined>(undefined);

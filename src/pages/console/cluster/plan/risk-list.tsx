@@ -3,19 +3,19 @@ import { shareText } from "./shares.ts";
 import { risksOf } from "./risks.ts";
 import { listed } from "../../../../health/names.ts";
 
-/** What may be lost, bucket by bucket. */
+/** Lists the data at risk, by bucket. */
 export function RiskList({
   dead,
   told,
 }: {
   readonly dead: readonly string[];
-  /** How the node puts it. */
+  /** The node's own description of the risk. */
   readonly told: string;
 }) {
   const [status, present] = [newest.value, layout.value];
   const stakes =
     status === undefined || present === undefined ? [] : risksOf(status, present, dead);
-  // While keys move, the node has other reasons than these.
+  // During a rebalance, the node can find risks that `risksOf` does not.
   if (stakes.length === 0) return <p>{told}</p>;
   return (
     <>

@@ -5,7 +5,9 @@ import { dataAtRisk } from "../../../../core/layout/data-at-risk.ts";
 import type { DataRisk } from "../../../../core/layout/data-at-risk.ts";
 import type { Layout } from "../../../../core/layout/layout.ts";
 
-/** The buckets of which acknowledged writes may be lost with these members, by the same rule as the nodes have it. */
+/**
+ * Returns the buckets that may lose acknowledged writes if these dead members are removed. The nodes use the same rule.
+ */
 export function risksOf(
   { buckets, documentVersion: version }: ClusterStatus,
   layout: Layout,

@@ -1,7 +1,7 @@
 import type { Plan } from "../../../../client/calls/plan-calls.ts";
 import { percentOf } from "../../../../health/plans/uneven.ts";
 
-/** Of all keys. */
+/** Formats a number of partitions as a share of all keys. */
 export function shareText(partitions: number): string {
   if (partitions === 0) return "–";
   const text = percentOf(partitions);
@@ -10,7 +10,7 @@ export function shareText(partitions: number): string {
 
 const NAMED_MAX = 3;
 
-/** Who has the most to copy, without a full stop. */
+/** Describes the members that copy the most, without a full stop. */
 export function copyingText({ holdings }: Pick<Plan, "holdings">): string {
   const most = new Map<string, number>();
   for (const { id, toCopy } of holdings.flatMap(({ members }) => members)) {
@@ -18,9 +18,9 @@ export function copyingText({ holdings }: Pick<Plan, "holdings">): string {
   }
   const copying = [...most].filter(([, toCopy]) => toCopy > 0).toSorted(([, a], [, b]) => b - a);
   if (copying.length === 0) return "none";
-  // Of buckets with fewer copies it is less.
+  // Buckets with fewer replicas need less.
   const atMost = holdings.length > 1 ? "up to " : "";
-  // One more is named as soon as counted.
+  // Naming one more member is no longer than writing "1 more".
   const named = copying.length === NAMED_MAX + 1 ? copying : copying.slice(0, NAMED_MAX);
   const texts = named.map(([id, toCopy], index) =>
     index === 0

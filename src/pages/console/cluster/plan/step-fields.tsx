@@ -15,7 +15,7 @@ const TITLES: Readonly<Record<Step["kind"], string>> = {
   copies: "Change replica count",
 };
 
-/** One change of the plan that somebody is writing. */
+/** The form fields for one step of the draft plan. */
 export function StepFields({
   onChange,
   onRemove,

@@ -1,6 +1,6 @@
 import type { PlanGiven } from "../../../../client/calls/plan-calls.ts";
 
-/** One change, as it is typed. Empty text is nothing yet. */
+/** One step of a draft plan, as typed. An empty string is a field that is not filled in yet. */
 export type Step =
   | {
       readonly kind: "join";
@@ -22,10 +22,10 @@ interface Place {
 }
 
 /**
- * What the steps ask for together.
+ * Combines the steps into one plan request.
  *
- * @param members as they are, so that a place that stays as it is is no change
- * @returns a text if something is still to be typed or put right, and undefined if there is nothing to change
+ * @param members the current members, used to omit zones and weights that do not change
+ * @returns a message if a field is missing or invalid, and undefined if nothing would change
  */
 export function givenBy(
   steps: readonly Step[],

@@ -5,20 +5,20 @@ import { previewOf } from "./plan-requests.ts";
 import type { Preview } from "./plan-requests.ts";
 import { previewed } from "./previewed.ts";
 
-/** Long enough for the next letter. */
+/** The debounce delay while the user types. */
 const PAUSE_MS = 250;
 
 interface Found {
   readonly preview?: Preview;
   readonly error?: unknown;
-  /** What the answer is about: only that is confirmed. */
+  /** The request that this result belongs to. Only a plan that was previewed can be confirmed. */
   readonly asked?: string;
 }
 
 /**
- * Asks again after each change, and shows the answer in the ring.
+ * Requests a new preview after each edit, and shows it in the partition map.
  *
- * @returns nothing while the answer to the newest question is on its way
+ * @returns an empty object while the latest request is in flight
  */
 export function usePreview(given: PlanGiven | undefined): Pick<Found, "error" | "preview"> {
   const [found, setFound] = useState<Found>({});

@@ -10,11 +10,11 @@ interface ArcProps {
 }
 
 const FONT_SIZE_MAX = 32;
-/** Of the font's size: how wide a letter is. */
+/** The width of a letter, as a fraction of the font size. */
 const LETTER = 0.6;
 const PADDING = 14;
 
-/** A member, with its name. */
+/** A member's arc on the inner circle, with its name. */
 export function Arc({ holder, isAway, isLit }: ArcProps) {
   const [inner, outer] = RADIUS.arcs;
   const { fate, from, label: name, to } = holder;
@@ -25,9 +25,9 @@ export function Arc({ holder, isAway, isLit }: ArcProps) {
     length: (to - from) * 2 * Math.PI * radius,
     height: outer - inner,
   });
-  // Along the radius, and never upside down.
+  // Rotate the label along the radius, but never upside down.
   const turned = label.isAlong ? middle * 360 - (middle < 0.5 ? 90 : 270) : 0;
-  // An arc cannot end where it begins.
+  // An SVG arc cannot end where it starts.
   const path = sectorPath({ inner, outer, from, to: Math.min(to, from + 0.9999) });
   const classes = ["arc", fate, isAway ? "away" : "", isLit ? "" : "dim"];
   return (
@@ -40,7 +40,7 @@ export function Arc({ holder, isAway, isLit }: ArcProps) {
   );
 }
 
-/** Horizontal if there is room, and otherwise along the radius, as large as fits. */
+/** Fits a label into an arc at the largest possible size: horizontally if it fits, otherwise along the radius. */
 function labelOf(name: string, room: { readonly length: number; readonly height: number }) {
   const horizontal = (Math.min(room.length, 2 * room.height) - PADDING) / (name.length * LETTER);
   const along = Math.min((room.height - PADDING) / (name.length * LETTER), room.length * 0.85);

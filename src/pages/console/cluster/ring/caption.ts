@@ -4,7 +4,7 @@ import type { Focus } from "./focus.ts";
 import { listed } from "../../../../health/names.ts";
 import type { Ring } from "./model/holders.ts";
 
-/** What the ring shows, in words. */
+/** The caption that describes the focused member or partition. */
 export function captionOf(
   focus: Focus | undefined,
   { holders, slots }: Ring,

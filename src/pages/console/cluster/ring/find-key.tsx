@@ -5,7 +5,7 @@ import { pinned } from "./focus.ts";
 import { partitionOfKey } from "./partition-of-key.ts";
 import { chosenBucket, shownBucket } from "./shown.ts";
 
-/** Which bucket the ring shows, and where one of its keys is. */
+/** Selects the bucket that the partition map shows, and locates a key in it. */
 export function FindKey() {
   const bucket = shownBucket.value?.name ?? "";
   const [key, setKey] = useState("");

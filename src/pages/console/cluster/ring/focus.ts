@@ -1,23 +1,23 @@
 import { computed, signal } from "@preact/signals";
 
-/** What somebody looks at. */
+/** The member or partition that is highlighted. */
 export type Focus =
   | { readonly kind: "member"; readonly id: string }
   | {
       readonly kind: "partition";
       readonly partition: number;
-      /** Whose place was asked for. */
+      /** The key that the user searched for. */
       readonly key?: string | undefined;
     };
 
-/** Under the pointer, or under the keys of the keyboard. */
+/** The item under the pointer. */
 export const pointed = signal<Focus | undefined>(undefined);
-/** Chosen by a click or a key: it stays when the pointer leaves. */
+/** The item selected by click or keyboard. It stays highlighted when the pointer leaves. */
 export const pinned = signal<Focus | undefined>(undefined);
 
 export const focus = computed(() => pointed.value ?? pinned.value);
 
-/** A second click on the same lets go of it. */
+/** Selects an item, or deselects it if it is already selected. */
 export function pin(next: Focus | undefined): void {
   const isSame = next !== undefined && nameOf(next) === nameOf(pinned.value);
   pinned.value = isSame ? undefined : next;

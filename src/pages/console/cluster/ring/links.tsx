@@ -15,8 +15,7 @@ import type { Ring } from "./model/holders.ts";
 import { tintStyle } from "./tint-style.ts";
 
 /**
- * A faint cloth of all members and partitions. At rest it links each partition with the member that is asked first; while a
- * change is under way, with whom it moves to.
+ * Faint background lines from each partition to its first replica or, during a rebalance, to the members that gain it.
  */
 export function Halo({ ring }: { ring: Ring }) {
   const moves = ring.slots.reduce((sum, { gaining }) => sum + gaining.length, 0);
@@ -28,7 +27,7 @@ export function Halo({ ring }: { ring: Ring }) {
   return (
     <g
       class={isMoving ? "halo moving" : "halo"}
-      // Many lines would hide each other.
+      // Use thinner lines when there are many, so that they do not hide each other.
       style={{ "--width": `${Math.max(0.6, Math.min(2, 600 / moves))}` }}
     >
       {ring.holders.map((holder, index) => (
@@ -38,14 +37,14 @@ export function Halo({ ring }: { ring: Ring }) {
   );
 }
 
-/** From a member to all that it holds. */
+/** Lines from a member to all of its partitions. */
 export function MemberLinks({ id, ring }: { readonly id: string; readonly ring: Ring }) {
   const holder = ring.holders.find((one) => one.id === id);
   if (holder === undefined) return null;
   return <path class="links" style={tintStyle(holder)} d={linksPath(ring, holder, holds)} />;
 }
 
-/** From a partition to its replicas, which are numbered in their order. */
+/** Lines from a partition to its replicas, numbered in preference order. */
 export function PartitionLinks({
   partition,
   ring,

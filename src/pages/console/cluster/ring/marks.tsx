@@ -4,7 +4,7 @@ import { sectorPath } from "./model/geometry.ts";
 
 const [INNER, OUTER] = RADIUS.marks;
 
-/** Outside of the ring: partitions with too few replicas. */
+/** Marks outside the ring for partitions with too few available replicas. */
 export function Marks({ standings }: { readonly standings: readonly Standing[] }) {
   const pathOf = (holds: (standing: Standing) => boolean): string =>
     standings

@@ -4,7 +4,7 @@ import type { Ring } from "./model/holders.ts";
 
 const LETTERS_MAX = 15;
 
-/** In the middle of the ring: what somebody points at, in a few words. */
+/** A short summary of the focused item, in the centre of the ring. */
 export function Middle({
   focus,
   ring,

@@ -2,7 +2,7 @@ import { utf8 } from "../../../../core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../core/ids.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../core/record-key.ts";
 
-/** @throws KvError if no key can be like this */
+/** @throws KvError if the bucket name or the key is invalid */
 export function partitionOfKey(bucket: string, key: string): number {
   return partitionOfRecordKey(recordKey(parseBucketName(bucket), parseKey(utf8(key))));
 }

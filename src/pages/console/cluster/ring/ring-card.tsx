@@ -6,7 +6,7 @@ import { FindKey } from "./find-key.tsx";
 import { RingPicture } from "./ring.tsx";
 import { absent, ring, shownBucket, shownFocus, standings } from "./shown.ts";
 
-/** Who holds which keys. */
+/** The partition map, with its key search and caption. */
 export function RingCard() {
   const [focus, shown] = [shownFocus.value, ring.value];
   if (shown === undefined) {
@@ -43,7 +43,7 @@ export function RingCard() {
   );
 }
 
-/** Explains the marks outside of the ring. */
+/** The legend for the marks outside the ring. */
 function Trouble() {
   const count = (isReadable: boolean, isWritable: boolean): number =>
     standings.value.filter(

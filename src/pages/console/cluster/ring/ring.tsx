@@ -19,11 +19,11 @@ interface RingProps {
   readonly shown: Focus | undefined;
   /** One for each partition. */
   readonly standings: readonly Standing[];
-  /** Members that are not reached. */
+  /** The unreachable members. */
   readonly away: ReadonlySet<string>;
 }
 
-/** Which member holds which partition. Pointing at one of them shows what it has to do with the others. */
+/** The partition map as an SVG ring. Hovering over a member highlights its partitions, and vice versa. */
 export function RingPicture({ away, ring, shown, standings }: RingProps) {
   const point = (event: PointerEvent & TargetedMouseEvent<SVGSVGElement>): void => {
     if (event.pointerType !== "touch") pointed.value = pointedAt(event, ring);
@@ -69,7 +69,7 @@ export function RingPicture({ away, ring, shown, standings }: RingProps) {
   );
 }
 
-/** Apart, because a moving pointer changes only what is lit. */
+/** A separate component with memoised paths, because pointer movement changes only the highlight. */
 function Cells({
   away,
   lit,
@@ -128,7 +128,7 @@ const STEPS: ReadonlyMap<string, number> = new Map([
   ["PageDown", -16],
 ]);
 
-/** @returns undefined: the key does nothing here */
+/** @returns undefined if the key has no function here */
 function steppedBy(key: string, shown: Focus | undefined, count: number): Focus | undefined {
   const at = shown?.kind === "partition" ? shown.partition : -1;
   const step = STEPS.get(key);

@@ -7,17 +7,17 @@ import { previewed } from "../plan/previewed.ts";
 import { focus } from "./focus.ts";
 import { ringOf } from "./model/holders.ts";
 
-/** Whose keys the ring shows. */
+/** The bucket selected for the partition map. */
 export const chosenBucket = signal<string>(DEFAULT_BUCKET);
 
-/** undefined: the user may use no bucket. */
+/** undefined if the user has no access to any bucket. */
 export const shownBucket = computed(() => {
   const buckets = newest.value?.buckets ?? [];
   const named = (name: string) => buckets.find((bucket) => bucket.name === name);
   return named(chosenBucket.value) ?? named(DEFAULT_BUCKET) ?? buckets[0];
 });
 
-/** As text, which stays equal from one answer of the nodes to the next. */
+/** A string, so that the signal does not change with every poll of the nodes. */
 const sizes = computed(() => {
   const bucket = shownBucket.value;
   if (bucket === undefined) return undefined;
@@ -26,7 +26,7 @@ const sizes = computed(() => {
   return JSON.stringify({ n, ...(coming !== undefined && { next: coming }) });
 });
 
-/** undefined: it is not known who holds what. */
+/** undefined if the partition ownership is unknown. */
 export const ring = computed(() => {
   const plan = previewed.value;
   const present = layout.value;
@@ -35,7 +35,7 @@ export const ring = computed(() => {
   return ringOf(plan === undefined ? present : plannedLayout(present, plan), bucket);
 });
 
-/** What somebody looks at, unless it has left the ring meanwhile. */
+/** The focused item, unless it is a member that is no longer in the ring. */
 export const shownFocus = computed(() => {
   const looked = focus.value;
   const isGone =
@@ -45,7 +45,7 @@ export const shownFocus = computed(() => {
 
 export const absent = computed(() => absentOf(statuses.value));
 
-/** What clients can do with the keys of each partition. */
+/** The read and write availability of each partition. */
 export const standings = computed(() => {
   const [bucket, present, status] = [shownBucket.value, layout.value, newest.value];
   if (bucket === undefined || present === undefined || status === undefined) return [];

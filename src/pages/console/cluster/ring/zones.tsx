@@ -3,7 +3,7 @@ import { RADIUS } from "./model/drawing.ts";
 import { pointAt } from "./model/geometry.ts";
 import type { Holder } from "./model/holders.ts";
 
-/** The names of the zones, inside of their members. */
+/** The zone names, drawn inside the member arcs. */
 export function Zones({ holders }: { readonly holders: readonly Holder[] }) {
   const id = useId();
   const zones = [...new Set(holders.map(({ zone }) => zone))];
@@ -28,7 +28,7 @@ export function Zones({ holders }: { readonly holders: readonly Holder[] }) {
   );
 }
 
-/** Half a circle around the place of the text. In the lower half it runs backwards, so that nothing stands on its head. */
+/** A half circle centred on the text. In the lower half it runs backwards, so that the text is not upside down. */
 function baseline(middle: number): string {
   const isBelow = middle > 0.25 && middle < 0.75;
   const by = isBelow ? -0.25 : 0.25;

@@ -6,13 +6,13 @@ import { hasNoKeys } from "./store.ts";
 import type { Stored } from "./store.ts";
 import { StoredKey } from "./stored-key.tsx";
 
-/** Invites whoever has a new cluster to store something. Others never see it. */
+/** Invites the user of a new, empty cluster to store a first key. Other clusters never show it. */
 export function FirstSteps() {
   const [isEmpty, setEmpty] = useState(false);
   const [stored, setStored] = useState<Stored>();
   const isNew = nodes.value?.nodes.some(({ status }) => status?.buckets.length === 1) === true;
   useEffect(() => {
-    // If the nodes cannot tell now, this is not the moment for first steps.
+    // If the listing fails, do not show the invitation.
     if (isNew) void hasNoKeys().then(setEmpty, () => undefined);
   }, [isNew]);
   if (stored !== undefined) {

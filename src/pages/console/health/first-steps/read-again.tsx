@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { ErrorNotice } from "../../../parts/notice.tsx";
 import { read } from "./store.ts";
 
-/** So that somebody who kills a node sees at once that nothing is lost. */
+/** Reads the first key again, so that a user who has killed a node sees that no data is lost. */
 export function ReadAgain({ bucketKey }: { bucketKey: string }) {
   const [answer, setResponse] = useState<string>();
   const [error, setError] = useState<unknown>();

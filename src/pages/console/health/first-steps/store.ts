@@ -5,26 +5,26 @@ import { byteText } from "../../keys/names/byte-text.ts";
 import { readKey } from "../../keys/value/read-key.ts";
 import { startWrite } from "../../keys/write/start-write.ts";
 
-/** Where new clusters expect keys. */
+/** The bucket that every new cluster has. */
 export const BUCKET = "default";
 
-/** What became of the first key. */
+/** The result of storing the first key. */
 export interface Stored {
   readonly key: string;
-  /** Those that have it on disk. undefined: whoever asks may not know. */
+  /** The replicas that have the key on disk; undefined if the user may not inspect replicas. */
   readonly replicas: readonly string[] | undefined;
-  /** How many keep it in the end. */
+  /** The bucket's replica count. */
   readonly n: number | undefined;
 }
 
-/** What the nodes tell operators of a key. */
+/** The part of the `?explain` response that is used here. */
 interface Explanation {
   readonly n: number;
   readonly replicas: readonly { readonly node: string; readonly inSync: boolean }[];
 }
 
 export function pathOf(key: string): string {
-  // In an address, one or two dots are a step, however they are written.
+  // A URL treats "." and ".." as dot segments, even when they are percent-encoded.
   return /^\.\.?$/.test(key)
     ? `v1/kv64/${BUCKET}/${base64url(utf8(key))}`
     : `v1/kv/${BUCKET}/${encodeURIComponent(key)}`;
@@ -35,7 +35,7 @@ export async function hasNoKeys(): Promise<boolean> {
   return keys.length === 0;
 }
 
-/** @throws if it was not stored, as when the key has a value already */
+/** @throws if the value was not stored, for example because the key already has one */
 export async function store(key: string, value: string): Promise<Stored> {
   // The bucket was empty when the page loaded, but clients may have written since.
   const address = { bucket: BUCKET, key: byteText(key) };

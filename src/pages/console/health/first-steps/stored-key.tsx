@@ -4,7 +4,7 @@ import { ReadAgain } from "./read-again.tsx";
 import { BUCKET, pathOf } from "./store.ts";
 import type { Stored } from "./store.ts";
 
-/** Where the key is now, and what to try with it. */
+/** Shows which replicas store the first key, and what to try next. */
 export function StoredKey({ stored: { key, n, replicas } }: { stored: Stored }) {
   const isDev = (nodes.value?.dev ?? null) !== null;
   return (

@@ -7,10 +7,10 @@ import { isStale } from "../verdict/current.ts";
 
 type Action = "kill" | "pause" | "resume" | "start";
 
-/** Why the last action did not work; undefined: it did. */
+/** The error of the last action, if it failed. */
 export const devError = signal<unknown>(undefined);
 
-/** What can be done to a node of `kv dev`. The buttons keep their places, so that the focus stays on one. */
+/** The controls for a node of `kv dev`. The buttons keep their positions, so that the keyboard focus is not lost. */
 export function DevButtons({ dev: { node, state } }: { dev: DevNode }) {
   const [isBusy, setBusy] = useState(false);
   const act = async (action: Action): Promise<void> => {
@@ -23,7 +23,7 @@ export function DevButtons({ dev: { node, state } }: { dev: DevNode }) {
         body: JSON.stringify({ action }),
       });
     } catch (error) {
-      // The node that was to be killed may have been the one that was asked. Its silence is told above.
+      // The killed node may be the one that serves this page. The frame already reports that.
       if (!(error instanceof NoResponse)) devError.value = error;
     }
     await refreshNodes();

@@ -1,17 +1,17 @@
 import type { NodeReport } from "../../node/nodes-response.ts";
 
 export interface Facts {
-  /** The release that all nodes run; undefined: they run several. */
+  /** The release that all nodes run; undefined if they run different ones. */
   readonly release: string | undefined;
-  /** What is to be told of each node, as its zone. Empty if there is nothing to tell of any. */
+  /** The details of each node, such as its zone. Empty if no node has any. */
   readonly byNode: ReadonlyMap<string, string>;
 }
 
-/** What tells the nodes apart. */
+/** Collects the details in which the nodes differ. */
 export function factsOf(nodes: readonly NodeReport[]): Facts {
   const releases = new Set(nodes.flatMap(({ status }) => status?.version ?? []));
   const [release] = releases.size === 1 ? releases : [];
-  // Of a node that is down, the others know where it stands.
+  // The peers of a node that is down still know its zone.
   const zones = new Map(
     nodes.flatMap(({ status }) => status?.members.map(({ id, zone }) => [id, zone] as const) ?? []),
   );

@@ -8,20 +8,20 @@ import { Sparkline } from "./sparkline.tsx";
 interface NodeCardProps {
   readonly report: NodeReport;
   readonly dev: DevNode | undefined;
-  /** Whether it serves this page. */
+  /** Whether this node serves the page. */
   readonly isServing: boolean;
-  /** What else is to be told of it: its zone, for example. undefined: of no node there is anything. */
+  /** Further details, such as the zone; undefined if no node has any. */
   readonly facts: string | undefined;
 }
 
-/** Long names often differ at their end only, so it is never cut off. */
+/** The last characters of a name are never truncated, because long names often differ only there. */
 const NAME_END = 5;
 
 export function NodeCard({ report, dev, facts, isServing }: NodeCardProps) {
   const { node, reason, status, traffic } = report;
   const { tone, word } = nodeStateOf(report, dev);
   const rates = traffic === null ? [] : ratesOf(traffic);
-  // Whoever has stopped a node of `kv dev` knows why it does not answer.
+  // A user who has stopped a node of `kv dev` needs no explanation of why it is down.
   const why = dev === undefined || dev.state === "running" ? (reason ?? "–") : undefined;
   return (
     <li class={`node ${tone} ${status?.role === "coordinator" ? "dataless" : ""}`}>

@@ -8,10 +8,10 @@ import { devError } from "./dev-buttons.tsx";
 import { factsOf } from "./facts.ts";
 import { NodeCard } from "./node-card.tsx";
 
-/** From here on, cards are as small as can be. */
+/** From this many nodes on, the cards are compact. */
 const MANY = 13;
 
-/** All nodes side by side, and what can be done with them. */
+/** A card for each node, with its controls. */
 export function NodeCards() {
   const told = nodes.value;
   if (told === undefined) return null;

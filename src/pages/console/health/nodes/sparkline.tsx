@@ -1,9 +1,9 @@
 const WIDTH = 60;
 const HEIGHT = 20;
-/** Nodes remember so many, and fewer for a while after they were started. */
+/** The number of samples that a node keeps. It has fewer shortly after a start. */
 const VALUES_MAX = 30;
 
-/** The shape of the last minutes; the newest value stands beside it as text. */
+/** The trend of the last few minutes. The caller shows the latest value as text. */
 export function Sparkline({ values }: { values: readonly number[] }) {
   const most = Math.max(...values, 1);
   const step = WIDTH / (VALUES_MAX - 1);

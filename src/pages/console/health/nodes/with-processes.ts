@@ -3,11 +3,13 @@ import type { DevNode, NodeReport, Nodes } from "../../node/nodes-response.ts";
 
 export interface NodeWithProcess {
   readonly report: NodeReport;
-  /** undefined: `kv dev` does not run it. */
+  /** undefined if `kv dev` does not run the node. */
   readonly dev: DevNode | undefined;
 }
 
-/** All nodes, and those that `kv dev` has stopped and no member knows any more: nodes without data. */
+/**
+ * Pairs each node with its `kv dev` process, and adds stopped coordinator-only nodes, which the members no longer list.
+ */
 export function withProcesses({
   dev,
   nodes,
@@ -20,7 +22,7 @@ export function withProcesses({
   return [...known, ...stopped.map((process) => ({ report: unheard(process.node), dev: process }))];
 }
 
-/** A node without data has another name in each of its runs: that of `kv dev`, and more. */
+/** A coordinator-only node gets a new id on each start: its `kv dev` name plus a suffix. */
 function isOf(id: string, { node }: DevNode): boolean {
   return id === node || id.startsWith(`${node}-`);
 }

@@ -3,31 +3,31 @@ import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 
 export interface Line {
-  /** Its colour is that of text with this class: a canvas knows no style sheet. */
+  /** The CSS class whose text colour the line takes, because a canvas cannot use style sheets. */
   readonly colour: string;
-  /** `bars` are seen only where they are above zero. */
+  /** `bars` are visible only above zero. */
   readonly form: "solid" | "dashed" | "bars";
 }
 
 interface ChartProps {
   readonly lines: readonly Line[];
-  /** Seconds since 1970, and for each line a value at each of them. */
+  /** Unix times in seconds, followed by one series of values for each line. */
   readonly data: uPlot.AlignedData;
   readonly axisText: (value: number) => string;
-  /** Called with the place of the value under the pointer, or undefined. */
+  /** Called with the index of the value under the pointer, or undefined. */
   readonly onPoint: (at: number | undefined) => void;
 }
 
-/** All charts of the page show the same time, so the pointer stands in all of them. */
+/** The key that synchronises the cursor across all charts, which share one time axis. */
 const POINTER = "requests";
 const HEIGHT = 132;
 const bars = uPlot.paths.bars?.({ size: [0.7] });
 
-/** Lines over time. The figures stand beside it as text, so it says nothing to a screen reader. */
+/** A time series chart. It is hidden from screen readers, because the figures are also shown as text. */
 export function Chart(props: ChartProps) {
   const element = useRef<HTMLDivElement>(null);
   const chart = useRef<uPlot | null>(null);
-  /** The chart is made once, and calls what was rendered last. */
+  /** The chart is created once, so its callbacks read the latest props from this ref. */
   const latest = useRef(props);
   latest.current = props;
   useEffect(() => {
@@ -104,7 +104,7 @@ function optionsOf(place: HTMLElement, props: { readonly current: ChartProps }):
   };
 }
 
-/** Values without a neighbour, to which no line leads. */
+/** Returns the indexes of isolated values, which need a dot because no line reaches them. */
 function loners({ data }: uPlot, series: number): number[] {
   const values = data[series] ?? [];
   return [...values.keys()].filter(
@@ -115,7 +115,7 @@ function loners({ data }: uPlot, series: number): number[] {
   );
 }
 
-/** The next round number, so that the scale stays while the values move a little. */
+/** Rounds the maximum up, so that the scale stays stable when the values change slightly. */
 function topOf(most: number | null): number {
   if (most === null || most <= 1) return 1;
   const power = 10 ** Math.floor(Math.log10(most));

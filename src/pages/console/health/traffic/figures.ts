@@ -1,13 +1,13 @@
 import { quantile, total } from "./histogram.ts";
 import type { Merged, Slot } from "./merge.ts";
 
-/** How fast one kind of request was answered, in milliseconds; undefined: there was none. */
+/** Latency percentiles in milliseconds; undefined if there were no requests. */
 export interface Speed {
   readonly p50: number | undefined;
   readonly p99: number | undefined;
 }
 
-/** What people want to know of one moment. */
+/** The request rates and latencies of one interval. */
 export interface Figures {
   readonly endsAtMs: number;
   readonly readsPerSecond: number;
@@ -39,13 +39,13 @@ export function figuresOf(
 const LARGE = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const SMALL = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 
-/** No digits that say nothing: `1,240`, `125`, `0.3`. */
+/** Formats a rate without insignificant digits: `1,240`, `125`, `0.3`. */
 export function rateText(perSecond: number): string {
   if (perSecond > 0 && perSecond < 0.1) return "< 0.1";
   return (perSecond < 100 ? SMALL : LARGE).format(perSecond);
 }
 
-/** @param longestMs the last bound: nothing is known beyond it */
+/** @param longestMs the highest histogram bound, above which the latency is unknown */
 export function timeText(ms: number | undefined, longestMs: number): string {
   if (ms === undefined) return "–";
   return ms === Infinity ? `> ${msText(longestMs)}` : msText(ms);

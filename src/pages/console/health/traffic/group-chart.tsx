@@ -6,7 +6,7 @@ import type { Requests } from "./requests.ts";
 interface GroupChartProps {
   readonly group: Group;
   readonly told: Requests;
-  /** Which of the figures stand beside the chart as text. */
+  /** The index of the interval whose figures are shown as text. */
   readonly at: number;
   readonly onPoint: (at: number | undefined) => void;
 }
@@ -22,7 +22,7 @@ export function GroupChart({ group, told, at, onPoint }: GroupChartProps) {
       ...measures.map(({ of }) =>
         figures.map((it) => {
           const value = it && of(it);
-          // Nobody knows how far beyond the last bound it was.
+          // The latency is above the highest histogram bound by an unknown amount.
           return value === Infinity ? longestMs : (value ?? null);
         }),
       ),

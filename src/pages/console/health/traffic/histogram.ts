@@ -1,7 +1,7 @@
-/** One count for each bound, and one for all that was slower. */
+/** A latency histogram: one count for each upper bound, and one overflow count. */
 export type Counts = readonly number[];
 
-/** The same counts by other bounds: nodes of different releases may have different ones. */
+/** Converts a histogram to other bounds, because nodes of different releases may use different ones. */
 export function onBounds(counts: Counts, from: readonly number[], to: readonly number[]): Counts {
   if (from.length === to.length && from.every((bound, at) => bound === to[at])) return counts;
   const moved = Array.from({ length: to.length + 1 }, () => 0);
@@ -18,7 +18,11 @@ export function total(counts: Counts): number {
   return counts.reduce((sum, count) => sum + count, 0);
 }
 
-/** @param weight how much of the counts is added */
+/**
+ * Adds two histograms.
+ *
+ * @param weight the factor applied to `counts`
+ */
 export function added(sum: Counts, counts: Counts, weight = 1): Counts {
   return Array.from(
     { length: Math.max(sum.length, counts.length) },
@@ -27,9 +31,9 @@ export function added(sum: Counts, counts: Counts, weight = 1): Counts {
 }
 
 /**
- * The time within which this share of the requests was answered, as if those between two bounds were spread evenly.
+ * Estimates a latency quantile by linear interpolation between two bounds.
  *
- * @returns undefined without requests, Infinity if it is beyond the last bound
+ * @returns undefined if there were no requests, and Infinity if the quantile is above the highest bound
  */
 export function quantile(
   counts: Counts,

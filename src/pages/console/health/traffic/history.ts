@@ -1,20 +1,24 @@
 import type { NodeReport, Traffic } from "../../node/nodes-response.ts";
 import { onBounds } from "./histogram.ts";
 
-/** The most samples of a node that the page keeps. */
+/** The maximum number of samples that the page keeps per node. */
 const SAMPLES_MAX = 60;
 
-/** What a node told of its requests, also while it does not answer any more. */
+/** The traffic that a node has reported. It is kept while the node is unreachable. */
 export interface Remembered {
-  /** By the clock of this page. */
+  /** With times converted to the browser's clock. */
   readonly traffic: Traffic;
-  /** How far this clock is ahead of the node's, if they are not about the same. */
+  /** How far the browser's clock is ahead of the node's; 0 if they roughly agree. */
   readonly shiftMs: number;
 }
 
 export type History = ReadonlyMap<string, Remembered>;
 
-/** @returns the same history if no node has told anything new */
+/**
+ * Adds new samples to the history.
+ *
+ * @returns the same object if no node has new samples
+ */
 export function remember(history: History, nodes: readonly NodeReport[], nowMs: number): History {
   const news = nodes.flatMap(({ node, traffic }) => {
     const before = history.get(node);
@@ -28,13 +32,13 @@ export function remember(history: History, nodes: readonly NodeReport[], nowMs: 
   return news.length === 0 ? history : new Map([...history, ...news]);
 }
 
-/** A node's newest sample ended a moment ago. If its clock says otherwise, the clock is wrong. */
+/** Estimates the clock offset. A node's newest sample has always just ended, so an implausible age means clock skew. */
 function shiftOf({ endedAtMs, intervalMs }: Traffic, shiftMs: number, nowMs: number): number {
   const ageMs = nowMs - endedAtMs - shiftMs;
   return ageMs < -intervalMs || ageMs > 3 * intervalMs ? nowMs - endedAtMs : shiftMs;
 }
 
-/** A node that was started again has forgotten what it did before. In between it served nobody. */
+/** Appends new samples to the old ones. A restarted node has lost its earlier samples, and the gap counts as idle. */
 function joined(before: Traffic | undefined, told: Traffic): Traffic {
   const { boundsMs, endedAtMs, intervalMs } = told;
   if (before === undefined || before.intervalMs !== intervalMs) return told;

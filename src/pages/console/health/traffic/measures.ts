@@ -4,7 +4,7 @@ import type { Figures } from "./figures.ts";
 /** One line of a chart. */
 export interface Measure {
   readonly name: string;
-  /** A class with its colour. */
+  /** The CSS class that sets the colour. */
   readonly colour: "reads" | "writes" | "failed";
   readonly form: "solid" | "dashed" | "bars";
   readonly of: (figures: Figures) => number | undefined;
@@ -14,7 +14,7 @@ export interface Group {
   readonly title: string;
   readonly measures: readonly Measure[];
   readonly textOf: (value: number | undefined, longestMs: number) => string;
-  /** For the few round numbers beside the chart. */
+  /** Formats the axis labels. */
   readonly axisText: (value: number) => string;
 }
 

@@ -2,7 +2,7 @@ import type { Traffic } from "../../node/nodes-response.ts";
 import { added, onBounds } from "./histogram.ts";
 import type { Counts } from "./histogram.ts";
 
-/** What several nodes did between two moments. */
+/** The combined traffic of several nodes in one interval. */
 export interface Slot {
   readonly endsAtMs: number;
   readonly reads: Counts;
@@ -15,16 +15,16 @@ export interface Merged {
   readonly boundsMs: readonly number[];
   /** When the last slot ends. */
   readonly endsAtMs: number;
-  /** The oldest first; as many as were asked for. undefined: no node tells of that time. */
+  /** The requested number of slots, oldest first; undefined where no node has data. */
   readonly slots: readonly (Slot | undefined)[];
 }
 
 /**
- * Adds up what the nodes did. Their samples end at different moments, so each counts in the slots that it overlaps, as if
- * its requests had come evenly. The slots begin at whole multiples of their length, so that they stay as they are once
- * the next one is told.
+ * Sums the traffic of the nodes. Their samples are not aligned, so each sample is split proportionally among the slots
+ * that it overlaps. Slots start at multiples of their length, so that existing slots do not shift when new samples
+ * arrive.
  *
- * @returns undefined if no node tells anything
+ * @returns undefined if no node has data
  */
 export function merge(traffics: readonly Traffic[], length: number): Merged | undefined {
   const [first, ...others] = traffics;
@@ -32,7 +32,7 @@ export function merge(traffics: readonly Traffic[], length: number): Merged | un
   const { boundsMs } = first;
   const intervalMs = Math.max(...traffics.map((traffic) => traffic.intervalMs));
   const newest = Math.max(...traffics.map(({ endedAtMs }) => endedAtMs));
-  // Of a node that is down nobody expects news.
+  // Do not wait for new samples from a node that is down.
   const told = [first, ...others]
     .map(({ endedAtMs }) => endedAtMs)
     .filter((endedAtMs) => endedAtMs > newest - 2 * intervalMs);
@@ -59,7 +59,7 @@ function withTraffic(
   { boundsMs, endsAtMs, intervalMs }: Place,
 ): Slot | undefined {
   const { endedAtMs, samples } = traffic;
-  // Both ends of the slot, counted in samples of this node.
+  // The start and end of the slot, as fractional indexes into this node's samples.
   const to = samples.length - (endedAtMs - endsAtMs) / traffic.intervalMs;
   const from = to - intervalMs / traffic.intervalMs;
   const own = (counts: Counts) => onBounds(counts, traffic.boundsMs, boundsMs);

@@ -6,7 +6,7 @@ import { remember } from "./history.ts";
 import type { History } from "./history.ts";
 import { merge } from "./merge.ts";
 
-/** Five minutes, if the nodes count for ten seconds each time. */
+/** Five minutes, at the sample interval of 10 s. */
 const SLOTS = 30;
 
 const history = signal<History>(new Map());
@@ -15,19 +15,19 @@ effect(() => {
   history.value = remember(history.peek(), told, Date.now());
 });
 
-/** The node whose requests are shown; undefined: those of all together. */
+/** The node whose requests are shown; undefined shows the sum of all nodes. */
 export const shownNode = signal<string | undefined>(undefined);
 
 export interface Requests {
   readonly intervalMs: number;
   readonly endsAtMs: number;
-  /** The last bound of the times. */
+  /** The highest bound of the latency histogram. */
   readonly longestMs: number;
-  /** The oldest first. undefined: nobody tells of that time. */
+  /** Oldest first; undefined where no node has data. */
   readonly figures: readonly (Figures | undefined)[];
 }
 
-/** Of the last minutes; undefined: no node has told anything yet. */
+/** The traffic of the last few minutes; undefined until a node reports some. */
 export const requests = computed<Requests | undefined>(() => {
   const shown = shownNode.value;
   const all = [...history.value].filter(([node]) => shown === undefined || node === shown);

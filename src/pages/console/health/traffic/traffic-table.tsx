@@ -3,7 +3,7 @@ import type { Requests } from "./requests.ts";
 
 const TIME = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 
-/** The same as the charts, for everybody who cannot see them or wants to copy it. */
+/** The chart data as a table, for screen readers and for copying. */
 export function TrafficTable({ told }: { told: Requests }) {
   const rows = told.figures.flatMap((figures) => figures ?? []).toReversed();
   return (

@@ -8,7 +8,7 @@ import { requests, shownNode } from "./requests.ts";
 import type { Requests } from "./requests.ts";
 import { TrafficTable } from "./traffic-table.tsx";
 
-/** What clients asked for in the last minutes, and how fast they were answered. */
+/** Request rates and latencies of the last few minutes. */
 export function Traffic() {
   const told = requests.value;
   return (

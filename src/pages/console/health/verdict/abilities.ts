@@ -1,21 +1,21 @@
 import type { BucketEffect } from "../../../../health/report.ts";
 
-/** Buckets with the same trouble: so many of their partitions are out of reach. */
+/** A group of buckets with the same numbers of unavailable partitions. */
 export interface Trouble extends Pick<BucketEffect, "unreadable" | "unwritable" | "partitions"> {
   readonly buckets: readonly string[];
 }
 
-/** What clients can do right now, at the R and W of each bucket. */
+/** The current read and write availability, at the R and W of each bucket. */
 export interface Abilities {
-  /** 0 to 1, over the partitions of all buckets: nobody has counted their keys. */
+  /** The available share of the partitions of all buckets, from 0 to 1. Key counts are not known. */
   readonly reads: number;
   readonly writes: number;
   readonly troubles: readonly Trouble[];
 }
 
 /**
- * @param isServed whether any node takes requests
- * @returns undefined if it is not known
+ * @param isServed whether any node accepts requests
+ * @returns undefined if the availability is unknown
  */
 export function abilitiesOf(
   effects: readonly BucketEffect[],
@@ -45,7 +45,7 @@ function badness({ unreadable, unwritable }: Trouble): number {
   return unreadable + unwritable;
 }
 
-/** Both as one sentence. */
+/** Describes read and write availability in one sentence. */
 export function abilitiesText({ reads, writes }: Abilities): string {
   const [read, write] = [howMany(reads), howMany(writes)];
   if (read !== write) return `Clients can read ${read} and write ${write}.`;

@@ -4,7 +4,7 @@ import { abilitiesText } from "./abilities.ts";
 import { abilities } from "./current.ts";
 import { Troubles } from "./troubles.tsx";
 
-/** What clients can do right now. */
+/** Shows the current read and write availability. */
 export function Clients() {
   const known = abilities.value;
   if (known === undefined) return null;
@@ -24,12 +24,12 @@ export function Clients() {
   );
 }
 
-/** Pieces of a ring that stands for all partitions. */
+/** The number of segments in a gauge. */
 const PIECES = 40;
 
-/** The pieces that clients reach are green. */
+/** A ring gauge in which the available share is green. */
 function Ring({ title, share }: { title: string; share: number }) {
-  // What is missing has to be seen, however little it is; and so has what is left.
+  // Any partial availability shows at least one segment of each colour.
   const reached =
     share === 1 || share === 0
       ? PIECES * share
@@ -54,7 +54,7 @@ function Ring({ title, share }: { title: string; share: number }) {
   );
 }
 
-/** Neither 0 nor 100 unless it is so. */
+/** Never rounds to 0% or 100%. */
 function percentText(share: number): string {
   const percent = share === 1 || share === 0 ? 100 * share : Math.min(99, Math.max(1, 100 * share));
   return `${Math.round(percent)}%`;

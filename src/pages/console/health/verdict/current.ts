@@ -6,7 +6,7 @@ import { healthOf } from "./reports.ts";
 import { verdictOf } from "./verdict.ts";
 import type { Verdict } from "./verdict.ts";
 
-/** What the last answer says; undefined: there was none yet. */
+/** The health according to the last response; undefined before the first one. */
 export const health = computed(() => nodes.value && healthOf(nodes.value));
 
 export const abilities = computed(
@@ -18,10 +18,10 @@ export const abilities = computed(
     ),
 );
 
-/** The node that serves this page does not answer: what is known is what it said last. */
+/** Whether the serving node has stopped responding, so that the page shows old data. */
 export const isStale = computed(() => nodesError.value instanceof NoResponse);
 
-/** undefined: nobody knows yet. */
+/** undefined before the first response. */
 export const verdict = computed<Verdict | undefined>(() => {
   if (isStale.value) return { tone: "bad", text: "No response" };
   return health.value && verdictOf(health.value, abilities.value);

@@ -7,7 +7,7 @@ import type { DevNode } from "../../node/nodes-response.ts";
 import { nodes } from "../../node/nodes.ts";
 import { health } from "./current.ts";
 
-/** Each thing that is wrong with what to do about it, and what else is good to know. */
+/** The problems, each with its advice, followed by informational notes. */
 export function Findings() {
   const found = health.value;
   if (found === undefined) return null;
@@ -59,7 +59,7 @@ function Finding({ problem }: { problem: Problem }) {
   );
 }
 
-/** Whoever has just killed a node of `kv dev` need not look for its cause. */
+/** Replaces the diagnosis for a node that the user has stopped or paused in `kv dev`. */
 function Stopped({ dev: { node, state } }: { dev: DevNode }) {
   return (
     <li>
@@ -74,7 +74,7 @@ function Stopped({ dev: { node, state } }: { dev: DevNode }) {
   );
 }
 
-/** The names of nodes stay as they are. */
+/** Capitalises a message, unless it starts with a node name. */
 function sentence(text: string): string {
   const [first = ""] = text.split(/[\s,:]/, 1);
   const isName = nodes.value?.nodes.some(({ node }) => node === first) === true;

@@ -1,4 +1,4 @@
-/** A tick, an exclamation mark or a cross: the colour alone would say nothing to some. */
+/** A tick, an exclamation mark or a cross, so that the state is not conveyed by colour alone. */
 const SHAPES = {
   good: "M10 17l4.5 4.5L23 12.5",
   warn: "M16 9v9M16 22.5v.5",

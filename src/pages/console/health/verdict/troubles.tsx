@@ -1,9 +1,9 @@
 import type { Trouble } from "./abilities.ts";
 
-/** The most buckets that one line names. */
+/** The maximum number of bucket names in a row. */
 const NAMED_MAX = 6;
 
-/** Which buckets clients do not reach, and how much of them. */
+/** A table of the unavailable partitions, by bucket. */
 export function Troubles({ troubles }: { troubles: readonly Trouble[] }) {
   return (
     <table class="small">

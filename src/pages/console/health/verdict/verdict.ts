@@ -1,9 +1,9 @@
 import type { Health } from "../../../../health/report.ts";
 import type { Abilities } from "./abilities.ts";
 
-/** In so many words, for the top of every view and the title of the tab. */
+/** A short health summary for the header and the tab title. */
 export interface Verdict {
-  /** `warn`: something is wrong, and clients notice nothing. */
+  /** `warn` means that there is a problem, but clients are not affected. */
   readonly tone: "good" | "warn" | "bad";
   readonly text: string;
 }

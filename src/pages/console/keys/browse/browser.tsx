@@ -17,7 +17,7 @@ interface BrowserProps {
   readonly place: KeysPlace;
 }
 
-/** The keys of a bucket, and beside them what is open. */
+/** The key browser: the key list of a bucket, and the detail pane beside it. */
 export function Browser({ bucket, place }: BrowserProps) {
   const shown = useRef<ByteText>(undefined);
   const folder = folderFor(place, shown.current);

@@ -5,7 +5,7 @@ import { labelOf } from "../names/label.ts";
 import { linkToFolder } from "../names/place.ts";
 import { foldersOf, separatorOf } from "./separator.ts";
 
-/** Where the folder is, each part a link. */
+/** The breadcrumb of the current folder. */
 export function Crumbs({ bucket, folder }: { bucket: string; folder: ByteText }) {
   const folders = foldersOf(folder, separatorOf(folder, []));
   const parts = folders.at(-1) === folder || folder === "" ? folders : [...folders, folder];

@@ -2,10 +2,7 @@ import type { ByteText } from "../names/byte-text.ts";
 import type { KeysPlace } from "../names/place.ts";
 import { foldersOf, separatorOf } from "./separator.ts";
 
-/**
- * The folder whose keys are shown. A key that is opened moves nobody out of the folder, or the results of a search, in
- * which it was found.
- */
+/** Chooses the folder to list. Opening a key keeps the folder or the search results in which the user found it. */
 export function folderFor(
   { key, prefix }: Pick<KeysPlace, "key" | "prefix">,
   shown: ByteText | undefined,

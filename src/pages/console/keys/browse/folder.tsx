@@ -51,7 +51,7 @@ export function Folder({ bucket, folder, open }: FolderProps) {
   );
 }
 
-/** Whether it depends on the separator what the folders are. */
+/** Whether the names contain both separators, so that the choice of separator matters. */
 function hasBoth(rows: readonly Row[], folder: ByteText): boolean {
   const names = rows.map((row) => (row.kind === "key" ? row.key : row.prefix));
   return SEPARATORS.every((sign) => names.some((name) => name.includes(sign, folder.length)));

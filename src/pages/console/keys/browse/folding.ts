@@ -3,11 +3,11 @@ import type { Separator } from "./separator.ts";
 
 export interface FolderRow {
   readonly kind: "folder";
-  /** What its keys begin with. */
+  /** The common prefix of the folder's keys. */
   readonly prefix: ByteText;
-  /** How many keys of it were seen. */
+  /** The number of keys seen in the folder. */
   readonly keys: number;
-  /** It may have more keys, which were skipped. */
+  /** Whether the rest of the folder was skipped, so that it may have more keys. */
   readonly hasMore: boolean;
 }
 
@@ -23,7 +23,10 @@ interface Folding {
   readonly separator: Separator;
 }
 
-/** Adds the next keys, in byte order, to what is directly in the folder `prefix`. */
+/**
+ * Appends keys, given in byte order, to the rows of the folder `prefix`. Keys in subfolders are grouped into folder
+ * rows.
+ */
 export function fold(
   rows: readonly Row[],
   keys: readonly ByteText[],
@@ -47,7 +50,7 @@ export function fold(
   return folded;
 }
 
-/** The least text above all that begin with this one, which ends in a separator. */
+/** Returns the smallest key above all keys with this prefix. The prefix must end in a separator. */
 export function behind(prefix: ByteText): ByteText {
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 }

@@ -6,7 +6,7 @@ import { pagesOf } from "./read-page.ts";
 import { Rows } from "./rows.tsx";
 import { useListing } from "./use-listing.ts";
 
-/** Nobody wants to know what begins with each letter that is typed. */
+/** The debounce delay while the user types. */
 const TYPING_MS = 200;
 
 interface FoundProps {
@@ -16,7 +16,7 @@ interface FoundProps {
   readonly open: ByteText | undefined;
 }
 
-/** Keys below the folder that begin with the text, which costs next to nothing, and on request those that have it elsewhere. */
+/** Search results: a cheap prefix search and, on request, a substring search that scans the folder. */
 export function Found({ wanted, ...where }: FoundProps) {
   const [text, setText] = useState(wanted);
   const [isThorough, setThorough] = useState(false);

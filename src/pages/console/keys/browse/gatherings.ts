@@ -7,13 +7,16 @@ import type { Gathering } from "./listing.ts";
 import { separatorOf } from "./separator.ts";
 import type { Separator } from "./separator.ts";
 
-/** A request for keys that begin like this and above that takes both, so neither may be very long. */
+/**
+ * The longest prefix that can be skipped. The request URL contains both `prefix` and `from`, so both must be short
+ * enough.
+ */
 const SKIP_LENGTH_MAX = 1_200;
 
 /**
- * The folders and keys directly in a folder. Of a folder with many keys the rest is skipped.
+ * Collects the direct children of a folder, and skips the rest of a large subfolder.
  *
- * @param separator undefined: as the first keys suggest
+ * @param separator undefined detects the separator from the first keys
  */
 export function inFolder(prefix: ByteText, separator: Separator | undefined): Gathering {
   let chosen = separator;
@@ -25,7 +28,7 @@ export function inFolder(prefix: ByteText, separator: Separator | undefined): Ga
     },
     skip: (rows, { keys }) => {
       const last = rows.at(-1);
-      // The next page has the rest of a small one, and more beside it.
+      // Do not skip a small subfolder: the next page contains its rest and further keys.
       if (last?.kind !== "folder" || last.keys * 2 < keys.length) return undefined;
       if (percentOf(last.prefix).length > SKIP_LENGTH_MAX) return undefined;
       return {
@@ -38,12 +41,14 @@ export function inFolder(prefix: ByteText, separator: Separator | undefined): Ga
 
 const rowOf = (key: ByteText): KeyRow => ({ kind: "key", key });
 
-/** All keys, whatever folder they are in. */
+/** Collects all keys as a flat list. */
 export const each: Gathering = {
   gather: (rows, keys) => [...rows, ...keys.map(rowOf)],
 };
 
-/** Keys that have the text somewhere behind the folder's name, in capitals or not, but do not begin with it. */
+/**
+ * Collects the keys whose name within the folder contains the text, ignoring case, except for those that start with it.
+ */
 export function having(text: string, { in: folder }: { readonly in: ByteText }): Gathering {
   const wanted = text.toLowerCase();
   return {

@@ -1,6 +1,6 @@
 import { signal } from "@preact/signals";
 
-/** Grows when a key came or went by what somebody did on this page. */
+/** Incremented when the user creates or deletes a key or clicks Refresh, which reloads the list. */
 export const listChanges = signal(0);
 
 export function listChanged(): void {

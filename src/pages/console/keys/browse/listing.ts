@@ -3,30 +3,30 @@ import type { ReadonlySignal } from "@preact/signals";
 import type { ByteText } from "../names/byte-text.ts";
 import type { Row } from "./folding.ts";
 
-/** Keys that a page has at most. */
+/** The maximum number of keys per page. */
 export const PAGE_KEYS = 1_000;
-/** So many pages are read without being asked again, and fewer if they bring so many rows. */
+/** One load reads up to this many pages, and stops earlier once it has added `ROWS_AT_ONCE` rows. */
 const PAGES_AT_ONCE = 10;
 const ROWS_AT_ONCE = 200;
-/** More rows than this are not kept: the next ones take their place. */
+/** The maximum number of rows kept. Further rows replace them. */
 export const ROWS_MAX = 5_000;
 
 export interface Page {
   /** In byte order. */
   readonly keys: readonly ByteText[];
-  /** undefined: it was the last one. */
+  /** undefined on the last page. */
   readonly cursor: string | undefined;
 }
 
-/** Where a page begins: behind the one with this cursor, at the first key that is no less, or with the first of all. */
+/** Where a page starts: after a cursor, at the first key at or above `from`, or at the first key. */
 export type Start = { readonly cursor: string } | { readonly from: ByteText } | undefined;
 
 export type ReadPage = (start: Start, signal: AbortSignal) => Promise<Page>;
 
-/** What becomes of the keys. */
+/** Turns listed keys into rows. */
 export interface Gathering {
   readonly gather: (rows: readonly Row[], keys: readonly ByteText[]) => readonly Row[];
-  /** Leaves keys out that would add nothing. */
+  /** Skips keys that would add no rows. */
   readonly skip?: (rows: readonly Row[], page: Page) => Skipped | undefined;
 }
 
@@ -37,18 +37,18 @@ export interface Skipped {
 
 export interface Listed {
   readonly rows: readonly Row[];
-  /** Rows before these, which are not kept any more. */
+  /** The number of earlier rows that were dropped. */
   readonly rowsBefore: number;
-  /** Keys that were read for them. */
+  /** The number of keys scanned so far. */
   readonly keysRead: number;
   readonly isBusy: boolean;
-  /** There is nothing behind these rows. */
+  /** Whether the end of the listing was reached. */
   readonly isComplete: boolean;
-  /** Why the last page is missing; undefined: none is. */
+  /** The error of the last page request, if it failed. */
   readonly error: unknown;
 }
 
-/** Reads the keys of a folder page by page, as far as somebody wants to see them. */
+/** Lists the keys of a folder page by page, on demand. */
 export class Listing {
   readonly #listed = signal<Listed>({
     rows: [],
@@ -72,7 +72,10 @@ export class Listing {
     return this.#listed;
   }
 
-  /** Reads on. It ends after some pages even if they bring nothing, so that a look at a folder never reads all of it. */
+  /**
+   * Loads more rows. It stops after `PAGES_AT_ONCE` pages even without new rows, so that one call never scans a whole
+   * large folder.
+   */
   async more(): Promise<void> {
     const { isBusy, isComplete, rows } = this.#listed.value;
     if (isBusy || isComplete) return;
@@ -90,7 +93,7 @@ export class Listing {
     this.#set({ isBusy: false });
   }
 
-  /** Nobody looks any more. */
+  /** Aborts the request in flight and all later ones. */
   stop(): void {
     this.#end.abort();
   }
@@ -114,7 +117,7 @@ export class Listing {
     });
   }
 
-  /** All but the last one, to which the next keys may belong. */
+  /** Drops all rows except the last, which may be a folder that the next keys belong to. */
   #dropRows(): void {
     const { rows, rowsBefore } = this.#listed.value;
     this.#set({ rows: rows.slice(-1), rowsBefore: rowsBefore + rows.length - 1 });

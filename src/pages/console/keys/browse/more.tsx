@@ -3,12 +3,12 @@ import { againLater } from "../again.ts";
 import { ROWS_MAX } from "./listing.ts";
 import type { Listing } from "./listing.ts";
 
-/** Reads on: when it is pressed, or as soon as it comes into sight. */
+/** The "Load more" button. In an endless list, it also triggers when it scrolls into view. */
 export function More({ listing, isEndless }: { listing: Listing; isEndless: boolean }) {
   const button = useRef<HTMLButtonElement>(null);
   const { rows, isBusy, isComplete, error } = listing.listed.value;
   const isFull = rows.length >= ROWS_MAX;
-  // Without news it would read on and on, while somebody looks at a list that does not grow.
+  // Load automatically only while the list grows. Otherwise a search without matches would scan forever.
   const rowsSeen = useRef(0);
   useEffect(() => {
     const element = button.current;

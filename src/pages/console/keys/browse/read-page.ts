@@ -10,7 +10,7 @@ interface ListResponse {
   readonly cursor: string | null;
 }
 
-/** Reads pages of the keys that begin with the prefix. */
+/** Returns a function that reads pages of the keys with this prefix. */
 export function pagesOf(bucket: string, prefix: ByteText): ReadPage {
   return async (start, signal) => {
     const query = [`prefix=${percentOf(prefix)}`, `limit=${PAGE_KEYS}`, `timeout=${PATIENCE_MS}`];

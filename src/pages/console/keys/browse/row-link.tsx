@@ -10,7 +10,7 @@ interface RowLinkProps {
   readonly isOpen: boolean;
 }
 
-/** One line of the list: a folder with how much was seen of it, or a key. */
+/** One row of the list: a key, or a folder with the number of keys seen in it. */
 export function RowLink({ bucket, folder, row, isOpen }: RowLinkProps) {
   const name = row.kind === "key" ? row.key : row.prefix;
   const label = labelOf(name.slice(folder.length));

@@ -7,18 +7,18 @@ import type { Listed, Listing } from "./listing.ts";
 import { More } from "./more.tsx";
 import { RowLink } from "./row-link.tsx";
 
-/** Rows that are drawn anew together. */
+/** The number of rows that are rendered as one memoised group. */
 const GROUP_ROWS = 200;
 
 interface RowsProps {
   readonly bucket: string;
-  /** Names are told without it. */
+  /** The prefix that is removed from the displayed names. */
   readonly folder: ByteText;
   readonly open: ByteText | undefined;
   readonly listing: Listing;
-  /** Stands in the place of the rows if there are none. */
+  /** Shown instead of the rows if there are none. */
   readonly nothing: ComponentChildren;
-  /** Reads on as soon as somebody gets to the end. */
+  /** Loads more rows when the user scrolls to the end. */
   readonly isEndless?: boolean;
 }
 
@@ -49,7 +49,7 @@ interface GroupProps extends Pick<RowsProps, "bucket" | "folder" | "open"> {
   readonly rows: readonly Row[];
 }
 
-/** Thousands of rows stay quick because those that are as before are not drawn again. */
+/** Memoises a group of rows, which keeps lists with thousands of rows fast. */
 function Group({ bucket, folder, rows, open }: GroupProps) {
   const openHere = rows.some((row) => row.kind === "key" && row.key === open) ? open : undefined;
   const drawn = useMemo(
@@ -78,7 +78,7 @@ function countText({ rows, rowsBefore, keysRead, isBusy, isComplete }: Listed): 
   return isComplete ? `${shown} (end of list)` : `${shown} (more available)`;
 }
 
-/** The arrows go from row to row, as in any list of files. */
+/** Moves the focus between rows with the arrow keys. */
 function moveByArrows(event: KeyboardEvent): void {
   const step = { ArrowDown: "nextElementSibling", ArrowUp: "previousElementSibling" } as const;
   const way = event.key === "ArrowDown" || event.key === "ArrowUp" ? step[event.key] : undefined;

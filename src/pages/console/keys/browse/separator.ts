@@ -1,10 +1,10 @@
 import type { ByteText } from "../names/byte-text.ts";
 
-/** What ends the name of a folder. */
+/** The characters that can end a folder name. */
 export const SEPARATORS = ["/", ":"] as const;
 export type Separator = (typeof SEPARATORS)[number];
 
-/** How the keys below a prefix are meant, by the prefix itself or else by the first of them. */
+/** Detects the separator from the prefix or, failing that, from the first keys. */
 export function separatorOf(prefix: ByteText, keys: readonly ByteText[]): Separator {
   const last = SEPARATORS.find((sign) => prefix.endsWith(sign));
   if (last !== undefined) return last;
@@ -13,7 +13,7 @@ export function separatorOf(prefix: ByteText, keys: readonly ByteText[]): Separa
   return SEPARATORS.find(holds) ?? "/";
 }
 
-/** A folder, and those that it lies in: `a/b/c` lies in `a/` and `a/b/`. The outermost first. */
+/** Returns the enclosing folders, outermost first: `a/b/c` is in `a/` and `a/b/`. A folder includes itself. */
 export function foldersOf(key: ByteText, separator: Separator): readonly ByteText[] {
   return Array.from(key.matchAll(new RegExp(separator, "g")), ({ index }) =>
     key.slice(0, index + 1),

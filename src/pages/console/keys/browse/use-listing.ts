@@ -2,7 +2,7 @@ import { useEffect, useMemo } from "preact/hooks";
 import { Listing } from "./listing.ts";
 import type { Gathering, ReadPage } from "./listing.ts";
 
-/** Reads the first rows at once, and nothing more once nobody looks. */
+/** Creates a listing, loads its first rows, and stops it when the component unmounts or the inputs change. */
 export function useListing(
   make: () => readonly [ReadPage, Gathering],
   inputs: readonly unknown[],

@@ -5,7 +5,7 @@ import { Facts } from "../value/facts.tsx";
 import { sizeText, spanText } from "../value/words.ts";
 import { modeText, quorumText } from "./bucket-words.ts";
 
-/** Stands beside the list until a key is chosen. */
+/** The bucket summary, shown until the user selects a key. */
 export function AboutBucket({ bucket }: { bucket: Bucket }) {
   const { name, mode, ttlSeconds, valueBytesMax, changes } = bucket;
   return (

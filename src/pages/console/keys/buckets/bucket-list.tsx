@@ -7,7 +7,7 @@ import { linkToFolder } from "../names/place.ts";
 import { modeText } from "./bucket-words.ts";
 import { SearchField } from "../../../parts/search-field.tsx";
 
-/** All buckets, to choose one. */
+/** The list from which the user selects a bucket. */
 export function BucketList({ buckets }: { buckets: readonly Bucket[] }) {
   const [wanted, setWanted] = useState("");
   const found = buckets.filter(({ name }) => name.includes(wanted.trim().toLowerCase()));

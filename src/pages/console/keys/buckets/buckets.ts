@@ -2,9 +2,9 @@ import { signal } from "@preact/signals";
 import type { Bucket, BucketList } from "../../../../client/calls/bucket-calls.ts";
 import { requestJson } from "../../../parts/request.ts";
 
-/** Those that the user may use; undefined: no node has told yet. */
+/** The buckets that the user can access; undefined until the first response. */
 export const buckets = signal<readonly Bucket[] | undefined>(undefined);
-/** Why they are not known, or not anew. */
+/** The error of the last refresh, if it failed. */
 export const bucketsError = signal<unknown>(undefined);
 
 export async function refreshBuckets(): Promise<void> {

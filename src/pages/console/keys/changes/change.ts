@@ -7,15 +7,15 @@ import { sizeText } from "../value/words.ts";
 
 const PREVIEW_LENGTH = 160;
 
-/** What became of a key, in words. */
+/** One entry of the change feed, prepared for display. */
 export interface Change {
   readonly key: ByteText;
   readonly what: "written" | "deleted" | "expired" | "siblings";
-  /** The beginning of the value, or what it is; empty: it has none, or was not sent. */
+  /** The start of the value, or a description of it; empty if there is no value or it was not sent. */
   readonly preview: string;
-  /** ISO 8601; undefined: even the delete has been forgotten. */
+  /** ISO 8601; undefined if the tombstone has been garbage-collected. */
   readonly at: string | undefined;
-  /** Tells what the key holds now from whatever it held before. */
+  /** Identifies this state of the key, to detect duplicate deliveries. */
   readonly state: string;
 }
 

@@ -14,11 +14,11 @@ import { useSubscriber } from "./use-subscriber.ts";
 
 interface ChangesProps {
   readonly bucket: Bucket;
-  /** Only keys that begin like this. */
+  /** Only keys with this prefix are shown. */
   readonly prefix: ByteText;
 }
 
-/** What changes in the bucket, while it changes. */
+/** The live change feed of a bucket. */
 export function Changes({ bucket, prefix }: ChangesProps) {
   return bucket.changes === "on" ? (
     <Followed bucket={bucket} prefix={prefix} />

@@ -5,17 +5,17 @@ import type { NamedKey } from "../names/byte-text.ts";
 import { changeOf } from "./change.ts";
 import type { Change } from "./change.ts";
 
-/** Older ones are forgotten. */
+/** The maximum number of changes kept. Older ones are dropped. */
 export const CHANGES_MAX = 300;
 
 export interface ChangesResponse {
   readonly changes: readonly NamedKey[];
   readonly cursor: string;
-  /** There is nothing newer yet. */
+  /** Whether the subscriber has caught up. */
   readonly current: boolean;
 }
 
-/** @param values whether each change comes with what the key holds */
+/** @param values whether to include the value with each change */
 export type ReadChanges = (
   since: string,
   values: boolean,
@@ -23,11 +23,11 @@ export type ReadChanges = (
 ) => Promise<ChangesResponse>;
 
 export interface NumberedChange extends Change {
-  /** How many came before it. */
+  /** The sequence number of the change on this page. */
   readonly number: number;
 }
 
-/** Collects what changes, the newest first. It can be stopped and goes on where it was. */
+/** Collects changes, newest first. After a pause, it resumes from its cursor. */
 export class Subscriber {
   readonly #read: ReadChanges;
   readonly #changes = signal<readonly NumberedChange[]>([]);
@@ -35,7 +35,7 @@ export class Subscriber {
   #cursor = "now";
   #isCurrent = true;
   #count = 0;
-  /** A change may come again. */
+  /** The feed can deliver a change more than once. */
   readonly #told = new RecentlyDelivered();
 
   constructor(read: ReadChanges) {
@@ -46,14 +46,14 @@ export class Subscriber {
     return this.#changes;
   }
 
-  /** Whether changes are missing from the list, because a cursor was refused. */
+  /** Whether changes are missing from the list because the node rejected a cursor. */
   get hasGap(): ReadonlySignal<boolean> {
     return this.#hasGap;
   }
 
-  /** Asks once, and waits for news if there are none. */
+  /** Makes one long-poll request, and adds its changes to the list. */
   async follow(end: AbortSignal): Promise<void> {
-    // Whoever has to catch up wants to get to the end, not to see what was there on the way.
+    // Omit the values while catching up, to reach the end sooner.
     const { changes, cursor, current } = await this.#read(this.#cursor, this.#isCurrent, end);
     end.throwIfAborted();
     this.#cursor = cursor;
@@ -61,14 +61,14 @@ export class Subscriber {
     const news = changes
       .map(changeOf)
       .filter(({ key, state }) => this.#told.add(key, state))
-      // Those of different keys come in no order.
+      // The feed does not order the changes of different keys.
       .toSorted((a, b) => (a.at ?? "").localeCompare(b.at ?? ""))
       .map((change) => ({ ...change, number: this.#count++ }));
     if (news.length === 0) return;
     this.#changes.value = [...news.toReversed(), ...this.#changes.value].slice(0, CHANGES_MAX);
   }
 
-  /** Goes on with what changes from now on: too much has happened meanwhile. */
+  /** Restarts from the current position after the cursor has become too old. */
   skip(): void {
     this.#hasGap.value = true;
     this.#cursor = "now";

@@ -6,7 +6,7 @@ import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { refreshBuckets } from "../buckets/buckets.ts";
 import { spanText } from "../value/words.ts";
 
-/** Nodes remember what changes only where somebody wants it, because it has its price. */
+/** Offers to enable the change feed, which is optional because it makes writes more expensive. */
 export function TurnOn({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucket }) {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();

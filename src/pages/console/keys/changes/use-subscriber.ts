@@ -7,13 +7,17 @@ import { Subscriber } from "./subscriber.ts";
 import type { ChangesResponse, ReadChanges } from "./subscriber.ts";
 
 const WAIT_MS = 25_000;
-/** So many come at a time; they have their values with them. */
+/** The maximum number of changes per request. They include their values. */
 const LIMIT = 100;
-/** Nobody reads faster, and what changes meanwhile comes together. */
+/** The pause between requests. It batches changes, and users cannot read faster anyway. */
 const REST_MS = 500;
 const PATIENCE_MS = 3_000;
 
-/** @returns what changes below the prefix, and why there is no more of it at present */
+/**
+ * Subscribes to the changes under a prefix.
+ *
+ * @returns the subscriber, and the error that currently interrupts it
+ */
 export function useSubscriber(
   bucket: string,
   prefix: ByteText,
@@ -52,7 +56,7 @@ function changesOf(bucket: string, prefix: ByteText): ReadChanges {
   return (since, values, signal) => {
     const query = [`prefix=${percentOf(prefix)}`, `since=${since}`, `limit=${LIMIT}`];
     if (values) query.push("values");
-    // The first answer only says from where on changes count, which somebody wants to know at once.
+    // The first request only fetches a cursor, so it must not wait.
     if (since !== "now") query.push("wait", `timeout=${WAIT_MS}`);
     return requestJson<ChangesResponse>(`v1/changes/${bucket}?${query.join("&")}`, { signal });
   };

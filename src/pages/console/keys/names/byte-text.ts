@@ -8,12 +8,12 @@ import {
 } from "../../../../core/encoding/bytes.ts";
 
 /**
- * The bytes of a key or of a part of one, a character for each. Such texts begin, end and compare like the bytes do, and
- * most are what people read.
+ * A key or part of a key as a string with one character per byte. Such strings have the same prefixes and order as the
+ * bytes, and ASCII keys stay readable.
  */
 export type ByteText = string;
 
-/** A key as answers name it: as text where it is UTF-8. */
+/** A key in a JSON response: text if it is valid UTF-8, otherwise base64url. */
 export type NamedKey = { readonly key: string } | { readonly key64: string };
 
 const ASCII = /^[\0-\x7f]*$/;
@@ -30,7 +30,7 @@ export function byteTextOf(named: NamedKey): ByteText {
     : latin1Text(fromBase64url(named.key64) ?? new Uint8Array());
 }
 
-/** @returns undefined: it is not UTF-8 */
+/** @returns undefined if the bytes are not valid UTF-8 */
 export function textOf(bytes: ByteText): string | undefined {
   return ASCII.test(bytes) ? bytes : utf8Text(latin1(bytes));
 }
@@ -39,7 +39,7 @@ export function base64urlOf(bytes: ByteText): string {
   return base64url(latin1(bytes));
 }
 
-/** Percent-encoded for an address; slashes stay as they are. */
+/** Percent-encodes the bytes for a URL. Slashes are kept. */
 export function percentOf(bytes: ByteText): string {
   return bytes.replace(
     PLAIN,
@@ -47,7 +47,10 @@ export function percentOf(bytes: ByteText): string {
   );
 }
 
-/** People cut addresses off in the middle, and type umlauts into them: what is not encoded stands for itself. */
+/**
+ * Decodes leniently, because URLs can be truncated or contain typed non-ASCII text. Anything that is not an escape is
+ * taken literally.
+ */
 export function fromPercent(text: string): ByteText {
   return byteText(text).replace(/%([0-9a-f]{2})/gi, (_, digits: string) =>
     String.fromCharCode(Number.parseInt(digits, 16)),

@@ -1,11 +1,11 @@
 import { textOf } from "./byte-text.ts";
 import type { ByteText } from "./byte-text.ts";
 
-/** Characters that nobody sees, or that turn round what stands beside them. */
+/** Invisible characters, including those that change the text direction. */
 const UNSEEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}]/gu;
 const NO_ASCII = /[^\x20-\x7e]/g;
 
-/** How people read it. What has no form of its own is written out: `\x00`, or `\u202e` for a character. */
+/** Formats a key for display. Unprintable bytes and characters are escaped, as in `\x00` and `\u202e`. */
 export function labelOf(bytes: ByteText): string {
   const text = textOf(bytes);
   return text === undefined

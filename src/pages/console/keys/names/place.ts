@@ -1,27 +1,27 @@
 import { fromPercent, percentOf } from "./byte-text.ts";
 import type { ByteText } from "./byte-text.ts";
 
-/** What is open beside the keys. */
+/** The panes that can be open beside the key list. */
 const PANES = ["value", "replicas", "changes", "new"] as const;
 export type Pane = (typeof PANES)[number];
 
 /**
- * Where in the keys somebody is. A link reads like the request for it:
+ * A route within the Keys view. It resembles the corresponding HTTP request:
  *
  *     #/keys/shop/?prefix=user/          the keys below a folder
  *     #/keys/shop/user/ada               a key, whose slashes may stay or be encoded
  *     #/keys/shop/user/ada?pane=replicas
  */
 export interface KeysPlace {
-  /** undefined: all buckets. */
+  /** undefined shows the bucket list. */
   readonly bucket: string | undefined;
   readonly key: ByteText | undefined;
-  /** What the listed keys begin with; undefined: as the key has it. */
+  /** The prefix of the listed keys; undefined derives it from the key. */
   readonly prefix: ByteText | undefined;
   readonly pane: Pane;
 }
 
-/** @param address what stands behind `#/keys` */
+/** @param address the part of the fragment after `#/keys` */
 export function placeOf(address: string): KeysPlace {
   const [, path = "", query = ""] = /^([^?]*)\??(.*)$/s.exec(address) ?? [];
   const [, bucket = "", key = ""] = /^\/?([^/]*)\/?(.*)$/s.exec(path) ?? [];

@@ -4,40 +4,40 @@ import type {
   KeyExplanation,
 } from "../../../../client/responses/key-explanation.ts";
 
-/** Of one result so many sets of replicas are drawn; there may be thousands. In a long row they would hide each other. */
+/** The maximum number of replica sets drawn per result. There can be thousands, and with many replicas they overlap. */
 const SETS_MAX = 4;
 const SETS_OF_MANY_MAX = 2;
-/** More replicas than most buckets have. */
+/** From this many replicas on, the figure is compact. */
 export const MANY = 6;
 
-/** What some reads return, whether or not they repair what they find. */
+/** One possible result of a read, with the replica sets that produce it. */
 export interface ReadResult {
   readonly outcome: string;
   readonly versions: readonly string[];
-  /** Whether all, some or none of them write the newest to replicas that lack it. */
+  /** Whether all, some or none of these reads trigger read repair. */
   readonly repairs: "all" | "some" | "none";
   readonly from: readonly (readonly string[])[];
 }
 
-/** Replicas that answer a read together, by their places in the row. */
+/** A set of replicas that respond to one read, as column indexes. */
 export interface Bracket {
   readonly places: readonly number[];
-  /** Which of the results they give. */
+  /** The index of the result that they produce. */
   readonly result: number;
 }
 
-/** What reads with one R return now. */
+/** The possible results of a read with one value of R. */
 export interface ReadLine {
   readonly r: number;
-  /** A single one: it does not matter which replicas answer. */
+  /** A single result means that it does not matter which replicas respond. */
   readonly results: readonly ReadResult[];
-  /** Brackets that do not meet share a lane. */
+  /** Brackets that do not overlap share a lane. */
   readonly lanes: readonly (readonly Bracket[])[];
-  /** Sets of replicas that are not drawn. */
+  /** The number of replica sets that are not drawn. */
   readonly setsLeftOut: number;
 }
 
-/** Draws each read as a bracket over the replicas that answer it. The widest reads come first. */
+/** Lays out each read as a bracket over the replicas that respond to it, highest R first. */
 export function readLines({
   reads,
   replicas,
@@ -62,7 +62,7 @@ export function readLines({
     .toReversed();
 }
 
-/** Clients see no difference between a read that repairs and one that does not. */
+/** Merges results that differ only in read repair, which clients cannot see. */
 function alike(results: readonly ExplainedRead[]): readonly ReadResult[] {
   const found = new Map<string, ReadResult>();
   for (const { outcome, versions, repairs, from } of results) {

@@ -1,16 +1,16 @@
 import type { VersionLabels } from "../../../../health/key/version-labels.ts";
 
-/** So many colours can be told apart. */
+/** The number of distinguishable version colours. */
 const COLOURS = 6;
 
 interface ChipsProps {
   readonly dots: readonly string[];
   readonly labels: VersionLabels;
-  /** Stands there without a version. */
+  /** The text to show if there are no versions. */
   readonly none: string;
 }
 
-/** Versions as letters in their colours. */
+/** Shows versions as coloured letters. */
 export function Chips({ dots, labels, none }: ChipsProps) {
   if (dots.length === 0) return <span class="chip none">{none}</span>;
   return (
@@ -30,7 +30,7 @@ function placeOf(dot: string, { versions }: VersionLabels): number {
   return versions.findIndex((version) => version.dot === dot);
 }
 
-/** A class that sets the colour of the version. */
+/** Returns the CSS class for the colour of a version. */
 export function colourOf(dot: string | undefined, labels: VersionLabels): string {
   const place = dot === undefined ? -1 : placeOf(dot, labels);
   return place < 0 ? "colourless" : `version-${place % COLOURS}`;

@@ -10,7 +10,7 @@ interface ReadLaneProps {
   readonly labels: VersionLabels;
 }
 
-/** Reads that ask so many replicas: a bracket over each set of them, in the colour of what it returns. */
+/** The reads with one value of R: a bracket over each replica set, in the colour of its result. */
 export function ReadLane({ line, explained, labels }: ReadLaneProps) {
   const { r, results, lanes, setsLeftOut } = line;
   const isOwn = hasProperty(explained.mode, "r") && r === explained.r;
@@ -76,7 +76,7 @@ const OUTCOMES: ReadonlyMap<string, string> = new Map([
   ["read-timeout", "error: too few replicas respond in time"],
 ]);
 const REPAIRS = { all: "with read repair", some: "possibly with read repair", none: "" } as const;
-/** More sets of replicas than these are counted. */
+/** Above this many replica sets, the text gives a count instead of names. */
 const SETS_MAX = 3;
 
 function returnsText({ outcome, repairs, from }: ReadResult, { results, r }: ReadLine): string {

@@ -4,21 +4,29 @@ import { sendRequest, requestJson } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import type { KeyAddress } from "../value/read-key.ts";
 
-/** How often, and at what interval, it looks whether a repair in the background has ended. */
+/** How many times, and at what interval, to check whether a background repair has finished. */
 const LOOKS_MAX = 20;
 const LOOK_EVERY_MS = 150;
 
-/** If a replica hangs, the look takes all of it. */
+/** The timeout of each check. A hung replica makes the check take this long. */
 const LOOK_TIMEOUT_MS = 3_000;
 
-/** What each replica holds. @throws Refusal `forbidden`: only operators may know */
+/**
+ * Fetches each replica's record of a key.
+ *
+ * @throws Refusal `forbidden` unless the user is an operator
+ */
 export function explainKey(address: KeyAddress, signal?: AbortSignal): Promise<KeyExplanation> {
   return requestJson(`${pathOf(address)}?explain&timeout=${LOOK_TIMEOUT_MS}`, {
     signal: signal ?? null,
   });
 }
 
-/** Makes the replicas that answer hold the same. @returns what they hold then */
+/**
+ * Repairs the key on all replicas that respond.
+ *
+ * @returns the state of the replicas afterwards
+ */
 export async function repairKey(
   address: KeyAddress,
   before: KeyExplanation,

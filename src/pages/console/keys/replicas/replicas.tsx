@@ -13,10 +13,10 @@ import { Figure } from "./figure.tsx";
 import { explainKey, repairKey } from "./repair-key.ts";
 import { Versions } from "./versions.tsx";
 
-/** The picture shows what is, and not what was when somebody came. */
+/** The refresh interval. */
 const LOOK_EVERY_MS = 3_000;
 
-/** What each replica has of a key, and what that means for reads. */
+/** The Replicas tab: each replica's versions of a key, and what reads would return. */
 export function Replicas({ bucket, keyName: key }: { bucket: string; keyName: ByteText }) {
   const isVisible = useVisible();
   const { value, error, again } = useResponse(
@@ -60,7 +60,7 @@ interface VerdictProps {
   readonly onRepaired: () => void;
 }
 
-/** Whether they agree, in a sentence; and if not, the way to make them. */
+/** Says whether the replicas agree, and offers a repair if they do not. */
 function Verdict({ bucket, keyName: key, explained, onRepaired }: VerdictProps) {
   const [isBusy, setBusy] = useState(false);
   const [outcome, setOutcome] = useState("");

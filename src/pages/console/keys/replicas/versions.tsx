@@ -12,7 +12,7 @@ interface VersionsProps {
   readonly labels: VersionLabels;
 }
 
-/** What the letters stand for, the newest first. */
+/** The legend of the version letters, newest first. */
 export function Versions({ explained: { newest, node, partition }, labels }: VersionsProps) {
   const now = useNow();
   return (

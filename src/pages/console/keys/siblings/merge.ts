@@ -36,7 +36,7 @@ export function merged(siblings: readonly string[]): Proposal {
   return { text, lineEnd, dropped: [], warnings: [...warnings] };
 }
 
-/** Lines that both have come once, in their order; those of the newer text stand before those of the older one. */
+/** Merges two texts by line. Common lines appear once and in order; between them, the newer text's lines come first. */
 function joinedLines(newer: string, older: string, warnings: Set<string>): string {
   const [allA, allB] = [newer.split("\n"), older.split("\n")];
   // Only the part between the common head and the common tail needs the quadratic comparison.
@@ -61,13 +61,13 @@ function joinedLines(newer: string, older: string, warnings: Set<string>): strin
   return [...runs, allA.slice(allA.length - tail)].flat().join("\n");
 }
 
-/** The longest sequence of lines that both have: where each is in the one and in the other. */
+/** Returns the longest common subsequence of lines, as pairs of indexes into `a` and `b`. */
 function commonLines(
   a: readonly string[],
   b: readonly string[],
 ): readonly (readonly [number, number])[] {
   const width = b.length + 1;
-  // How many lines the rests from there on have in common.
+  // The length of the longest common subsequence for each pair of suffixes.
   const lengths = new Uint32Array((a.length + 1) * width);
   const lengthAt = (atA: number, atB: number): number => lengths[atA * width + atB] ?? 0;
   for (let atA = a.length - 1; atA >= 0; atA--) {
@@ -88,7 +88,7 @@ function commonLines(
   return pairs;
 }
 
-/** The lines of each text, with whether all others have them too. */
+/** Splits each text into lines, and marks the lines that all texts contain. */
 export function compared(
   texts: readonly string[],
 ): readonly (readonly { readonly line: string; readonly isShared: boolean }[])[] {

@@ -3,12 +3,12 @@ import { formattedJson } from "../value/content/json-parts.ts";
 import { seen } from "../value/content/kind.ts";
 import type { Seen } from "../value/content/kind.ts";
 
-/** @returns undefined for a delete, and for what is packed */
+/** @returns undefined for a tombstone or a value with a content encoding */
 export function seenOf({ value, contentType, contentEncoding }: Sibling): Seen | undefined {
   return value === null || contentEncoding !== undefined ? undefined : seen(value, contentType);
 }
 
-/** As it is compared with the others. */
+/** The text used to compare siblings. JSON is formatted first. */
 export function shownText(found: Seen | undefined): string {
   const { kind = "binary", text = "" } = found ?? {};
   return kind === "json" ? formattedJson(text) : text;

@@ -6,21 +6,21 @@ import { spanText } from "../value/words.ts";
 import { hasPassed } from "../write/expiry/expiry.ts";
 import type { compared } from "./merge.ts";
 
-/** Of a longer value only the beginning is shown. */
+/** Longer values are truncated. */
 const LINES_MAX = 400;
 
 interface SiblingCardProps {
   readonly sibling: Sibling;
   readonly bucketTtlSeconds: number | null;
   readonly isNewest: boolean;
-  /** undefined: it is no text */
+  /** undefined if the value is not text. */
   readonly lines: ReturnType<typeof compared>[number] | undefined;
   readonly isBusy: boolean;
   /** undefined: the card is only for reference. */
   readonly onKeep: (() => void) | undefined;
 }
 
-/** One of the values. What not all of them have is marked. */
+/** One sibling. Lines that are not in every sibling are highlighted. */
 export function SiblingCard(props: SiblingCardProps) {
   const { sibling, bucketTtlSeconds, isNewest, lines, isBusy, onKeep } = props;
   const { value, expiresAt } = sibling;

@@ -14,7 +14,7 @@ import { MergeValues } from "./merge-values.tsx";
 import { seenOf, shownText } from "./seen-texts.ts";
 import { SiblingCard } from "./sibling-card.tsx";
 
-/** Values that stand beside each other, for somebody to say what should be there. */
+/** Shows the siblings of a key, and lets the user keep one or merge them. */
 export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
   const { bucket, keyName, conflict, action, onAction, onChanged } = props;
   const writing = useWrite(onChanged);

@@ -1,16 +1,16 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import type { ByteText } from "../names/byte-text.ts";
 
-/** What somebody can do with a key. */
+/** The actions that a user can take on a key. */
 export type Action = "edit" | "replace" | "merge" | "expiry" | "delete";
 
-/** What all views of a value have in common. */
+/** The props shared by all views of a value. */
 export interface AboutValue {
   readonly bucket: Bucket;
   readonly keyName: ByteText;
-  /** What somebody is at; undefined: he only looks. */
+  /** The action in progress; undefined if the user is only viewing. */
   readonly action: Action | undefined;
   readonly onAction: (action: Action | undefined) => void;
-  /** He has done it. */
+  /** Called after the action has changed the key. */
   readonly onChanged: () => void;
 }

@@ -16,6 +16,6 @@ export function download(
       .split("/")
       .findLast((part) => part !== "") ?? "value";
   link.click();
-  // The browser may begin to read it a moment later.
+  // The download may start after a delay, so keep the URL valid for a while.
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }

@@ -19,7 +19,7 @@ interface KeyValueProps {
   readonly keyName: ByteText;
 }
 
-/** What a read of the key returns. It stays up to date by itself, but for what somebody is about to change. */
+/** The Value tab. It updates when the key changes, except during an edit. */
 export function KeyValue({ bucket, keyName }: KeyValueProps) {
   const { name } = bucket;
   const isVisible = useVisible();
@@ -27,7 +27,7 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
     (signal) => readKey({ bucket: name, key: keyName }, signal),
     [name, keyName],
   );
-  // Whoever changes something goes by what he saw when he began, and keeps what he has typed.
+  // An edit is based on the value at its start, so that a concurrent change does not discard the typed text.
   const [begun, setBegun] = useState<{ readonly action: Action; readonly seen: Reading }>();
   useEffect(() => {
     if (value === undefined || !isVisible) return undefined;

@@ -18,7 +18,7 @@ interface KeyViewProps {
   readonly pane: Pane;
 }
 
-/** A key: what clients get, or what each replica has. */
+/** The detail pane of a key, with the Value and Replicas tabs. */
 export function KeyView({ bucket, keyName, pane }: KeyViewProps) {
   return (
     <section class="card key-view" aria-label={`Key ${labelOf(keyName)}`}>

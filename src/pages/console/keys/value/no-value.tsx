@@ -5,7 +5,7 @@ import { ReplaceValue } from "../write/replace-value.tsx";
 import type { AboutValue } from "./about-value.ts";
 import { absenceText } from "./words.ts";
 
-/** A key without a value, which can get one. */
+/** Shown for a key without a value, with a button to set one. */
 export function NoValue(props: AboutValue & { readonly absent: Absent }) {
   const { bucket, keyName, absent, action, onAction, onChanged } = props;
   return (

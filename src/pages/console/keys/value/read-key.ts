@@ -19,8 +19,8 @@ interface BatchResponse {
 }
 
 /**
- * What a key holds. It is asked for in a batch, because a browser would unpack a compressed value by itself, and fail at one
- * that only says that it is compressed.
+ * Reads a key through the batch endpoint. With a plain GET, the browser would decompress the value, and fail if its
+ * content encoding is wrong.
  *
  * @throws Refusal, NoResponse
  */

@@ -11,7 +11,7 @@ import { Content } from "./content/content.tsx";
 import { download } from "./download.ts";
 import { ValueFacts } from "./value-facts.tsx";
 
-/** One value: what it is, and what can be done with it. */
+/** A single value, with its metadata and actions. */
 export function SingleValue(props: AboutValue & { readonly found: Found }) {
   const { bucket, keyName, found, action, onAction, onChanged } = props;
   const text =

@@ -14,7 +14,7 @@ const KINDS: Readonly<Record<Kind, string>> = {
   binary: "binary",
 };
 
-/** What is to be said of a value beside the value. */
+/** The metadata of a value. */
 export function ValueFacts({ found }: { found: Found | Sibling }) {
   const now = useNow();
   const { value, contentType, contentEncoding, lastModified, expiresAt } = found;

@@ -4,14 +4,18 @@ import { base64urlOf } from "../names/byte-text.ts";
 import { pause } from "../pause.ts";
 import type { KeyAddress } from "./read-key.ts";
 
-/** How long the node keeps a question open. */
+/** The timeout of each long poll. */
 const WAIT_MS = 25_000;
-/** Nobody reads faster, and a key may change a thousand times a second. */
+/** The minimum time between updates, because a key can change a thousand times per second. */
 const REST_MS = 1_000;
-/** After a failure. Whatever it is, it is told by the next thing that somebody does here. */
+/** The delay after an error. The error is not shown here; the user's next action reports it. */
 const PATIENCE_MS = 10_000;
 
-/** @returns whether the key holds something else by now; false: nobody wants to know any more */
+/**
+ * Waits until the key changes.
+ *
+ * @returns true if it changed, false if the signal aborted
+ */
 export async function watchKey(
   { bucket, key }: KeyAddress,
   known: Reading,
@@ -19,7 +23,7 @@ export async function watchKey(
 ): Promise<boolean> {
   const headers = known.kind === "absent" ? {} : { "If-None-Match": known.etag ?? "" };
   const path = `v1/kv64/${bucket}/${base64urlOf(key)}?wait&timeout=${WAIT_MS}`;
-  // Of a key without a value it is news that it has one.
+  // The status that means "unchanged": 404 for a key without a value.
   const quiet = known.kind === "absent" ? 404 : 304;
   await pause(REST_MS, signal);
   while (!signal.aborted) {

@@ -14,7 +14,10 @@ export function sizeText(bytes: number): string {
   return `${(bytes / 1_024 ** power).toFixed(1)} ${UNITS[power - 1]}`;
 }
 
-/** `3 minutes`, in the greatest unit that it fills twice, so that it is never far off. */
+/**
+ * Formats a duration, such as `3 minutes`, in the largest unit that fits at least twice, which limits the rounding
+ * error.
+ */
 export function spanText(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1_000));
   const [unit, length] = SECONDS.find(([, least]) => seconds >= 2 * least) ?? ["second", 1];

@@ -16,7 +16,7 @@ interface DeleteKeyProps {
 
 export function DeleteKey({ bucket, keyName, seen, onDone, onClose }: DeleteKeyProps) {
   const { name, mode } = bucket;
-  // Pressed twice, it is the same delete.
+  // Reuse the write id, so that a second click is an idempotent retry.
   const write = useMemo(
     () => startWrite({ bucket: name, key: keyName, mode, seen, content: undefined }),
     [name, keyName, mode, seen],

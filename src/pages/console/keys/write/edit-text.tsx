@@ -24,7 +24,7 @@ interface EditTextProps {
   readonly onCancel: () => void;
 }
 
-/** Changes a value that is text. */
+/** The editor for a text value. */
 export function EditText(props: EditTextProps) {
   const { bucket, keyName, seen, text, label = "Value", action = "Save", onDone, onCancel } = props;
   const previousType = contentsOf(seen)[0]?.contentType ?? "";
@@ -53,7 +53,7 @@ export function EditText(props: EditTextProps) {
   );
 }
 
-/** Programs that read JSON will stumble over what is none. */
+/** Warns if an edit turns valid JSON into invalid JSON, which would break its readers. */
 function JsonWarning({ before, now }: { before: string; now: string }) {
   const problem = jsonProblem(now);
   if (problem === undefined || jsonProblem(before) !== undefined) return null;

@@ -1,11 +1,11 @@
 import type { Reading } from "../../../../client/responses/reading.ts";
 
 /**
- * What a write says of what its writer has seen, so that it never goes over something unseen.
+ * Returns the headers that keep a write from overwriting a value that the user has not seen.
  *
- * - A strong bucket compares and writes in one step.
- * - A bucket of siblings keeps what the writer has not seen beside what he writes.
- * - Any other bucket can do neither: there somebody looks before he writes.
+ * - A `strong` bucket uses a conditional write.
+ * - A `siblings` bucket gets the causal context, and keeps unseen values as siblings.
+ * - An `lww` bucket supports neither, so `Write` reads the key again before it writes.
  */
 export function guardOf(mode: string, seen: Reading): Readonly<Record<string, string>> {
   if (mode === "strong") {
@@ -16,7 +16,7 @@ export function guardOf(mode: string, seen: Reading): Readonly<Record<string, st
   return mode === "siblings" && seen.context !== undefined ? { "KV-Context": seen.context } : {};
 }
 
-/** Whether the key holds what somebody has seen. */
+/** Whether two readings are the same version of the key. */
 export function isSame(seen: Reading, now: Reading): boolean {
   if (seen.kind === "absent" || now.kind === "absent") return seen.kind === now.kind;
   return seen.etag === now.etag;

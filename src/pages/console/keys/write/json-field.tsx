@@ -1,7 +1,7 @@
 import { formattedJson, jsonProblem } from "../value/content/json-parts.ts";
 import { TextField } from "./text-field.tsx";
 
-/** With each letter that is typed into a longer text the page would hesitate. */
+/** Longer texts are not formatted, because doing so on every keystroke would make typing lag. */
 const FORMATTED_MAX = 100_000;
 
 interface JsonFieldProps {
@@ -10,7 +10,7 @@ interface JsonFieldProps {
   readonly onChange: (text: string) => void;
 }
 
-/** A value that is text, and perhaps JSON. Programs write it in a single line, which nobody can read. */
+/** A text field with a Format button for JSON, which programs usually store on one line. */
 export function JsonField({ label, text, onChange }: JsonFieldProps) {
   const isJson = text.length <= FORMATTED_MAX && jsonProblem(text) === undefined;
   const formatted = isJson ? formattedJson(text) : text;

@@ -1,11 +1,11 @@
-/** The text of a value, as a field for text has it. */
+/** A text value, normalised for a textarea. */
 export interface Editable {
   readonly text: string;
-  /** What ends the lines of the value: a field knows only `\n`. */
+  /** The original line ending. A textarea uses only `\n`. */
   readonly lineEnd: "\n" | "\r\n";
 }
 
-/** @returns undefined: its lines end in several ways, so that an edit would change them all */
+/** @returns undefined if the line endings are mixed, because an edit would change them */
 export function editable(text: string): Editable | undefined {
   const lines = text.replaceAll("\r\n", "\n");
   if (!text.includes("\r")) return { text, lineEnd: "\n" };

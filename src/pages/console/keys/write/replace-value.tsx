@@ -13,7 +13,7 @@ interface ReplaceValueProps {
   readonly onCancel: () => void;
 }
 
-/** Gives a key another value, whatever it holds. */
+/** The form that replaces the value of a key with new text or a file. */
 export function ReplaceValue({ bucket, keyName, seen, onDone, onCancel }: ReplaceValueProps) {
   const { draft, isChanged, fields } = useValueSource(
     bucket.valueBytesMax,

@@ -42,7 +42,7 @@ function kindOf(error: unknown): Exclude<Attempt["kind"], "written"> {
 /**
  * Sends a write from a dialog, which shows the error and stays open.
  *
- * @param button what sends it again
+ * @param button the label of the button that retries the write
  */
 export async function sendFromDialog(write: Write, button: string): Promise<void> {
   try {

@@ -1,18 +1,18 @@
 import { useFocus } from "./use-focus.ts";
 
-/** It is as high as its text, within these bounds. */
+/** The textarea grows with its text, within these limits. */
 const ROWS_MIN = 6;
 const ROWS_MAX = 20;
 
 interface TextFieldProps {
   readonly label: string;
   readonly text: string;
-  /** It is typed into first. */
+  /** Whether the field gets the initial focus. */
   readonly isFirst?: boolean;
   readonly onChange: (text: string) => void;
 }
 
-/** A value that somebody types. */
+/** A textarea for a value. */
 export function TextField({ label, text, isFirst = false, onChange }: TextFieldProps) {
   const field = useFocus<HTMLTextAreaElement>(isFirst);
   const lines = text.split("\n", ROWS_MAX).length + 1;

@@ -1,7 +1,11 @@
 import { useEffect, useRef } from "preact/hooks";
 import type { RefObject } from "preact";
 
-/** Who opens a form wants to type. @returns for the field that is typed into first */
+/**
+ * Focuses a field when its form opens.
+ *
+ * @returns the ref to attach to the field
+ */
 export function useFocus<Field extends HTMLElement>(isWanted = true): RefObject<Field | null> {
   const field = useRef<Field>(null);
   useEffect(() => {

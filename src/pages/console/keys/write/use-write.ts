@@ -6,18 +6,22 @@ import type { Write, WritePlan } from "./write.ts";
 
 export interface Writing {
   readonly isBusy: boolean;
-  /** Why the last attempt failed; undefined: it did not, or there was none. */
+  /** The error of the last attempt, if it failed. */
   readonly error: unknown;
   /** What the key held when a write last conflicted with another client; undefined: none did. */
   readonly conflicting: Reading | undefined;
   readonly write: (plan: WritePlan) => Promise<void>;
-  /** Forgets the last attempt. */
+  /** Clears the result of the last attempt. */
   readonly reset: () => void;
-  /** Sends the last write again, which counts once; undefined: it is not in doubt. */
+  /** Retries the last write idempotently; undefined unless its outcome is unknown. */
   readonly again: (() => Promise<void>) | undefined;
 }
 
-/** @param onDone the key holds what was written */
+/**
+ * Tracks the state of a form's writes.
+ *
+ * @param onDone called when a write has succeeded
+ */
 export function useWrite(onDone: () => void): Writing {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();

@@ -20,19 +20,19 @@ interface ValueFormProps {
   readonly seen: Reading | undefined;
   readonly draft: Draft;
   readonly writing: Writing;
-  /** What the button says. */
+  /** The label of the submit button. */
   readonly action: string;
   readonly isReady?: boolean;
-  /** Something was typed that would be lost. */
+  /** Whether the form has unsaved input. */
   readonly isChanged: boolean;
-  /** @param now what somebody else has written meanwhile, and what is to be written over */
+  /** @param now the concurrent value that the user has chosen to overwrite */
   readonly onSave: (content: Content, now?: Reading) => void;
   readonly onCancel: () => void;
   /** The fields for the value. */
   readonly children: ComponentChildren;
 }
 
-/** What all forms share that write a value: when it expires, and what became of the write. */
+/** The common part of all forms that write a value: the expiry, the write's errors and the buttons. */
 export function ValueForm(props: ValueFormProps) {
   const { bucket, seen, draft, writing, action, isReady = true, isChanged } = props;
   const { onSave, onCancel, children } = props;

@@ -8,11 +8,11 @@ import { Overtaken } from "./write.ts";
 
 interface WriteProblemProps {
   readonly writing: Writing;
-  /** Writes over what somebody else has written meanwhile, now that it was seen. */
+  /** Overwrites the concurrent value after the user has seen it. */
   readonly onOverwrite?: (now: Reading) => void;
 }
 
-/** Why a write failed, what is certain about it, and how to go on. */
+/** Explains a failed write, and offers to overwrite or retry. */
 export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
   const { error, again, isBusy } = writing;
   if (error === undefined) return null;

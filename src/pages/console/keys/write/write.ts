@@ -7,7 +7,7 @@ export interface Content {
   readonly value: Uint8Array;
   readonly contentType: string | undefined;
   readonly contentEncoding?: string | undefined;
-  /** undefined: as the bucket says. */
+  /** undefined uses the bucket's default TTL. */
   readonly ttlSeconds?: number | undefined;
 }
 
@@ -15,28 +15,28 @@ export interface WritePlan {
   readonly bucket: string;
   readonly key: ByteText;
   readonly mode: string;
-  /** What the writer has seen there. */
+  /** The state of the key that the user has seen. */
   readonly seen: Reading;
-  /** undefined: a delete */
+  /** undefined for a delete. */
   readonly content: Content | undefined;
 }
 
-/** What became of an attempt. `unmet`: the condition of the write did not hold. */
+/** The result of one attempt. `unmet` means that the write's condition failed. */
 export type Attempt =
   | { readonly kind: "written" }
   | { readonly kind: "unmet" | "failed" | "in-doubt"; readonly error: unknown };
 
-/** How a write reaches the nodes. */
+/** The requests that a write needs. */
 export interface WriteCalls {
   readonly read: (plan: WritePlan) => Promise<Reading>;
   readonly write: (plan: WritePlan, headers: Readonly<Record<string, string>>) => Promise<Attempt>;
 }
 
-/** Somebody else has written the key, and this writer has not seen it. */
+/** A write conflict: another client has changed the key since the user read it. */
 export class Overtaken extends Error {
   readonly now: Reading;
 
-  /** @param wasInDoubt this write may have been there before */
+  /** @param wasInDoubt whether an earlier attempt of this write may have been applied */
   constructor(now: Reading, wasInDoubt: boolean) {
     super(
       wasInDoubt
@@ -47,7 +47,7 @@ export class Overtaken extends Error {
   }
 }
 
-/** One write, which may be sent again while nobody knows what became of it. It counts once. */
+/** One write with a fixed write id, so that it can be retried idempotently while its outcome is unknown. */
 export class Write {
   readonly #plan: WritePlan;
   readonly #id: string;
@@ -61,12 +61,12 @@ export class Write {
     this.#calls = calls;
   }
 
-  /** An attempt failed, and yet it may be written or still come. */
+  /** Whether a failed attempt may have been applied, or may still be. */
   get isInDoubt(): boolean {
     return this.#isInDoubt;
   }
 
-  /** @throws Overtaken, and whatever else kept it from being written */
+  /** @throws Overtaken on a conflict, or the error of the request */
   async send(): Promise<void> {
     const { mode, seen } = this.#plan;
     if (mode === "lww" && (await this.#isThere())) return;
@@ -83,7 +83,12 @@ export class Write {
     throw attempt.error;
   }
 
-  /** @returns true: the key holds this very write; false: what the writer has seen. @throws Overtaken */
+  /**
+   * Reads the key.
+   *
+   * @returns true if it has this write, false if it is unchanged
+   * @throws Overtaken if it has another write
+   */
   async #isThere(): Promise<boolean> {
     const now = await this.#calls.read(this.#plan);
     if (this.#attempts > 0 && "writeId" in now && now.writeId === this.#id) return true;

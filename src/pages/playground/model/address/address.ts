@@ -7,17 +7,17 @@ import { STORIES } from "../stories/stories.ts";
 import type { Story } from "../stories/story.ts";
 import { parseStep, textOfStep } from "./step-text.ts";
 
-/** Of what stands in an address. A playground of another version says so instead of guessing. */
+/** The version of the link format. A playground rejects links of other versions instead of guessing. */
 const VERSION = "1";
-/** Longer than the address of a full run. */
+/** Longer than the link of a run of maximum length. */
 const LENGTH_MAX = 8_000;
 
-/** A run as an address tells it: enough to play it again, and to notice if it goes another way. */
+/** A run as encoded in a link: enough to replay it, and to detect a different result. */
 export interface Recording {
   readonly settings: Settings;
   readonly steps: readonly Taken[];
   readonly untilMs: number;
-  /** Of the log of the run that was recorded. */
+  /** The checksum of the recorded run's log. */
   readonly sum: string;
 }
 
@@ -25,7 +25,7 @@ export type Address =
   | { readonly kind: "nothing" }
   | { readonly kind: "story"; readonly story: Story }
   | { readonly kind: "recording"; readonly recording: Recording }
-  /** Why nothing can be made of it, for whoever followed the link. */
+  /** An invalid link, with a message for the user. */
   | { readonly kind: "broken"; readonly why: string };
 
 export function addressOfStory({ id }: Story): string {
@@ -40,7 +40,7 @@ export function addressOf({ cluster, log, nowMs, steps }: Run): string {
   return `#${all.map(([name, value]) => `${name}=${value}`).join("&")}`;
 }
 
-/** @param hash the part of an address behind `#`, with it or without */
+/** @param hash the URL fragment, with or without `#` */
 export function parseAddress(hash: string): Address {
   const text = hash.replace(/^#/, "");
   if (text === "") return { kind: "nothing" };

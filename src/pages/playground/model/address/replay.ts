@@ -4,11 +4,11 @@ import type { Recording } from "./address.ts";
 
 export interface Replayed {
   readonly run: Run;
-  /** False: the same steps went another way, so another version of Quorate has recorded them. */
+  /** False if the same steps gave a different result, which means that another version of Quorate recorded them. */
   readonly isSame: boolean;
 }
 
-/** Plays a recording as fast as it goes, up to the moment of its picture. */
+/** Replays a recording at full speed, up to its end time. */
 export async function replay(
   { settings, steps, sum, untilMs }: Recording,
   drain: Drain,

@@ -2,7 +2,7 @@ import type { Settings } from "../cluster/settings.ts";
 import { AHEAD_MS_MAX, NODE_ACTIONS } from "../run/step.ts";
 import type { Step } from "../run/step.ts";
 
-/** `write.1`, `cut.1.3`, `clock.3.60000`: what an address can have without escapes. */
+/** Encodes a step so that it needs no escaping in a URL: `write.1`, `cut.1.3`, `clock.3.60000`. */
 export function textOfStep(step: Step): string {
   switch (step.kind) {
     case "cut":
@@ -25,7 +25,7 @@ export function textOfStep(step: Step): string {
   }
 }
 
-/** @returns undefined if a run with these settings cannot have the step */
+/** @returns undefined if the step is invalid for these settings */
 export function parseStep(text: string, { n, nodes }: Settings): Step | undefined {
   const [kind, ...rest] = text.split(".");
   if (!rest.every((digits) => /^-?\d{1,7}$/.test(digits))) return undefined;

@@ -4,24 +4,24 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { PlayingMachine } from "../cluster/playing-machine.ts";
 import type { Saying } from "../cluster/saying.ts";
 
-/** How long a node may work on a request, and how much longer its client waits for the answer. */
+/** The request timeout on the node, and the extra time that the client waits for the response. */
 export const TIMEOUT_MS = 1_000;
 const PATIENCE_MS = 100;
 
 export interface Call<T> {
-  /** Name of the client, as in a flight. */
+  /** The client's name, as used in `Flight`. */
   readonly client: string;
   readonly machine: PlayingMachine;
   readonly saying: Saying;
   readonly perform: (operations: Operations) => Promise<T>;
-  /** What the client is told. */
+  /** Describes the response message. */
   readonly answer: (result: T) => Saying;
 }
 
 /**
- * A request of a client to one node, with the way there and back.
+ * Sends a client request to one node, with simulated latency in both directions.
  *
- * @throws KvError as the node does, and `unreachable` if nothing answers
+ * @throws KvError from the node, or `unreachable` if it does not respond
  */
 export function call<T>(cluster: Cluster, asked: Call<T>): Promise<T> {
   const { client, machine, saying, perform, answer } = asked;
@@ -48,7 +48,7 @@ export function call<T>(cluster: Cluster, asked: Call<T>): Promise<T> {
     travel(cluster, { from: client, to: machine.id, saying }, () => {
       if (machine.node === undefined) return fail("is down", "not-applied");
       forget = machine.mourn(() => fail("crashed before it responded", "unknown"));
-      // An event of the machine, so that it waits while the process is paused.
+      // Run on the machine's clock, so that the request waits while the process is paused.
       machine.clock.soon(() => {
         if (machine.node === undefined) return;
         perform(machine.node.operations).then(

@@ -9,10 +9,10 @@ import type { Basis } from "./requests.ts";
 import { done } from "./work.ts";
 import type { Work } from "./work.ts";
 
-/** How often a client reads anew because somebody else has changed the cart meanwhile. */
+/** The maximum number of read-modify-write attempts when other clients change the cart concurrently. */
 const ROUNDS_MAX = 8;
 
-/** Reads what is in the cart: in all carts, if several stand beside each other. */
+/** Reads the items in the cart: the union of all siblings. */
 export async function readCart(work: Work): Promise<Deed> {
   const { ended, facts, common } = await done(work, () => get(work.caller));
   const { result } = ended;
@@ -23,7 +23,7 @@ export async function readCart(work: Work): Promise<Deed> {
   return { ...common, kind: "read", values, operation, acked: result?.quorum.acked, seen: [] };
 }
 
-/** Adds an item as any program does: it reads the cart, puts the item in, and writes the cart back. */
+/** Adds an item to the cart by read-modify-write. */
 export async function addToCart(work: Work, item: string): Promise<Deed> {
   const { ended, facts, common } = await done(work, () => add(work, item));
   const { result } = ended;
@@ -52,7 +52,7 @@ async function add(
   }
 }
 
-/** What tells the bucket which carts the new one is made of. An `lww` bucket takes no such word. */
+/** Returns the causal context or condition that ties the write to the read. An `lww` bucket supports neither. */
 function basisOf({ context, version }: ReadResult, mode: string): Basis {
   if (mode === "siblings") return { context };
   if (mode !== "strong") return {};

@@ -11,12 +11,12 @@ interface ClientModules {
   readonly cluster: Cluster;
   readonly history: History;
   readonly names: Names;
-  /** As they are when a request begins. */
+  /** Returns the current R and W, which are read when a request starts. */
   readonly sizes: () => Sizes;
   readonly onDone: (deed: Deed) => void;
 }
 
-/** Somebody who reads and writes the key through one node, one thing after the other. */
+/** A simulated client that reads and writes the key through one node, one operation at a time. */
 export class Client {
   readonly number: number;
   readonly machine: PlayingMachine;
@@ -31,7 +31,7 @@ export class Client {
     this.#modules = modules;
   }
 
-  /** As in a flight. */
+  /** The name used in `Flight`. */
   get name(): string {
     return `c${this.number}`;
   }
@@ -40,12 +40,12 @@ export class Client {
     return this.#doing;
   }
 
-  /** What it did last. */
+  /** The last completed operation. */
   get last(): Deed | undefined {
     return this.#last;
   }
 
-  /** Does nothing while the client waits for an answer. */
+  /** Runs an operation. Does nothing if another one is in flight. */
   async do(kind: Deed["kind"]): Promise<void> {
     if (this.#doing !== undefined) return;
     this.#doing = kind;

@@ -9,15 +9,15 @@ const WRITE_SHARE = 0.4;
 interface CrowdModules {
   readonly rng: SeededRng;
   readonly time: VirtualTime;
-  /** False: so much was done already that no client begins anything more. */
+  /** Returns false once the run has reached its limit of operations. */
   readonly mayGoOn: () => boolean;
 }
 
-/** Clients that read and write by themselves. */
+/** The random workload: every client reads and writes in a loop. */
 export class Crowd {
   readonly #clients: readonly Client[];
   readonly #modules: CrowdModules;
-  /** Grows with each start and stop, so that clients of an earlier start do not go on. */
+  /** Incremented on each start and stop, which ends the loops of the previous start. */
   #turn = 0;
   #isRunning = false;
 

@@ -3,31 +3,31 @@ import type { Operation } from "../../../../checker/history.ts";
 import type { KvError } from "../../../../core/errors.ts";
 import type { Sizes } from "./requests.ts";
 
-/** Keeps apart the instants of two events of clients at one moment of virtual time. */
+/** The offset that separates two client events at the same virtual time. */
 const INSTANT_MS = 1e-6;
 
-/** One thing that a client did, when it is over. */
+/** One completed client operation. */
 export interface Deed {
   readonly kind: "read" | "write";
   readonly client: number;
-  /** The node that was asked. */
+  /** The node that received the request. */
   readonly node: string;
   /** What was read or written: values, or the items of a cart. */
   readonly values: readonly string[];
-  /** As the checkers judge it. */
+  /** The operation in the checkers' format. */
   readonly operation: Operation | CollectionOperation;
   readonly error: KvError | undefined;
-  /** The sizes that the client asked for. */
+  /** The R and W that the client requested. */
   readonly sizes: Sizes;
-  /** How many replicas answered or acknowledged; undefined: the answer does not tell. */
+  /** How many replicas responded or acknowledged; undefined if the response does not say. */
   readonly acked: number | undefined;
-  /** What each replica held when the client called. */
+  /** What each replica stored when the operation started. */
   readonly before: ReadonlyMap<string, readonly string[]>;
-  /** Of a write: the values that its client had seen, and which it replaces. */
+  /** For a write: the values that the client had seen, which the write replaces. */
   readonly seen: readonly string[];
 }
 
-/** What clients did, in the order in which it ended. */
+/** The client operations, in order of completion. */
 export class History {
   readonly deeds: Deed[] = [];
   readonly #now: () => number;
@@ -37,7 +37,7 @@ export class History {
     this.#now = now;
   }
 
-  /** The instant of a client's call or answer. No two are equal, so successive events never count as concurrent. */
+  /** Returns the time of a call or response. No two are equal, so successive events never count as concurrent. */
   instant(): number {
     this.#instant = Math.max(this.#now(), this.#instant + INSTANT_MS);
     return this.#instant;

@@ -1,7 +1,7 @@
 const LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const SEPARATOR = "+";
 
-/** Names the values and items that clients write, in their order: A to Z, then AA, AB and so on. */
+/** Generates the values and items that clients write: A to Z, then AA, AB and so on. */
 export class Names {
   #count = 0;
 
@@ -16,31 +16,31 @@ function nameOf(number: number): string {
   return (rest === 0 ? "" : nameOf(rest)) + (LETTERS[last] ?? "");
 }
 
-/** The number of a name, from 0. */
+/** The zero-based index of a name. */
 export function numberOf(name: string): number {
   let number = 0;
   for (const letter of name) number = number * LETTERS.length + LETTERS.indexOf(letter) + 1;
   return number - 1;
 }
 
-/** A cart is stored as one value, and the item that was added last stands last. So no two writes have the same value. */
+/** Encodes a cart as one value with the new item last, so that no two writes have the same value. */
 export function cartWith(items: readonly string[], added: string): string {
   return [...items, added].join(SEPARATOR);
 }
 
-/** What is in any of these values; of a single value, the value itself. */
+/** The sorted union of the items in these values. A plain value is a single item. */
 export function itemsIn(values: readonly string[]): readonly string[] {
   return [...new Set(values.flatMap((value) => value.split(SEPARATOR)))].toSorted(
     (a, b) => numberOf(a) - numberOf(b),
   );
 }
 
-/** The item that the writer of this cart put in, or the value itself. */
+/** The item that was added last to a cart, or a plain value itself. */
 export function newestIn(value: string): string {
   return value.slice(value.lastIndexOf(SEPARATOR) + 1);
 }
 
-/** Whether one of the values is this one, or a cart that has this item in it. */
+/** Whether any of the values is `name`, or is a cart that contains it. */
 export function has(values: readonly string[], name: string): boolean {
   return values.some((value) => value.split(SEPARATOR).includes(name));
 }

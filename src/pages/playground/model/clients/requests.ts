@@ -7,7 +7,7 @@ import { KEY, valuesOf } from "../cluster/held.ts";
 import type { PlayingMachine } from "../cluster/playing-machine.ts";
 import { call, TIMEOUT_MS } from "./call.ts";
 
-/** How many replicas the requests of clients ask for. */
+/** The read and write quorums that clients request. */
 export interface Sizes {
   readonly r: number;
   readonly w: number;
@@ -20,7 +20,7 @@ export interface Caller {
   readonly sizes: Sizes;
 }
 
-/** What a client sends with a write of what it has seen. */
+/** The causal context or condition of a write. */
 export interface Basis {
   readonly context?: string | undefined;
   readonly condition?: Condition | undefined;
@@ -68,7 +68,7 @@ export function put(
   });
 }
 
-/** The values that a read shows: several, if the bucket keeps siblings. */
+/** The values that a read returned: several if there are siblings. */
 export function shown({ siblings, version }: ReadResult): readonly string[] {
   return valuesOf(siblings.length > 0 ? siblings : version === undefined ? [] : [version]);
 }

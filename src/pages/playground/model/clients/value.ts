@@ -9,7 +9,7 @@ import { get, put, shown } from "./requests.ts";
 import { done } from "./work.ts";
 import type { Facts, Work } from "./work.ts";
 
-/** Reads the value of the key, or all values that stand beside each other. */
+/** Reads the value of the key, or all of its siblings. */
 export async function readValue(work: Work): Promise<Deed> {
   const { memory } = work;
   const { ended, facts, common } = await done(work, () => get(work.caller));
@@ -26,7 +26,7 @@ export async function readValue(work: Work): Promise<Deed> {
   return { ...common, kind: "read", values, operation, acked: result?.quorum.acked, seen: [] };
 }
 
-/** Replaces the value of the key. In a bucket of siblings that means what the client has seen of it. */
+/** Replaces the value of the key. In a `siblings` bucket, it replaces only the values that the client has seen. */
 export async function writeValue(work: Work, value: string): Promise<Deed> {
   const { memory } = work;
   const { context: sent, values: seen } = memory;

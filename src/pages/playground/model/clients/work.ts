@@ -10,11 +10,11 @@ export const KEY_NAME = "cart";
 /** What a client remembers between its requests. */
 export interface Memory {
   values: readonly string[];
-  /** In a bucket of siblings: the causal context of its last answer. */
+  /** In a `siblings` bucket: the causal context of the last response. */
   context: string | undefined;
 }
 
-/** One client at work on one thing. */
+/** The context of one client operation. */
 export interface Work {
   readonly caller: Caller;
   readonly client: number;
@@ -30,7 +30,7 @@ export type Ended<T> =
       readonly error: KvError;
     };
 
-/** What histories say of any operation. */
+/** The fields that every operation in a history has. */
 export interface Facts {
   readonly client: number;
   readonly key: string;
@@ -43,7 +43,7 @@ export interface Facts {
 
 type Common = Pick<Deed, "client" | "node" | "error" | "before" | "sizes">;
 
-/** Does the work, and notes when it was called and how it ended. */
+/** Runs an operation, and records its start, end and outcome. */
 export async function done<T>(
   { caller, client, history }: Work,
   work: () => Promise<T>,
@@ -64,7 +64,7 @@ export async function done<T>(
   return { ended, facts, common: { client, node, error, before, sizes: caller.sizes } };
 }
 
-/** What each replica of the key holds, whether it runs or not. */
+/** What each replica stores for the key, including replicas that are down. */
 export function heldNow({ replicas }: Cluster): ReadonlyMap<string, readonly string[]> {
   return new Map(replicas.map(({ disk, id }) => [id, held(disk)]));
 }

@@ -15,25 +15,25 @@ import type { Settings } from "./settings.ts";
 import { Traffic } from "./traffic.ts";
 import type { Flight } from "./traffic.ts";
 
-/** Messages about the key take this long, and up to so much longer: long enough to be watched. */
+/** The latency and maximum jitter of messages about the key, long enough to be animated. */
 const LATENCY_MS = 10;
 const JITTER_MS = 4;
-/** All others, such as heartbeats. */
+/** The latency of all other messages, such as heartbeats. */
 const UNSEEN_MS = 1;
-/** A cluster without faults is ready sooner. */
+/** The startup timeout. A cluster without faults is ready sooner. */
 const READY_MS_MAX = 10_000;
 
-/** Resolves when every promise callback that needs no further event has run. */
+/** Resolves when all pending promise callbacks have run. */
 export type Drain = () => Promise<void>;
 
-/** Nodes that run production code, and all that is between them: virtual time, and a network without sockets. */
+/** A cluster of nodes that run production code on virtual time and an in-process network. */
 export class Cluster {
   readonly settings: Settings;
   readonly time: VirtualTime;
   readonly traffic = new Traffic();
   readonly rng: SeededRng;
   readonly machines: readonly PlayingMachine[];
-  /** The machines that have to hold the key, the one that is asked first before the others. */
+  /** The replicas of the key, in preference order. */
   readonly replicas: readonly PlayingMachine[];
   readonly #network = new InProcessNetwork();
   readonly #latencyRng: SeededRng;
@@ -59,7 +59,7 @@ export class Cluster {
     );
   }
 
-  /** A cluster whose nodes all serve clients, and have heard of each other. */
+  /** Starts a cluster, and waits until all nodes are serving and connected. */
   static async open(settings: Settings, drain: Drain): Promise<Cluster> {
     const cluster = new Cluster(settings, drain);
     const { machines, time } = cluster;
@@ -70,17 +70,17 @@ export class Cluster {
     return cluster;
   }
 
-  /** Since the cluster was ready. */
+  /** The time since the cluster became ready. */
   get nowMs(): number {
     return this.time.now() - this.#readyAt;
   }
 
-  /** The messages about the key that are under way. */
+  /** The messages about the key that are in flight. */
   get flights(): readonly Flight[] {
     return this.traffic.at(this.nowMs);
   }
 
-  /** No node that could serve clients has yet to become able to, or to find one that it can reach. */
+  /** Whether every running node is serving, and is connected to every running peer that it can reach. */
   get isCalm(): boolean {
     const running = this.machines.filter(({ state }) => state !== "down" && state !== "paused");
     return running.every(

@@ -7,11 +7,11 @@ import { decodeRecord } from "../../../../core/version/record.ts";
 import type { Version } from "../../../../core/version/version.ts";
 import type { MemoryDisk } from "../../../../testing/memory-storage.ts";
 
-/** The one key that the playground is about. */
+/** The only key in the playground. */
 export const KEY: Key = parseKey(utf8("cart"));
 export const ADDRESS = recordKey(DEFAULT_BUCKET, KEY);
 
-/** What a disk holds of the key: one value, several beside each other, or none. */
+/** The values that a disk stores for the key: none, one, or several siblings. */
 export function held(disk: MemoryDisk): readonly string[] {
   const bytes = disk.get(ADDRESS);
   const record = bytes && decodeRecord(ADDRESS, bytes);

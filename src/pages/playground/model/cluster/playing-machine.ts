@@ -10,20 +10,20 @@ import { MemoryDisk } from "../../../../testing/memory-storage.ts";
 
 /** How long an fsync takes. */
 const SYNC_MS = 1;
-/** Longer than any client's request may take. A node that has lost its disk waits this long before it is whole again. */
+/** The maximum request timeout. A node that has lost its disk waits this long before it can be in sync again. */
 const REQUEST_MS_MAX = 1_000;
 
-/** `copying`: its disk lacks what the node once acknowledged, and its replica answers nothing until it has it back. */
+/** `copying`: the node has lost acknowledged data, and its replica does not respond until it has resynced. */
 export type NodeState = "serving" | "starting" | "copying" | "paused" | "down";
 
 interface PlayingMachineModules extends MachineModules {
   readonly document: ClusterConfig;
 }
 
-/** A machine of the playground: it runs until somebody does something to it. */
+/** A simulated machine that runs until the user injects a fault. */
 export class PlayingMachine extends Machine {
   readonly #document: ClusterConfig;
-  /** What waits for an answer of the present process. */
+  /** Callbacks of the requests that wait for the current process. They are called if it dies. */
   readonly #bereaved = new Set<() => void>();
   #isPaused = false;
 
@@ -53,7 +53,7 @@ export class PlayingMachine extends Machine {
         document: this.#document,
         onStorageError: (error) => equipment.clock.soon(() => fail(error)),
       });
-      // As a real process, it serves clients once its peers have said what they remember of it.
+      // Like a real process, serve clients only after the peers have reported their history of this data directory.
       await Promise.race([node.judged(), sleep(equipment.clock, PEER_REPORTS_MS_MAX)]);
       return node;
     }).catch(fail);
@@ -78,13 +78,17 @@ export class PlayingMachine extends Machine {
     this.#bereaved.clear();
   }
 
-  /** The disk breaks. Its process ends with it, and an empty disk takes its place. */
+  /** Simulates a disk failure: kills the process and replaces the disk with an empty one. */
   loseDisk(): void {
     this.kill();
     this.disk = new MemoryDisk();
   }
 
-  /** Calls back if the process dies. @returns ends that */
+  /**
+   * Registers a callback for the death of the process.
+   *
+   * @returns a function that unregisters it
+   */
   mourn(end: () => void): () => void {
     this.#bereaved.add(end);
     return () => this.#bereaved.delete(end);

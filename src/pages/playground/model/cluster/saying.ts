@@ -14,12 +14,12 @@ import { partitionOfRecordKey } from "../../../../core/record-key.ts";
 import type { Message } from "../../../../testing/in-process-network.ts";
 import { ADDRESS, valuesOf } from "./held.ts";
 
-/** What a message says about the key. */
+/** A summary of a message about the key. It is part of the checksum in shared links, so its strings must not change. */
 export type Saying =
   | { readonly kind: "asks" }
-  /** It wants these values stored. */
+  /** A request to store these values. */
   | { readonly kind: "brings"; readonly values: readonly string[] }
-  /** The answer of a node that holds these values. */
+  /** A response from a node that stores these values. */
   | { readonly kind: "tells"; readonly values: readonly string[] }
   | { readonly kind: "agrees" }
   | { readonly kind: "refuses" };
@@ -27,8 +27,10 @@ export type Saying =
 const PARTITION = partitionOfRecordKey(ADDRESS);
 
 /**
- * @param heldBy what the sender of an answer holds
- * @returns undefined: the message is not about the key. Most are heartbeats.
+ * Summarises a message between nodes.
+ *
+ * @param heldBy returns the values that the sender of a response stores
+ * @returns undefined if the message is not about the key, such as a heartbeat
  */
 export function sayingOf(
   { leg, payload, request: asked }: Pick<Message, "leg" | "payload" | "request">,
@@ -84,7 +86,7 @@ function isGranted({ kind }: PeerRequest, payload: Uint8Array): boolean {
   return value.kind === "granted" || value.kind === "written";
 }
 
-/** @returns undefined: an answer that refuses nothing */
+/** @returns undefined for responses that are never shown as rejections */
 function responseOf(
   kind: PeerRequest["kind"],
   payload: Uint8Array,

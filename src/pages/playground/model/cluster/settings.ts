@@ -1,15 +1,15 @@
 import { majority } from "../../../../core/buckets/bucket.ts";
 import type { Mode } from "../../../../core/buckets/bucket.ts";
 
-/** What clients keep at the key: one value that each write replaces, or a cart that each write adds an item to. */
+/** The data type of the key: a value that each write replaces, or a cart to which each write adds an item. */
 export type Habit = "value" | "cart";
 
-/** What a run begins with. With the same settings and the same steps it goes the same way. */
+/** The initial settings of a run. The same settings and steps always give the same run. */
 export interface Settings {
   readonly nodes: number;
   /** Replicas of the key. */
   readonly n: number;
-  /** Replicas that must answer a read. */
+  /** Replicas that must respond to a read. */
   readonly r: number;
   /** Replicas that must acknowledge a write. */
   readonly w: number;
@@ -23,7 +23,7 @@ export const SEED_MAX = 999_999;
 export const MODES: readonly Mode[] = ["lww", "siblings", "strong"];
 export const HABITS: readonly Habit[] = ["value", "cart"];
 
-/** What a cluster has whose owner has chosen nothing. */
+/** The default settings. */
 export const USUAL: Settings = {
   nodes: 3,
   n: 3,
@@ -34,7 +34,7 @@ export const USUAL: Settings = {
   seed: 1,
 };
 
-/** The nearest settings that a cluster can have: N within its nodes, R and W within N. */
+/** Clamps settings to valid ones: N is at most the number of nodes, and R and W are at most N. */
 export function possible(wanted: Settings): Settings {
   const nodes = within(wanted.nodes, NODES.min, NODES.max);
   const n = within(wanted.n, 1, nodes);

@@ -1,6 +1,6 @@
 import type { Saying } from "./saying.ts";
 
-/** A message that is under way between two nodes, or between a client and a node: `n1`, `c1`. */
+/** A message in flight between two nodes, or between a client and a node. Names look like `n1` and `c1`. */
 export interface Flight {
   readonly id: number;
   readonly from: string;
@@ -8,21 +8,21 @@ export interface Flight {
   readonly sentAt: number;
   readonly arrivesAt: number;
   readonly saying: Saying;
-  /** Its link or its receiver failed under way. */
+  /** When the message was lost because its link or a node failed. */
   readonly lostAt?: number | undefined;
 }
 
-/** For so long a lost message still shows. */
+/** How long a lost message stays visible. */
 const FADE_MS = 4;
 
-/** The messages about the key that are under way. */
+/** Tracks the messages about the key that are in flight. */
 export class Traffic {
-  /** Hears of every message when it is sent. */
+  /** Called for every message that is sent. */
   onSent: (flight: Flight) => void = () => {};
   #flights: readonly Flight[] = [];
   #count = 0;
 
-  /** How many there have been. */
+  /** The total number of messages sent. */
   get count(): number {
     return this.#count;
   }
@@ -34,7 +34,7 @@ export class Traffic {
     this.onSent(sent);
   }
 
-  /** Those that are neither there nor lost by now. */
+  /** Returns the messages that have neither arrived nor faded out at this time. */
   at(now: number): readonly Flight[] {
     const isOver = ({ arrivesAt, lostAt }: Flight): boolean =>
       lostAt === undefined ? arrivesAt <= now : lostAt + FADE_MS <= now;

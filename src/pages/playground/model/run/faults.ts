@@ -4,7 +4,7 @@ import type { PlayingMachine } from "../cluster/playing-machine.ts";
 import type { LostDisk } from "../verdicts/scene.ts";
 import type { LinkAction, NodeAction } from "./step.ts";
 
-/** What people do to nodes and links. Each action returns what it has come to, for the log. */
+/** Injects faults into nodes and links. Each action returns a line for the event log. */
 export class Faults {
   readonly lostDisks: LostDisk[] = [];
   readonly #cluster: Cluster;

@@ -1,16 +1,16 @@
 import { crc32OfText } from "../../../../core/encoding/hash.ts";
 import type { Verdict } from "../verdicts/verdict.ts";
 
-/** A line of what happened. */
+/** One line of the event log. */
 export interface Entry {
   readonly number: number;
   readonly atMs: number;
   readonly text: string;
-  /** Given for what a client did. */
+  /** Present for client operations. */
   readonly verdict?: Verdict | undefined;
 }
 
-/** What happened in a run, in words, and a sum of it all, by which two runs can be compared. */
+/** The event log of a run, and a checksum by which two runs can be compared. */
 export class Log {
   #entries: readonly Entry[] = [];
   #sum = 0;
@@ -19,7 +19,7 @@ export class Log {
     return this.#entries;
   }
 
-  /** Equal for runs in which the same happened at the same moments. */
+  /** Equal for runs with the same events at the same times. */
   get sum(): string {
     return this.#sum.toString(36);
   }
@@ -29,7 +29,7 @@ export class Log {
     this.#entries = [...this.#entries, { number, atMs, text, verdict }];
   }
 
-  /** Adds something to the sum. No words for people: they may change, and links still lead to the same run. */
+  /** Adds an event to the checksum. Never pass display text: rewording it would invalidate shared links. */
   trace(atMs: number, text: string): void {
     this.#sum = crc32OfText(`${this.#sum} ${atMs} ${text}`);
   }

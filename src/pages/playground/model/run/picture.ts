@@ -17,7 +17,7 @@ export interface NodePicture {
 export interface ClientPicture {
   readonly name: string;
   readonly doing: "read" | "write" | undefined;
-  /** What it did last, and how that is judged. */
+  /** The client's last operation, and the tone of its verdict. */
   readonly last:
     | {
         readonly kind: "read" | "write";
@@ -33,7 +33,7 @@ export interface LinkPicture {
   readonly isCut: boolean;
 }
 
-/** All that can be seen of a cluster at one moment, but for the messages under way. */
+/** The visible state of the cluster at one moment, except for messages in flight. */
 export interface Picture {
   readonly nodes: readonly NodePicture[];
   readonly links: readonly LinkPicture[];

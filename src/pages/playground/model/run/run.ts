@@ -18,13 +18,13 @@ import { Log } from "./log.ts";
 import type { Step, Taken } from "./step.ts";
 
 export const STEPS_MAX = 200;
-/** A browser plays a run of this length again within seconds. */
+/** The maximum virtual duration. A browser replays a run of this length within seconds. */
 export const RUN_MS_MAX = 180_000;
 const DEEDS_MAX = 500;
-/** A node that is not ready this long after the last step waits for something that will not come by itself. */
+/** A node that is not ready this long after the last step will not recover without another step. */
 const SETTLING_MS_MAX = 6_000;
 
-/** A cluster, its clients, and what was done to them: a function of its settings and its steps. */
+/** A cluster, its clients and the injected faults. A run is a deterministic function of its settings and steps. */
 export class Run {
   readonly cluster: Cluster;
   readonly clients: readonly Client[];
@@ -35,7 +35,7 @@ export class Run {
   readonly #history: History;
   #sizes: Sizes;
   #busyUntilMs = 0;
-  /** What no client and no fault explains, only a mistake in this program. */
+  /** An unexpected error from a client operation, which indicates a bug. */
   #bug: unknown;
 
   private constructor(cluster: Cluster) {
@@ -62,7 +62,7 @@ export class Run {
     return new Run(await Cluster.open(settings, drain));
   }
 
-  /** Since the run began. */
+  /** The time since the run started. */
   get nowMs(): number {
     return this.cluster.nowMs;
   }
@@ -75,12 +75,12 @@ export class Run {
     return this.#history.deeds;
   }
 
-  /** It takes no more steps, and its time stands still. */
+  /** Whether the run has reached its limit of steps or time. */
   get isFull(): boolean {
     return this.steps.length >= STEPS_MAX || this.nowMs >= RUN_MS_MAX;
   }
 
-  /** Something is under way that shows, or will soon. */
+  /** Whether there is visible activity, or will be soon. */
   get isBusy(): boolean {
     if (this.crowd.isRunning || this.clients.some(({ doing }) => doing !== undefined)) return true;
     if (this.cluster.flights.length > 0) return true;
@@ -88,7 +88,7 @@ export class Run {
     return sinceMs < SETTLING_MS_MAX && !this.cluster.isCalm;
   }
 
-  /** For how long nothing has been under way; undefined: something is. */
+  /** How long the run has been idle; undefined if it is busy. */
   get idleMs(): number | undefined {
     return this.isBusy ? undefined : this.nowMs - this.#busyUntilMs;
   }
@@ -103,7 +103,11 @@ export class Run {
     await this.advance(0);
   }
 
-  /** Lets whole milliseconds pass. @throws what only a bug explains */
+  /**
+   * Advances virtual time by whole milliseconds.
+   *
+   * @throws any unexpected error from a client operation
+   */
   async advance(ms: number): Promise<void> {
     await this.cluster.time.advance(Math.min(ms, Math.max(0, RUN_MS_MAX - this.nowMs)));
     if (this.isBusy) this.#busyUntilMs = this.nowMs;

@@ -1,15 +1,16 @@
 import type { Run } from "./run.ts";
 import type { Step, Taken } from "./step.ts";
 
-/** The steps of an earlier run, to be taken again while time goes on. */
+/** The steps of an earlier run, for replay. */
 export class Script {
   readonly #steps: readonly Taken[];
   readonly #isExact: boolean;
   #taken = 0;
 
   /**
-   * @param isExact each step comes at its very moment, which repeats a run of the same settings. Otherwise each one waits
-   * until what it waited for is over, however long that takes with other settings.
+   * @param isExact true takes each step at its original time, which reproduces a run with the same settings. With
+   * false, a step that was taken while idle waits until the run is idle again, however long that takes with other
+   * settings.
    */
   constructor(steps: readonly Taken[], { isExact }: { readonly isExact: boolean }) {
     this.#steps = steps;
@@ -20,7 +21,7 @@ export class Script {
     return this.#taken >= this.#steps.length;
   }
 
-  /** The next step, if it is to be taken now. It is not returned again. */
+  /** Removes and returns the next step, if it is due. */
   next(run: Run): Step | undefined {
     const next = this.#steps[this.#taken];
     if (next === undefined || !this.#isDue(next, run)) return undefined;

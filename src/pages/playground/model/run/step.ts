@@ -1,24 +1,24 @@
-/** Something that somebody does to the cluster. Nodes have their numbers, from 1. */
+/** A user action on the cluster. Nodes are numbered from 1. */
 export type Step =
   | { readonly kind: "read" | "write"; readonly node: number }
   | { readonly kind: NodeAction; readonly node: number }
   | { readonly kind: LinkAction; readonly nodes: readonly [number, number] }
-  /** The wall clock of the node is set so many milliseconds ahead of the right time. */
+  /** Sets the node's wall clock this many milliseconds ahead. */
   | { readonly kind: "clock"; readonly node: number; readonly aheadMs: number }
-  /** From now on clients ask for these sizes. */
+  /** Sets the R and W of later requests. */
   | { readonly kind: "sizes"; readonly r: number; readonly w: number }
-  /** Clients read and write by themselves, or stop doing so. */
+  /** Starts or stops the random workload. */
   | { readonly kind: "crowd"; readonly isRunning: boolean };
 
-/** `break`: the disk is lost, and the process with it. */
+/** `break` loses the disk and kills the process. */
 export type NodeAction = "pause" | "resume" | "kill" | "start" | "break";
 export type LinkAction = "cut" | "join";
 
-/** A step, and the moment at which it was taken, in whole milliseconds since the run began. */
+/** A step with its time, in whole milliseconds since the run started. */
 export interface Taken {
   readonly atMs: number;
   readonly step: Step;
-  /** For how long nothing had been under way; undefined: something was. */
+  /** How long the run had been idle; undefined if it was busy. */
   readonly idleMs?: number | undefined;
 }
 

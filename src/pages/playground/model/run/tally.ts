@@ -1,11 +1,11 @@
 import type { Entry } from "./log.ts";
 
-/** What clients did so far, and how much of it went wrong. */
+/** Counts of the client operations so far, and of their anomalies. */
 export interface Tally {
   readonly reads: number;
   readonly writes: number;
   readonly stale: number;
-  /** Writes that were acknowledged, and that no replica has any more although nobody meant to replace them. */
+  /** Acknowledged writes that no replica has any more, although no client meant to replace them. */
   readonly lost: number;
   readonly refused: number;
 }

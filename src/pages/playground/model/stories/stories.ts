@@ -2,7 +2,7 @@ import { USUAL } from "../cluster/settings.ts";
 import type { Step } from "../run/step.ts";
 import type { Story } from "./story.ts";
 
-/** Longer than nodes need to find out what one of them has missed, and to repair it. */
+/** Longer than the nodes need to detect and repair a missed write. */
 const REPAIR_MS = 1_500;
 
 const write = (node: number): Step => ({ kind: "write", node });

@@ -3,26 +3,26 @@ import type { Run } from "../run/run.ts";
 import type { Step } from "../run/step.ts";
 import type { VerdictKind } from "../verdicts/verdict.ts";
 
-/** One press of a button in a story. */
+/** One step of a scenario, started by one click. */
 export interface Chapter {
   readonly sentence: string;
   readonly steps: readonly Step[];
-  /** It lasts at least this long, even if nothing is under way: what nodes do in the background needs its time. */
+  /** The minimum duration, even if the run is idle, which gives background repair time to finish. */
   readonly lastsMs?: number;
 }
 
-/** A story is played on the same cluster as everything else, and judged in the same way. */
+/** A guided scenario. It runs on the same cluster as the sandbox, and gets its verdicts in the same way. */
 export interface Story {
-  /** As addresses name it. */
+  /** The id used in links. */
   readonly id: string;
   readonly title: string;
-  /** What the reader will know afterwards. */
+  /** The question that the scenario answers. */
   readonly question: string;
   readonly settings: Settings;
   readonly chapters: readonly Chapter[];
-  /** What the last chapter comes to. */
+  /** The expected verdict of the last chapter. */
   readonly ends: VerdictKind;
-  /** The same chapters end otherwise with one choice changed. */
+  /** A change of settings with which the same chapters end differently. */
   readonly contrast: {
     readonly label: string;
     readonly settings: Partial<Settings>;
@@ -30,7 +30,7 @@ export interface Story {
   };
 }
 
-/** Whether all that the chapter has set in motion is over, if it began at this moment of the run. */
+/** Whether a chapter that started at `begunMs` has finished. */
 export function isOver({ lastsMs = 0 }: Chapter, run: Run, begunMs: number): boolean {
   return run.nowMs >= begunMs + lastsMs && !run.isBusy;
 }

@@ -7,10 +7,10 @@ import type { Scene } from "./scene.ts";
 import type { Verdict } from "./verdict.ts";
 import { counted, named } from "./words.ts";
 
-/** What went wrong, before it is known whom it happened to. */
+/** A verdict without the client that it applies to. */
 export type Fault = Pick<Verdict, "kind" | "title" | "sentence" | "instead" | "missed">;
 
-/** Why a read did not show a write that had been acknowledged. */
+/** Explains why a read missed an acknowledged write. */
 export function faultOf(read: Deed, { name, isPromised }: Missed, scene: Scene): Fault {
   const disk = diskWith(name, scene);
   if (disk !== undefined) return lostWrite(name, disk.node, scene);
@@ -41,7 +41,7 @@ function staleRead({ acked = 1, node, values }: Deed, name: string, { settings }
   };
 }
 
-/** The only disk that had the write broke. */
+/** The only disk that stored the write has failed. */
 export function lostWrite(name: string, node: string, { settings }: Scene): Fault {
   const n = Math.max(3, settings.n);
   const size = majority(n);

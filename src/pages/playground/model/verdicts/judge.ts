@@ -11,7 +11,7 @@ import type { Verdict } from "./verdict.ts";
 import { listed } from "../../../../health/names.ts";
 import { named } from "./words.ts";
 
-/** Says what to make of what a client has just done. */
+/** Returns the verdict on a client operation that has just completed. */
 export function judge(deed: Deed, deeds: readonly Deed[], scene: Scene): Verdict {
   const found = findingOf(deed, deeds, scene);
   return { ...found, tone: TONES[found.kind], client: deed.client, deed: deed.kind };
@@ -24,13 +24,13 @@ function findingOf(deed: Deed, deeds: readonly Deed[], scene: Scene): Fault {
   const last = deeds.findLast((it) => it.kind === "write" && it.error === undefined);
   const name = last && newestIn(last.values[0] ?? "");
   const disk = name !== undefined && diskWith(name, scene);
-  // The node that has lost the only replica refuses, because it cannot know that there was nothing.
+  // A node that has lost the only replica rejects requests, because it cannot know whether the key had a value.
   return disk ? lostWrite(name, disk.node, scene) : refusalOf(deed, error, scene);
 }
 
 function ofRead(read: Deed, deeds: readonly Deed[], scene: Scene): Fault {
   const all = missedBy(read, deeds, scene.settings.mode);
-  // What is lost is missing from each later read, so what nobody has been told yet comes first.
+  // A lost write is missing from every later read, so prefer one that has not been reported yet.
   const missed = all.find(({ name }) => !scene.told.has(name)) ?? all.at(-1);
   if (missed !== undefined) return { ...faultOf(read, missed, scene), missed: missed.name };
   const { node, values } = read;

@@ -7,22 +7,22 @@ import { regular } from "../../../../checker/guarantees/regular.ts";
 import type { Mode } from "../../../../core/buckets/bucket.ts";
 import type { Deed } from "../clients/history.ts";
 
-/** What a read did not show although its client could expect it, by the judgement of the project's checkers. */
+/** An acknowledged write that a read missed, according to the project's consistency checkers. */
 export interface Missed {
   /** The value or the item whose write had been acknowledged before the read was called. */
   readonly name: string;
-  /** The bucket promises, with the sizes that were asked for, that the read shows it. */
+  /** Whether the bucket guarantees, at the requested R and W, that the read returns it. */
   readonly isPromised: boolean;
 }
 
 /**
- * Judges the read as if everybody had asked for majorities. What the checkers object to only then is what weak sizes
- * give up.
+ * Checks the read as if all requests had used majority quorums. A violation that appears only under that assumption is
+ * a guarantee that the weaker quorums give up.
  */
 export function missedBy(read: Deed, deeds: readonly Deed[], mode: Mode): readonly Missed[] {
   const history = historyOf(deeds.filter((it) => it.kind === "write" || it === read));
   const checker = checkerOf(read, mode);
-  // Two clients that write an `lww` cart at the same time are promised nothing.
+  // An `lww` bucket guarantees nothing for concurrent updates of a cart.
   const isKept = !(isOfCollection(read.operation) && mode === "lww");
   const promised = new Set(isKept ? objections(checker, history) : []);
   return objections(checker, asIfStrict(history)).map((name) => ({
@@ -34,7 +34,7 @@ export function missedBy(read: Deed, deeds: readonly Deed[], mode: Mode): readon
 function historyOf(deeds: readonly Deed[]): History {
   const operations = deeds.map(({ operation }) => operation);
   return {
-    // Without stamps, what was written last is the newest, as people see it. Wrong clocks may see it otherwise.
+    // Drop the timestamps, so that writes are ordered by real time, as users expect, and not by skewed clocks.
     operations: operations
       .filter((it) => !isOfCollection(it))
       .map((it) => ({ ...it, stamp: undefined })),
@@ -48,7 +48,7 @@ function checkerOf({ operation }: Deed, mode: Mode): Checker {
   return mode === "siblings" ? (history) => lostSiblings(history) : regular;
 }
 
-/** The writes that the checker says a read had to show: the last one before the read in each violation. */
+/** Returns the writes that reads have missed: in each violation, the last operation before the read. */
 function objections(checker: Checker, history: History): readonly string[] {
   return checker(history).violations.flatMap(({ operations }) => nameOf(operations.at(-2)) ?? []);
 }

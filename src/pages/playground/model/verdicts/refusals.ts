@@ -3,7 +3,7 @@ import type { Deed } from "../clients/history.ts";
 import type { Fault } from "./faults.ts";
 import type { Scene } from "./scene.ts";
 
-/** Codes of a node that reaches too few replicas. */
+/** The error codes of a node that reaches too few replicas. */
 const TOO_FEW: ReadonlySet<ErrorCode> = new Set([
   "read-unavailable",
   "read-unconfirmed",
@@ -11,7 +11,7 @@ const TOO_FEW: ReadonlySet<ErrorCode> = new Set([
   "starting-or-draining",
 ]);
 
-/** Why a client did not get what it asked for. */
+/** Explains why a client operation failed. */
 export function refusalOf(deed: Deed, error: KvError, scene: Scene): Fault {
   const { kind, node } = deed;
   if (kind === "write" && error.outcome === "unknown") return unknown(deed, error);

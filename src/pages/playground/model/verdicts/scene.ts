@@ -1,30 +1,30 @@
 import type { Settings } from "../cluster/settings.ts";
 import { has } from "../clients/names.ts";
 
-/** A disk that broke, and what it held of the key. */
+/** A failed disk, and the values that it stored for the key. */
 export interface LostDisk {
   readonly node: string;
   readonly values: readonly string[];
 }
 
-/** What a verdict takes into account beside what clients did. */
+/** The cluster state that a verdict considers in addition to the client operations. */
 export interface Scene {
   readonly settings: Settings;
   /** What each replica holds now. */
   readonly held: ReadonlyMap<string, readonly string[]>;
   readonly lostDisks: readonly LostDisk[];
-  /** Writes that earlier reads were found to have missed. */
+  /** The missed writes that earlier verdicts have reported. */
   readonly told: ReadonlySet<string>;
   /** How far each node's clock is ahead, in milliseconds. */
   readonly aheadMs: ReadonlyMap<string, number>;
 }
 
-/** The replicas that hold this value, or a cart that has this item in it. */
+/** The replicas that store this value, or a cart that contains this item. */
 export function holdersOf(name: string, { held }: Pick<Scene, "held">): readonly string[] {
   return [...held].filter(([, values]) => has(values, name)).map(([node]) => node);
 }
 
-/** The broken disk that took the value along; undefined: some replica still holds it, or it was on none that broke. */
+/** The failed disk on which the value was lost; undefined if a replica still stores it or no failed disk did. */
 export function diskWith(name: string, scene: Scene): LostDisk | undefined {
   if (holdersOf(name, scene).length > 0) return undefined;
   return scene.lostDisks.find(({ values }) => has(values, name));

@@ -1,23 +1,23 @@
 import type { Settings } from "../cluster/settings.ts";
 
 export type VerdictKind =
-  /** A read found the newest write, or a write was stored. */
+  /** A read returned the newest write. */
   | "fresh"
-  /** The same, although the disk of a replica was lost since. */
+  /** A read returned the newest write although a replica's disk has failed since. */
   | "survived"
-  /** Values that nobody has seen together stand beside each other. */
+  /** A read returned several concurrent values. */
   | "siblings"
-  /** A write has taken the place of several values that its client had read. */
+  /** A write replaced several siblings that its client had read. */
   | "merged"
   | "stored"
-  /** A node said no, because it could not keep what the settings promise. */
+  /** A node rejected the request or did not respond. */
   | "refused"
-  /** Nobody knows whether a write took place. */
+  /** The outcome of a write is unknown. */
   | "unknown"
   | "stale-read"
-  /** An older write counts as newer, by a clock that is wrong. */
+  /** An older write won because of clock skew. */
   | "wrong-order"
-  /** What one client has added is gone, because another one had not seen it. */
+  /** An item was lost because another client wrote the cart without having seen it. */
   | "lost-update"
   /** The only disk that had an acknowledged write is lost. */
   | "lost-write"
@@ -25,12 +25,12 @@ export type VerdictKind =
 
 export type VerdictTone = "good" | "warn" | "bad" | "quiet";
 
-/** What to make of something that a client did. */
+/** The assessment of one client operation. */
 export interface Verdict {
   readonly kind: VerdictKind;
   readonly tone: VerdictTone;
   readonly title: string;
-  /** Says why, and which setting prevents it. */
+  /** Explains the cause, and which setting prevents it. */
   readonly sentence: string;
   /** With these settings the same steps end differently. */
   readonly instead?: Partial<Settings> | undefined;

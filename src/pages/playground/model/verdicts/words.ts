@@ -1,10 +1,10 @@
 import { listed } from "../../../../health/names.ts";
 import { itemsIn } from "../clients/names.ts";
 
-/** A cart with more items is told by their number. */
+/** A cart with more items is described by its item count. */
 const ITEMS_MAX = 4;
 
-/** Values as people read them. The items of a cart stand closer together than several values. */
+/** Formats values for display. The items of a cart are joined by "+", and siblings by commas and "and". */
 export function named(values: readonly string[]): string {
   if (values.length === 0) return "nothing";
   return listed(

@@ -16,7 +16,7 @@ const HABIT_WORDS: Readonly<Record<Habit, string>> = {
   cart: "Each write adds an item.",
 };
 
-/** What can be chosen while a run goes on. */
+/** The settings that can change during a run. */
 type Chosen = Pick<Picture, "r" | "w" | "hasCrowd">;
 
 interface ChoicesProps {
@@ -24,7 +24,7 @@ interface ChoicesProps {
   readonly session: Session;
 }
 
-/** What the sizes come to. */
+/** Describes the consistency that the quorums give. */
 function meaningOf({ r, w }: Chosen, { mode, n }: Settings): string {
   if (mode === "strong") return "A strong bucket always uses a majority quorum.";
   return r + w > n
@@ -32,7 +32,7 @@ function meaningOf({ r, w }: Chosen, { mode, n }: Settings): string {
     : "R + W ≤ N: a read may be stale.";
 }
 
-/** What the cluster and its bucket are like, and what clients do there. */
+/** The Settings panel: the cluster, the bucket and the workload. */
 export function Choices({ chosen, session }: ChoicesProps) {
   const { habit, mode } = session.settings.value;
   const { hasCrowd } = chosen;

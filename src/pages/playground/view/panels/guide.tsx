@@ -7,7 +7,7 @@ interface GuideProps {
   readonly session: Session;
 }
 
-/** Says what the reader is in the middle of, and what to press. */
+/** The panel that describes the current scenario or mode, with the buttons to continue. */
 export function Guide({ session }: GuideProps) {
   const { value: scene } = session.scene;
   return (

@@ -5,7 +5,7 @@ import type { Session } from "../play/session.ts";
 
 const SUMS_MIN = 8;
 
-/** Everything that happened, as text. */
+/** The event log panel. */
 export function Log({ session }: { session: Session }) {
   const list = useRef<HTMLDivElement>(null);
   const { value: entries } = session.player.entries;
@@ -28,7 +28,7 @@ export function Log({ session }: { session: Session }) {
   );
 }
 
-/** What clients did so far, once there is more than one can see at a glance. */
+/** The operation counts, shown once the log is too long to read at a glance. */
 function Sums({ entries }: { entries: readonly Entry[] }) {
   const { lost, reads, refused, stale, writes } = tallyOf(entries);
   if (reads + writes < SUMS_MIN) return null;

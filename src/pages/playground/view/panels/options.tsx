@@ -6,7 +6,7 @@ interface OptionsProps<T extends string> {
   readonly onChoose: (chosen: T) => void;
 }
 
-/** A choice of one among a few, each with what it means. */
+/** A radio group in which each option has a description. */
 export function Options<T extends string>({ name, all, words, chosen, onChoose }: OptionsProps<T>) {
   return (
     <fieldset>

@@ -3,13 +3,13 @@ import { USUAL } from "../../model/cluster/settings.ts";
 import { STORIES } from "../../model/stories/stories.ts";
 import type { Session } from "../play/session.ts";
 
-/** The way into each story, and to a cluster of one's own. */
+/** The navigation between the scenarios and the sandbox. */
 export function StoryList({ session }: { session: Session }) {
   const { value: scene } = session.scene;
   const told = "story" in scene ? scene.story : undefined;
   const list = useRef<HTMLElement>(null);
   useEffect(() => {
-    // On a narrow screen the stories stand in a row that is wider than it.
+    // On a narrow screen the scenarios are in a row that scrolls horizontally.
     const current = list.current?.querySelector("[aria-current]");
     current?.scrollIntoView({ block: "nearest", inline: "center" });
   }, [told, scene.kind]);

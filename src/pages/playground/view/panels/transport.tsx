@@ -4,7 +4,7 @@ import type { Session } from "../play/session.ts";
 const SPEEDS = [0.5, 1, 2, 4, 16] as const;
 const COPIED_MS = 2_000;
 
-/** How time passes, and the link to this very picture. */
+/** The playback controls, and the button that copies a link to the current state. */
 export function Transport({ session }: { session: Session }) {
   const { isMoving, isPaused, speed } = session.player;
   return (
@@ -46,7 +46,7 @@ export function Transport({ session }: { session: Session }) {
   );
 }
 
-/** Drawn anew with every frame, so it stands alone. */
+/** A separate component, because it re-renders on every frame. */
 function Moment({ session }: { session: Session }) {
   return <>{(session.player.shownMs.value / 1_000).toFixed(3)} s</>;
 }
@@ -55,7 +55,7 @@ function CopyLink({ session }: { session: Session }) {
   const [state, setState] = useState<"idle" | "copied" | "refused">("idle");
   const copy = async (): Promise<void> => {
     const link = session.link();
-    // Browsers have a clipboard only for pages that came over TLS or from this machine.
+    // The clipboard API exists only in secure contexts: HTTPS or localhost.
     const copied = navigator.clipboard?.writeText(link).then(
       () => true,
       () => false,

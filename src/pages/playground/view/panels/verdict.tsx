@@ -1,7 +1,7 @@
 import type { Settings } from "../../model/cluster/settings.ts";
 import type { Session } from "../play/session.ts";
 
-/** What to make of what a client did last. While many do much at once, the last thing that went wrong stays. */
+/** The verdict on the last operation. While the random workload runs, the last anomaly stays visible instead. */
 export function VerdictPanel({ session }: { session: Session }) {
   const { entries, picture } = session.player;
   const verdicts = entries.value.flatMap((entry) => entry.verdict ?? []);
@@ -12,7 +12,7 @@ export function VerdictPanel({ session }: { session: Session }) {
     return <Legend />;
   }
   const { instead, sentence, title, tone } = verdict;
-  // A story offers it by itself, when it is over.
+  // A scenario offers its own replay when it ends.
   const isOffered = instead !== undefined && session.scene.value.kind !== "story";
   return (
     <section class={`verdict ${tone}`} aria-label="Result">
@@ -29,7 +29,7 @@ export function VerdictPanel({ session }: { session: Session }) {
   );
 }
 
-/** Until there is anything to judge: what the messages mean. */
+/** The legend of the message symbols, shown until the first verdict. */
 function Legend() {
   return (
     <dl class="verdict legend">

@@ -7,26 +7,26 @@ import type { Run } from "../../model/run/run.ts";
 import type { Script } from "../../model/run/script.ts";
 import type { Step } from "../../model/run/step.ts";
 
-/** Virtual milliseconds in a second of the reader's, while a message is to be seen, and while there is none. */
+/** Virtual milliseconds per real second: while a message is in flight, and while none is. */
 const WATCHED_MS = 20;
 const SKIPPED_MS = 600;
-/** After a longer pause, such as in a hidden tab, time goes on from where it was. */
+/** The maximum real time counted for one frame, so that a hidden tab resumes where it stopped. */
 const FRAME_MS_MAX = 250;
 
 interface PlayerEvents {
-  /** Whether there is nothing more to wait for, so that time stands still until somebody does something. */
+  /** Whether the run has nothing left to do, so that time stops until the next user action. */
   readonly rests: (run: Run) => boolean;
-  /** Called when time comes to a stand. */
+  /** Called when time stops. */
   readonly onRest: (run: Run) => void;
   readonly onError: (error: unknown) => void;
 }
 
-/** Lets the virtual time of a run pass at a pace that people can follow, and shows what there is to be seen. */
+/** Advances the virtual time of a run at a watchable speed, and publishes its state as signals. */
 export class Player {
   readonly picture = signal<Picture | undefined>(undefined);
   readonly entries = signal<readonly Entry[]>([]);
   readonly flights = signal<readonly Flight[]>([]);
-  /** A fraction of a millisecond ahead of the run, so that messages move smoothly. */
+  /** Up to a millisecond ahead of the run, so that messages move smoothly. */
   readonly shownMs = signal(0);
   readonly isPaused = signal(false);
   readonly isMoving = signal(false);
@@ -36,7 +36,7 @@ export class Player {
   #script: Script | undefined;
   #pressed: Step[] = [];
   #isAsleep = true;
-  /** Whether nobody wants to watch what is left to happen until time comes to a stand. */
+  /** Whether to fast-forward until time stops. */
   #isHurried = false;
   #frameAt = 0;
   #shape = "";
@@ -53,7 +53,7 @@ export class Player {
     return this.#script?.isOver === false;
   }
 
-  /** @param script takes its steps while time passes */
+  /** @param script steps to replay as time advances */
   show(run: Run, script?: Script): void {
     this.#run = run;
     this.#script = script;
@@ -64,7 +64,7 @@ export class Player {
     this.wake();
   }
 
-  /** Another run is to be shown soon, so nothing more happens in this one. */
+  /** Stops the current run, in preparation for showing another. */
   leave(): void {
     this.#run = undefined;
     this.#script = undefined;
@@ -72,13 +72,13 @@ export class Player {
     this.isMoving.value = false;
   }
 
-  /** Takes the steps as soon as what happens at this moment is over. */
+  /** Queues steps for the next frame. */
   press(...steps: readonly Step[]): void {
     this.#pressed.push(...steps);
     this.wake();
   }
 
-  /** Gets over what is under way. */
+  /** Fast-forwards through the current activity. */
   hurry(): void {
     this.#isHurried = true;
     this.play();
@@ -93,7 +93,7 @@ export class Player {
     this.wake();
   }
 
-  /** Pauses; if time stands still already, it first passes until the next message is sent or arrives. */
+  /** Pauses. If time is already stopped, advances until the next message is sent or arrives. */
   step(): void {
     const run = this.#run;
     this.pause();
@@ -112,14 +112,14 @@ export class Player {
       this.#publish(run);
     } finally {
       this.#isAsleep = true;
-      // Somebody may have pressed something meanwhile, or begun another run.
+      // The user may have queued a step, resumed or started another run in the meantime.
       if (this.#pressed.length > 0 || !this.isPaused.value || run !== this.#run) this.wake();
     }
   }
 
   wake(): void {
     if (this.#run === undefined) return;
-    // From now on, so that nobody takes a run for at rest whose steps have yet to be taken.
+    // Set this immediately, so that a run with queued steps is never seen as idle.
     this.isMoving.value = true;
     if (!this.#isAsleep) return;
     this.#isAsleep = false;
@@ -147,7 +147,7 @@ export class Player {
     for (const step of this.#pressed.splice(0)) await run.take(step);
     const goesOn = !this.isPaused.value && !this.#isOver(run);
     if (goesOn) await this.#flow(run, elapsedMs / 1_000);
-    // Another run may have taken its place meanwhile.
+    // Another run may have replaced this one in the meantime.
     if (run === this.#run) this.#publish(run);
     if (goesOn || this.#pressed.length > 0 || run !== this.#run) return this.#next();
     this.#isAsleep = true;
@@ -166,7 +166,7 @@ export class Player {
       ? Math.max(run.nowMs, this.shownMs.value + seconds * WATCHED_MS)
       : run.nowMs + Math.max(1, seconds * SKIPPED_MS);
     const goesOn = (): boolean => run === this.#run && !this.#isOver(run);
-    // The pace changes as soon as there is something to be seen, or nothing any more.
+    // Stop early when the first message appears or the last one arrives, because the speed changes then.
     while (run.nowMs + 1 <= shownMs && this.#isWatched(run) === wasWatched && goesOn()) {
       await this.#tick(run);
     }
@@ -199,7 +199,9 @@ export class Player {
   }
 }
 
-/** Whether a message was sent or has arrived since. */
+/**
+ * Returns a function that reports whether a message was sent, a message arrived or an event was logged since this call.
+ */
 function newsOf(run: Run): () => boolean {
   const told = (): string =>
     [run.cluster.traffic.count, run.cluster.flights.length, run.log.entries.length].join();

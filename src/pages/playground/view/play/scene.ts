@@ -2,12 +2,12 @@ import type { Run } from "../../model/run/run.ts";
 import { isOver } from "../../model/stories/story.ts";
 import type { Story } from "../../model/stories/story.ts";
 
-/** What the reader is in the middle of. */
+/** The playground's current mode. */
 export type Scene =
   | Telling
-  /** The steps of the run before, with this changed. */
+  /** A replay of the previous run with changed settings. */
   | { readonly kind: "variation"; readonly change: string; readonly story: Story | undefined }
-  /** A run that somebody else has made, up to the moment of their picture. */
+  /** A run opened from a link, up to its recorded end time. */
   | { readonly kind: "recording"; readonly untilMs: number }
   | { readonly kind: "free" };
 
@@ -16,16 +16,16 @@ export interface Telling {
   readonly story: Story;
   /** How many chapters have begun. */
   readonly begun: number;
-  /** When the last one did. */
+  /** When the current chapter began. */
   readonly begunMs: number;
-  /** The chapters follow each other by themselves. */
+  /** Whether autoplay is on. */
   readonly isAuto: boolean;
 }
 
-/** In free play, time goes on for so long after everything is over: by then nodes have repaired each other. */
+/** In the sandbox, time continues this long after the last activity, so that background repair can finish. */
 const LINGER_MS = 1_200;
 
-/** Whether there is nothing more to wait for, so that time stands still until somebody does something. */
+/** Whether the run has nothing left to do, so that time stops until the next user action. */
 export function rests(scene: Scene, run: Run): boolean {
   if (scene.kind === "recording") return run.nowMs >= scene.untilMs;
   if (run.steps.length === 0 && scene.kind === "free") return true;

@@ -14,27 +14,27 @@ import { Player } from "./player.ts";
 import { hasEnded, rests } from "./scene.ts";
 import type { Scene } from "./scene.ts";
 
-/** How long a reader who lets a story run has for each sentence. */
+/** The pause between chapters during autoplay. */
 const READING_MS = 1_800;
 
-/** What the reader plays with: one run at a time. */
+/** The state of the playground page, which shows one run at a time. */
 export class Session {
   readonly scene = signal<Scene>({ kind: "free" });
   readonly settings = signal<Settings>(USUAL);
   readonly isOpening = signal(true);
-  /** What went wrong with the link or with the playground itself. */
+  /** A message about an invalid link or an internal error. */
   readonly trouble = signal<string | undefined>(undefined);
   readonly player = new Player({
     rests: (run) => rests(this.scene.value, run),
     onRest: (run) => this.#rest(run),
     onError: (error) => this.#fail(error),
   });
-  /** Counts the runs that were asked for: only the last one is shown. */
+  /** Counts the requested runs. Only the latest one is shown. */
   #asked = 0;
-  /** How many chapters the reader has asked for that have not begun yet. */
+  /** The number of chapters that the user has requested and that have not begun. */
   #wanted = 0;
 
-  /** Goes where the address of the page leads. */
+  /** Opens the scenario or recording in a URL fragment. */
   async follow(hash: string): Promise<void> {
     const address = parseAddress(hash);
     if (address.kind === "recording") return this.#replay(address.recording);
@@ -50,7 +50,7 @@ export class Session {
       history.replaceState(null, "", addressOfStory(story));
   }
 
-  /** Begins the next chapter of the story, once those that were asked for before are over. */
+  /** Queues the next chapter, which begins when the earlier ones have finished. */
   next(): void {
     this.#wanted += 1;
     if (this.player.isMoving.value || this.isOpening.value) return this.player.hurry();
@@ -73,20 +73,20 @@ export class Session {
     else this.player.play();
   }
 
-  /** Lets the story go on by itself, from where it is. */
+  /** Starts autoplay from the current chapter. */
   letRun(): void {
     if (this.scene.value.kind !== "story") return;
     this.scene.value = { ...this.scene.value, isAuto: true };
     if (!this.player.isMoving.value) this.next();
   }
 
-  /** Lets the story wait for the reader again, after the present chapter. */
+  /** Stops autoplay after the current chapter. */
   wait(): void {
     if (this.scene.value.kind !== "story") return;
     this.scene.value = { ...this.scene.value, isAuto: false };
   }
 
-  /** Lets time pass again, beyond the end of a recording as well. */
+  /** Resumes playback. At the end of a recording, it switches to the sandbox. */
   goOn(): void {
     const { run } = this.player;
     if (
@@ -99,25 +99,25 @@ export class Session {
     this.player.play();
   }
 
-  /** Takes a step of the reader's own, who thereby leaves the story. */
+  /** Takes steps chosen by the user, which switches to the sandbox. */
   do(...steps: readonly Step[]): void {
     if (this.scene.value.kind !== "free") this.scene.value = { kind: "free" };
     this.player.press(...steps);
   }
 
-  /** Leads to the picture that is to be seen now. */
+  /** Returns a link to the current state. */
   link(): string {
     const { run } = this.player;
     if (run !== undefined && run.steps.length > 0) history.replaceState(null, "", addressOf(run));
     return location.href;
   }
 
-  /** Begins anew, with nothing done yet. */
+  /** Starts a new sandbox run. */
   async begin(change: Partial<Settings> = {}): Promise<void> {
     await this.#open({ ...this.settings.value, ...change }, { kind: "free" });
   }
 
-  /** Takes the same steps again, with other settings if any are given. */
+  /** Replays the same steps, optionally with other settings. */
   async repeat(change: Partial<Settings> = {}, label = ""): Promise<void> {
     const { run } = this.player;
     if (run === undefined) return;
@@ -146,7 +146,7 @@ export class Session {
     });
   }
 
-  /** @returns false if another run was asked for meanwhile, or this one could not be opened */
+  /** @returns false if another run was requested in the meantime, or this one failed to open */
   async #show(
     scene: Scene,
     open: () => Promise<{ readonly run: Run; readonly script?: Script | undefined }>,
@@ -177,7 +177,7 @@ export class Session {
 
   #rest(run: Run): void {
     const { value: scene } = this.scene;
-    // What was under way when the picture was taken stays where it was.
+    // Pause, so that messages in flight at the end of the recording stay where they were.
     if (scene.kind === "recording" && run.isBusy) this.player.pause();
     if (run.steps.length > 0) history.replaceState(null, "", addressOf(run));
     if (this.#wanted > 0) return this.#begin();

@@ -8,7 +8,7 @@ interface ClientProps {
   readonly session: Session;
 }
 
-/** A client and its two buttons, and what it was told last. */
+/** A client, with its two buttons and its last result. */
 export function Client({ node, picture, session }: ClientProps) {
   const { client, id, number } = node;
   const isCart = session.settings.value.habit === "cart";

@@ -4,14 +4,14 @@ import { between, lane } from "./geometry.ts";
 import type { Geometry, Point } from "./geometry.ts";
 import { Token } from "./token.tsx";
 
-/** How far beside the link a message travels. */
+/** The sideways offset of a message from its link. */
 const ASIDE = 9;
 /** About half the height of a client with its buttons. */
 const CLIENT_REACH = 36;
 const SIZE = 10;
 const isStill = matchMedia("(prefers-reduced-motion: reduce)");
 
-/** The messages under way. Only this part of the stage is drawn anew for each frame. */
+/** The messages in flight. Only this part of the stage re-renders on every frame. */
 export function Flights({ geometry, session }: { geometry: Geometry; session: Session }) {
   const { flights, shownMs } = session.player;
   return (
@@ -36,7 +36,7 @@ function Message({ flight, geometry, nowMs }: MessageProps) {
     leave: [reachOf(from, geometry), reachOf(to, geometry)],
   });
   const share = Math.min(1, Math.max(0, ((lostAt ?? nowMs) - sentAt) / (arrivesAt - sentAt)));
-  // Whoever wants no motion sees each message stand on its way.
+  // With reduced motion, each message is shown at a fixed point on its way.
   const { x, y } = between(a, b, isStill.matches ? 0.6 : eased(share));
   const name = lostAt === undefined ? saying.kind : `${saying.kind} lost`;
   if ("values" in saying && saying.values.length > 0) {
@@ -65,13 +65,13 @@ function placeOf(name: string, { clients, nodes }: Geometry): Point {
   return places[Number(name.slice(1)) - 1] ?? { x: 0, y: 0 };
 }
 
-/** How far the node or the client reaches from its middle. */
+/** The radius of a node or client. */
 function reachOf(name: string, { hasFreeSpace, radius }: Geometry): number {
   if (!name.startsWith("c")) return radius + 2;
   return hasFreeSpace ? CLIENT_REACH : 0;
 }
 
-/** Sets off and arrives gently. */
+/** Smoothstep easing. */
 function eased(share: number): number {
   return share * share * (3 - 2 * share);
 }

@@ -3,30 +3,30 @@ export interface Point {
   readonly y: number;
 }
 
-/** Where everything on the stage stands, in pixels. */
+/** The positions of everything on the stage, in pixels. */
 export interface Geometry {
   readonly width: number;
   readonly height: number;
   readonly radius: number;
   readonly nodes: readonly Point[];
   readonly clients: readonly Point[];
-  /** There is room for the buttons of the clients beside their nodes. */
+  /** Whether the clients' buttons fit beside their nodes. */
   readonly hasFreeSpace: boolean;
 }
 
 const ROOMY_WIDTH = 640;
 const ROOMY_HEIGHT = 500;
 const NARROW_HEIGHT = 300;
-/** Half of what a client takes on the stage, with a margin: its buttons, or a dot. */
+/** Half the size of a client, including a margin: as buttons, or as a dot. */
 const BUTTONS: Point = { x: 80, y: 38 };
 const DOT: Point = { x: 12, y: 12 };
-/** How much of the way from the middle to a client lies beyond its node. */
+/** The fraction of the distance from the centre to a client that lies beyond its node. */
 const OUTSIDE: Point = { x: 0.46, y: 0.5 };
-/** So much beyond its node the dot of a client stands. */
+/** The distance between a node and its client's dot. */
 const DOT_GAP = 26;
 const WIDTH_MAX = 880;
 
-/** Puts the nodes around the middle, the first one at the top, and each client outside of its node. */
+/** Arranges the nodes in a circle with the first at the top, and each client outside its node. */
 export function geometryOf(count: number, width: number): Geometry {
   const hasFreeSpace = width >= ROOMY_WIDTH;
   const height = hasFreeSpace ? ROOMY_HEIGHT : NARROW_HEIGHT;
@@ -36,7 +36,7 @@ export function geometryOf(count: number, width: number): Geometry {
     const angle = (2 * Math.PI * i) / count - Math.PI / 2;
     return { x: Math.cos(angle), y: Math.sin(angle) };
   });
-  // An odd number of nodes reaches less far down than up, and the outermost nodes need not stand in the middle.
+  // With an odd number of nodes, the circle extends less far down than up, and may not reach its full width.
   const lowest = Math.max(...rays.map(({ y }) => y));
   const widest = Math.max(...rays.map(({ x }) => x));
   const outer = {
@@ -62,8 +62,8 @@ export function between(a: Point, b: Point, share: number): Point {
 }
 
 /**
- * The way from one point to the other, as far as it lies outside of both, and a little to the right of the straight line:
- * so messages do not meet those that come towards them.
+ * Returns the path of a message between two points. It starts and ends outside both, and is offset to the right, so
+ * that messages in opposite directions do not collide.
  */
 export function lane(
   a: Point,

@@ -9,7 +9,7 @@ interface LinksProps {
   readonly session: Session;
 }
 
-/** The connections between nodes. A click cuts one, or mends it; the menu of a node does the same by keyboard. */
+/** The links between nodes. A click disconnects or reconnects one; the node menu offers the same by keyboard. */
 export function Links({ links, geometry, session }: LinksProps) {
   return (
     <g class="links">

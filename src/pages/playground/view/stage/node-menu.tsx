@@ -4,18 +4,18 @@ import type { Step } from "../../model/run/step.ts";
 import type { Session } from "../play/session.ts";
 import { clockText, stateText } from "./node.tsx";
 
-/** How far a clock is set wrong. */
+/** The clock skew that the menu injects. */
 const AHEAD_MS = 60_000;
 
 interface NodeMenuProps {
   readonly node: NodePicture;
   readonly picture: Picture;
   readonly session: Session;
-  /** It was used, or escaped from. */
+  /** Called after an action, or on Escape. */
   readonly onClose: () => void;
 }
 
-/** All that can be done to one node and its links. */
+/** The menu of faults for one node and its links. */
 export function NodeMenu({ node, picture, session, onClose }: NodeMenuProps) {
   const { aheadMs, id, number } = node;
   const menu = useRef<HTMLDivElement>(null);

@@ -10,7 +10,7 @@ interface NodeProps {
 
 const SIBLINGS_MAX = 3;
 
-/** A node, and what its disk holds of the key. */
+/** A node, with the values that it stores for the key. */
 export function Node({ node, at, radius }: NodeProps) {
   const { id, isReplica, state, values } = node;
   const kind = isReplica ? state : `${state} bystander`;
@@ -43,7 +43,7 @@ function Label({ node, y }: { node: NodePicture; y: number }) {
   );
 }
 
-/** In a word or two; empty for a node that is as it should be. */
+/** The status label; empty for a healthy node. */
 export function stateText({ state }: NodePicture): string {
   if (state === "serving") return "";
   return { copying: "resyncing", down: "down", paused: "paused", starting: "starting" }[state];

@@ -10,10 +10,10 @@ import { Links } from "./links.tsx";
 import { NodeMenu } from "./node-menu.tsx";
 import { Node, stateText } from "./node.tsx";
 
-/** Only until the stage has been measured. */
+/** The width used until the stage has been measured. */
 const FIRST_WIDTH = 800;
 
-/** The cluster as a picture, with the buttons of its nodes and clients on it. */
+/** The diagram of the cluster, with the controls of its nodes and clients. */
 export function Stage({ picture, session }: { picture: Picture; session: Session }) {
   const stage = useRef<HTMLDivElement>(null);
   const width = useWidth(stage);
@@ -23,7 +23,7 @@ export function Stage({ picture, session }: { picture: Picture; session: Session
   const { mode, n } = session.settings.value;
   const opened = picture.nodes.find(({ number }) => number === open);
   const leave = ({ target }: Event): void => {
-    // The button of the node closes the menu by itself.
+    // A click on the node's own button already closes the menu.
     if (target instanceof Element && target.closest(".above, [aria-expanded=true]") === null) {
       setOpen(undefined);
     }
@@ -98,7 +98,7 @@ function placed({ x, y } = ORIGIN): { readonly left: string; readonly top: strin
   return { left: `${x}px`, top: `${y}px` };
 }
 
-/** Beside the node, on the side where there is more room. */
+/** Positions the menu beside the node, on the side with more space. */
 function besides({ x, y } = ORIGIN, { radius, width }: Geometry): ReturnType<typeof placed> {
   const reach = radius + MENU_HALF;
   const wanted = x < width / 2 ? x + reach : x - reach;

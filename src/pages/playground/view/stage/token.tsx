@@ -1,6 +1,6 @@
 import { numberOf } from "../../model/clients/names.ts";
 
-/** How many letters a cart shows before it only counts the rest. */
+/** The maximum number of discs for a cart. Further items are shown as a count. */
 const LETTERS_MAX = 3;
 const COLOURS = 8;
 
@@ -15,7 +15,7 @@ function lettersOf(value: string): { readonly letters: readonly string[]; readon
   return { letters, more: all.length - letters.length };
 }
 
-/** What is written on the discs of a value: a letter each, and before them how many more there are. */
+/** The labels of a value's discs: one letter each, preceded by the count of hidden items. */
 function discsOf(value: string): readonly { readonly text: string; readonly colour: string }[] {
   const { letters, more } = lettersOf(value);
   const discs = letters.map((text) => ({ text, colour: colourOf(text) }));
@@ -29,7 +29,7 @@ interface TokenProps {
   readonly size: number;
 }
 
-/** A value on the stage: a disc for each letter, on top of each other. */
+/** A value on the stage, as one overlapping disc per letter. */
 export function Token({ value, x, y, size }: TokenProps) {
   const discs = discsOf(value);
   const step = size * 1.7;
@@ -50,7 +50,7 @@ export function Token({ value, x, y, size }: TokenProps) {
   );
 }
 
-/** The same in a text. */
+/** The inline form of `Token`, for use in text. */
 export function Chip({ value }: { readonly value: string }) {
   return (
     <span class="chip">

@@ -4,7 +4,10 @@ import { turnOf } from "./geometry.ts";
 import type { Point } from "./geometry.ts";
 import type { Ring } from "./holders.ts";
 
-/** What is drawn at a point. Around the members it is the partition in that direction, so that one is easily hit. */
+/**
+ * Hit-tests a point. Everything outside the member arcs selects the partition at that angle, which makes partitions
+ * easy to hit.
+ */
 export function focusAt(point: Point, { holders, slots }: Ring): Focus | undefined {
   const radius = Math.hypot(point.x, point.y);
   const [inner, outer] = RADIUS.arcs;

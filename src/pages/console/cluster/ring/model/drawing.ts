@@ -2,7 +2,7 @@ import { PARTITION_TURN, sectorPath, shorterWay, swirlPath } from "./geometry.ts
 import type { Sector } from "./geometry.ts";
 import type { Holder, Ring, Slot } from "./holders.ts";
 
-/** Radii, in a picture of 1000 by 1000. */
+/** Radii, in a view box of 1000 by 1000. */
 export const RADIUS = {
   zones: 136,
   arcs: [150, 228],
@@ -12,14 +12,14 @@ export const RADIUS = {
   marks: [476, 488],
 } as const;
 
-/** All tracks together, and the most that one takes. */
+/** The total height of all tracks, and the maximum height of one. */
 const TRACKS_HEIGHT = 84;
 const TRACK_HEIGHT_MAX = 40;
 const TRACK_GAP = 2.5;
-/** Of a partition's part of the ring. */
+/** The gap between cells, as a fraction of one partition's angle. */
 const CELL_GAP = 0.1;
 
-/** The ring of the first, second, … replica of each partition; the first is outside. */
+/** The radii of a track. Track i shows replica i of each partition; track 0 is the outermost. */
 export function trackOf(track: number, count: number): Pick<Sector, "inner" | "outer"> {
   const height = Math.min(TRACK_HEIGHT_MAX, TRACKS_HEIGHT / count);
   const outer = RADIUS.partitions - track * height;
@@ -35,7 +35,7 @@ export function partitionSector(partition: number, radii: Pick<Sector, "inner" |
   return { ...radii, from, to: from + (1 - CELL_GAP) * PARTITION_TURN };
 }
 
-/** What a member holds, as one path: either what stays with it, or what it loses by the change that is under way. */
+/** A member's cells as one path: either those that it keeps, or those that it loses in the current rebalance. */
 export function cellsPath({ slots }: Ring, id: string, isLosing: boolean): string {
   const count = tracksOf(slots);
   return slots
@@ -47,7 +47,7 @@ export function cellsPath({ slots }: Ring, id: string, isLosing: boolean): strin
     .join("");
 }
 
-/** What a member gains: it stands inside the ring until the change has ended. */
+/** The cells that a member gains, drawn inside the ring until the rebalance ends. */
 export function gainsPath({ slots }: Ring, id: string): string {
   const top = innermost(tracksOf(slots)) - 4;
   return slots
@@ -64,7 +64,7 @@ export function tracksOf(slots: Ring["slots"]): number {
   return Math.max(1, ...slots.map(({ now }) => now.length));
 }
 
-/** The partitions that a member is to be linked with. */
+/** Selects the partitions to which a member gets a line. */
 type Linked = (slot: Slot, id: string) => boolean;
 
 export const holds: Linked = ({ gaining, now }, id) => now.includes(id) || gaining.includes(id);

@@ -13,12 +13,12 @@ export function pointAt(radius: number, turn: number): Point {
   return { x: radius * Math.sin(angle), y: -radius * Math.cos(angle) };
 }
 
-/** The turn in which a point lies, from 0 to 1. */
+/** The angle of a point in turns, from 0 to 1. */
 export function turnOf({ x, y }: Point): number {
   return (Math.atan2(x, -y) / (2 * Math.PI) + 1) % 1;
 }
 
-/** A piece of a ring. */
+/** A sector of a ring. */
 export interface Sector {
   readonly inner: number;
   readonly outer: number;
@@ -26,7 +26,9 @@ export interface Sector {
   readonly to: number;
 }
 
-/** As the `d` of a path. A whole ring has to be two sectors: an arc cannot end where it begins. */
+/**
+ * Returns the `d` attribute of an SVG path. A full ring needs two sectors, because an arc cannot end where it starts.
+ */
 export function sectorPath({ from, inner, outer, to }: Sector): string {
   const large = to - from > 0.5 ? 1 : 0;
   const [a, b, c, d] = [
@@ -38,12 +40,11 @@ export function sectorPath({ from, inner, outer, to }: Sector): string {
   return `M${a}A${outer} ${outer} 0 ${large} 1 ${b}L${c}A${inner} ${inner} 0 ${large} 0 ${d}Z`;
 }
 
-/** Pieces of a curve between two radii. */
+/** The number of line segments in a curve. */
 const PIECES = 28;
 
 /**
- * A curve from one circle to another that never leaves the space between them, so that it crosses nothing that is drawn
- * inside or outside.
+ * A curve between two concentric circles. It stays between them, so it crosses nothing that is drawn inside or outside.
  */
 export function swirlPath(
   start: { readonly radius: number; readonly turn: number },
@@ -52,7 +53,7 @@ export function swirlPath(
   const by = shorterWay(start.turn, end.turn);
   const points = Array.from({ length: PIECES + 1 }, (_, piece) => {
     const share = piece / PIECES;
-    // It leaves and arrives at right angles to the circles.
+    // Smoothstep: the curve meets both circles at a right angle.
     const turned = share * share * (3 - 2 * share);
     const radius = start.radius + (end.radius - start.radius) * share;
     return text(pointAt(radius, start.turn + by * turned));
@@ -60,7 +61,7 @@ export function swirlPath(
   return `M${points.join("L")}`;
 }
 
-/** How far to turn from one angle to the other, from -0.5 to 0.5. */
+/** The shortest signed rotation from one angle to another, from -0.5 to 0.5. */
 export function shorterWay(from: number, to: number): number {
   return ((((to - from + 0.5) % 1) + 1) % 1) - 0.5;
 }

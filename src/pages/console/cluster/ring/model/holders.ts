@@ -8,33 +8,33 @@ import type { Tint } from "./tints.ts";
 
 /** The replicas of one partition. */
 export interface Slot {
-  /** In order. While a change is under way, those from before it. */
+  /** The replicas in preference order. During a rebalance, these are the old replicas. */
   readonly now: readonly string[];
-  /** Who becomes a replica by the change. */
+  /** The members that become replicas in the rebalance. */
   readonly gaining: readonly string[];
-  /** Who is none any more after it. */
+  /** The members that stop being replicas in the rebalance. */
   readonly losing: readonly string[];
 }
 
 export interface Holder extends MemberArc {
-  /** Its name, or what tells it from the others. */
+  /** The member's name, shortened to the part that differs from the other names. */
   readonly label: string;
   readonly tint: Tint;
   readonly weight: number;
   readonly fate: "stays" | "joins" | "leaves";
-  /** How many partitions it holds. */
+  /** The number of partitions that the member owns. */
   readonly now: number;
-  /** And how many after the change. */
+  /** The number of partitions that it owns after the rebalance. */
   readonly next: number;
 }
 
 export interface Ring {
-  /** In the order in which they stand on the circle. */
+  /** In their order on the circle. */
   readonly holders: readonly Holder[];
   readonly slots: readonly Slot[];
 }
 
-/** Who holds the keys of a bucket, now and after the change that is under way. */
+/** Computes the partition ownership of a bucket, now and after the current rebalance. */
 export function ringOf(layout: Layout, bucket: Pick<Bucket, "n" | "next">): Ring {
   const slots = Array.from({ length: layout.partitionCount }, (_, partition): Slot => {
     const now = layout.present(partition, bucket);

@@ -1,7 +1,10 @@
-/** A name up to this length has room in the ring, however many members there are. */
+/** Names up to this length fit into the ring for any number of members. */
 const SHORT = 5;
 
-/** Long names that begin alike, as `quorate-0` and `quorate-1`, are told apart by what follows their last common hyphen. */
+/**
+ * Shortens long names with a common prefix, such as `quorate-0` and `quorate-1`, to the part after the last common
+ * hyphen.
+ */
 export function labelsOf(names: readonly string[]): ReadonlyMap<string, string> {
   const [first = ""] = names;
   const isLong = names.length > 1 && names.some((name) => name.length > SHORT);

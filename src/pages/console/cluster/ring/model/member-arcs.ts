@@ -1,6 +1,6 @@
 import { byName } from "../../words.ts";
 
-/** A member on the inner circle: the more partitions it holds, the longer its arc. */
+/** A member on the inner circle. The length of its arc is proportional to the partitions that it owns. */
 export interface MemberArc {
   readonly id: string;
   readonly zone: string | undefined;
@@ -11,17 +11,17 @@ export interface MemberArc {
 interface Holder {
   readonly id: string;
   readonly zone: string | undefined;
-  /** Partitions that it holds, or will hold. */
+  /** The number of partitions that the member owns or will own. */
   readonly held: number;
 }
 
-/** In turns: between members, and between zones. */
+/** The gaps between members and between zones, in turns. */
 const GAP = 0.003;
 const ZONE_GAP = 0.014;
-/** Of an equal share: a member that holds little is still seen. */
+/** The minimum arc, as a fraction of an equal share, so that a small member stays visible. */
 const SHARE_LEAST = 0.4;
 
-/** The members zone by zone, around the whole circle. */
+/** Lays out the members around the circle, grouped by zone. */
 export function arcsOf(members: readonly Holder[]): readonly MemberArc[] {
   const sorted = members.toSorted((a, b) => byName(a.zone, b.zone) || byName(a.id, b.id));
   const zones = new Set(members.map(({ zone }) => zone)).size;

@@ -1,10 +1,10 @@
 import { byName } from "../../words.ts";
 
-/** A colour of which the page's light or dark theme decides the rest. */
+/** A hue and a lightness offset. The light or dark theme supplies the rest of the colour. */
 export interface Tint {
   /** In degrees. */
   readonly hue: number;
-  /** How much lighter than others. */
+  /** The lightness offset. */
   readonly lift: number;
 }
 
@@ -13,17 +13,17 @@ interface Placed {
   readonly zone: string | undefined;
 }
 
-/** Blue, where the first zone begins. */
+/** Blue, the hue at which the first zone starts. */
 const FIRST_HUE = 262;
-/** Of a zone's part of all hues, how much its members use. The rest keeps zones apart. */
+/** The fraction of a zone's hue range that its members use. The rest separates the zones. */
 const USED = 0.68;
-/** Multiples of it fall far from each other, however many there are. */
+/** The golden ratio: its multiples modulo 1 are well spread for any count. */
 const GOLDEN = 0.618_034;
 const LIFTS = [0, 0.075, -0.07] as const;
 
 /**
- * The members of one zone have kindred colours, so that one sees whether the replicas of a key lie in different zones. A
- * member that joins a zone leaves the colours of the others as they are.
+ * Gives the members of a zone similar colours, which shows whether the replicas of a key are in different zones. Adding
+ * a member at the end of a zone does not change the other colours.
  */
 export function tintsOf(members: readonly Placed[]): ReadonlyMap<string, Tint> {
   const zones = [...new Set(members.map(({ zone }) => zone))].toSorted(byName);

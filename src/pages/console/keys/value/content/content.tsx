@@ -11,7 +11,7 @@ import type { Seen } from "./kind.ts";
 import { decompressed } from "./decompress.ts";
 import { sizeText } from "../words.ts";
 
-/** Of a longer value only the beginning is shown at first. */
+/** Longer values are truncated until the user expands them. */
 const TEXT_LENGTH = 32 * 1024;
 const HEX_BYTES = 4 * 1024;
 
@@ -23,7 +23,7 @@ interface ContentProps {
   readonly contentEncoding: string | undefined;
 }
 
-/** What a value is, as somebody would want to see it. Nothing of it ever runs. */
+/** Displays a value as JSON, text, an image or a hex dump. The content is never executed. */
 export function Content({ value, contentType, contentEncoding }: ContentProps) {
   const [plain, setPlain] = useState<Uint8Array | undefined>(contentEncoding ? undefined : value);
   const [note, setNote] = useState("");
@@ -80,7 +80,7 @@ function Plain({ value, contentType }: Pick<ContentProps, "value" | "contentType
   );
 }
 
-/** Whether only the beginning is shown. */
+/** Whether the value is truncated in this form. */
 function isLong(form: Form, { text = "" }: Seen, value: Uint8Array): boolean {
   switch (form) {
     case "Formatted":
@@ -127,7 +127,7 @@ function Shown({ form, found, value, isExpanded }: ShownProps): ComponentChildre
 
 function Json({ text, isExpanded }: { text: string; isExpanded: boolean }) {
   const parts = jsonParts(text);
-  // A whole long one in colours would take the browser seconds.
+  // Syntax highlighting a long document would take seconds.
   if (isExpanded && text.length > TEXT_LENGTH) return <pre>{formattedJson(text)}</pre>;
   return (
     <pre class="json">
@@ -149,7 +149,7 @@ function firstOf(parts: readonly JsonPart[]): readonly JsonPart[] {
   const end = parts.findIndex(({ text }) => (length += text.length) > TEXT_LENGTH);
   const last = parts[end];
   if (last === undefined) return parts;
-  // A single long text is cut as well.
+  // Truncate within the last token too, since one string can be very long.
   const rest = Math.max(0, last.text.length - (length - TEXT_LENGTH));
   return [...parts.slice(0, end), { ...last, text: last.text.slice(0, rest) }];
 }

@@ -1,13 +1,13 @@
-/** A small value may unpack into gigabytes. */
+/** A limit against decompression bombs: a small value can expand to gigabytes. */
 const UNPACKED_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface Decompressed {
   readonly value: Uint8Array;
-  /** There is more, which was left packed. */
+  /** Whether decompression stopped at the limit. */
   readonly isCut: boolean;
 }
 
-/** @returns undefined: browsers cannot unpack it, or it is not packed like this */
+/** @returns undefined if the encoding is unsupported or the value is not valid in it */
 export async function decompressed(
   value: Uint8Array<ArrayBuffer>,
   encoding: string,

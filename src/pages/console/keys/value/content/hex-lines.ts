@@ -2,7 +2,7 @@ import { hex } from "../../../../../core/encoding/bytes.ts";
 
 const BYTES_A_LINE = 16;
 
-/** One line for 16 bytes, as of `hexdump -C`: where they are, their digits, and what of them is text. */
+/** Formats bytes like `hexdump -C`: the offset, 16 bytes in hex, and their printable characters. */
 export function hexLines(bytes: Uint8Array): readonly string[] {
   return Array.from({ length: Math.ceil(bytes.length / BYTES_A_LINE) }, (_, line) => {
     const at = line * BYTES_A_LINE;

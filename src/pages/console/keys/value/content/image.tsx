@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 
-/** As an image a drawing runs no script and loads nothing, whatever it holds. */
+/** Shows a value in an `img` element, in which an SVG can neither run scripts nor load resources. */
 export function Image({ value, type }: { value: Uint8Array; type: string }) {
   const [url, setUrl] = useState<string>();
   const [isBroken, setBroken] = useState(false);

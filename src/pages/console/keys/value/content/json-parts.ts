@@ -1,4 +1,4 @@
-/** A piece of JSON, with what it is. */
+/** A JSON token with its kind, for syntax highlighting. */
 export interface JsonPart {
   readonly kind: "name" | "text" | "number" | "word" | "sign";
   readonly text: string;
@@ -8,10 +8,10 @@ const TOKEN = /"(?:[^"\\]|\\.)*"|[-+.\w]+|[[\]{},:]/gs;
 const INDENT = "  ";
 
 /**
- * JSON in lines, with its indents. Numbers, names that come twice and escapes stay as they were written: to parse it and
- * print it anew would change them.
+ * Tokenises and indents JSON. Numbers, duplicate names and escapes are kept as written; parsing and printing would
+ * change them.
  *
- * @param json is valid
+ * @param json valid JSON
  */
 export function jsonParts(json: string): readonly JsonPart[] {
   const tokens = json.match(TOKEN) ?? [];
@@ -46,7 +46,7 @@ function kindOf(token: string, next: string): JsonPart["kind"] {
   return /^[-\d]/.test(token) ? "number" : "word";
 }
 
-/** @returns undefined: it is JSON */
+/** @returns the parse error, or undefined if the text is valid JSON */
 export function jsonProblem(text: string): string | undefined {
   try {
     JSON.parse(text);

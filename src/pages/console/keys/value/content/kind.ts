@@ -1,10 +1,10 @@
 import { utf8Text } from "../../../../../core/encoding/bytes.ts";
 import { decodeText } from "./charset.ts";
 
-/** How a value is best looked at. */
+/** The detected kind of a value, which selects how it is displayed. */
 export type Kind = "empty" | "json" | "text" | "image" | "binary";
 
-/** The bytes with which images of these types begin, `?` for any. Browsers show each of them. */
+/** The magic bytes of the image types that browsers can display. `?` matches any byte. */
 const IMAGES: readonly (readonly [type: string, beginning: string])[] = [
   ["image/png", "\x89PNG\r\n\x1a\n"],
   ["image/jpeg", "\xff\xd8\xff"],
@@ -15,22 +15,27 @@ const IMAGES: readonly (readonly [type: string, beginning: string])[] = [
   ["image/x-icon", "\0\0\x01\0"],
 ];
 const BLANK = 0x20;
-/** Of the signs below the blank text has only these: backspaces, tabs, ends of lines and pages, and colours of terminals. */
+/**
+ * The control characters allowed in text: backspace, tabs, line and page breaks, and the escape of terminal colours.
+ */
 const PRINTED = new Set([0x08, 0x09, 0x0a, 0x0b, 0x0c, 0x0d, 0x1b]);
 
 export interface Seen {
   readonly kind: Kind;
-  /** undefined: it is no text. */
+  /** undefined if the value is not text. */
   readonly text: string | undefined;
-  /** Of an image. */
+  /** The media type, if the value is an image. */
   readonly imageType: string | undefined;
 }
 
-/** What a value is, by its bytes. Its content type counts only where they leave a doubt: many are stored with a wrong one. */
+/**
+ * Detects the kind of a value from its bytes. The content type is often wrong, so it is used only where the bytes are
+ * ambiguous.
+ */
 export function seen(value: Uint8Array, contentType = ""): Seen {
   if (value.length === 0) return { kind: "empty", text: "", imageType: undefined };
   const imageType = imageTypeOf(value);
-  // "BM" and "GIF8" begin words as well.
+  // Plain text can also start with "BM" or "GIF8".
   if (imageType !== undefined && utf8Text(value.subarray(0, 64)) === undefined) {
     return { kind: "image", text: undefined, imageType };
   }
@@ -52,7 +57,7 @@ function imageTypeOf(value: Uint8Array): string | undefined {
   )?.[0];
 }
 
-/** Objects and lists. A number or a word is as readable as it is. */
+/** Only objects and arrays count as JSON. A scalar needs no formatting. */
 function isJson(text: string): boolean {
   if (!/^\s*[[{]/.test(text)) return false;
   try {

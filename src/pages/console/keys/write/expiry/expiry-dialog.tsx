@@ -16,11 +16,11 @@ interface ExpiryDialogProps {
   readonly onClose: () => void;
 }
 
-/** Changes when a value expires, which writes it anew. */
+/** Changes the expiry of a value by rewriting it. */
 export function ExpiryDialog({ bucket, keyName, seen, onDone, onClose }: ExpiryDialogProps) {
   const [expiry, setExpiry] = useState<Expiry>({ kind: "after", count: 1, unit: "hours" });
   const { name, mode } = bucket;
-  // Pressed twice, it is the same write.
+  // Reuse the write id, so that a second click is an idempotent retry.
   const write = useMemo(() => {
     const content = { ...seen, ttlSeconds: ttlSecondsOf(expiry, Date.now()) };
     return startWrite({ bucket: name, key: keyName, mode, seen, content });

@@ -1,7 +1,7 @@
 /** When a value that is written will expire. */
 export type Expiry =
   | { readonly kind: "keep"; readonly at: string }
-  /** After the time that the bucket gives all values, if it does. */
+  /** The bucket's default TTL, if it has one. */
   | { readonly kind: "bucket" }
   | { readonly kind: "after"; readonly count: number; readonly unit: Unit };
 
@@ -29,7 +29,7 @@ export function defaultExpiry(expiresAt: string | undefined, nowMs: number): Exp
     : { kind: "keep", at: expiresAt };
 }
 
-/** What the write has to say; undefined: nothing, the bucket decides. */
+/** The TTL to send with the write; undefined uses the bucket's default. */
 export function ttlSecondsOf(expiry: Expiry, nowMs: number): number | undefined {
   switch (expiry.kind) {
     case "keep":
