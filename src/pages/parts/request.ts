@@ -53,15 +53,15 @@ export async function sendRequest(
 ): Promise<Response> {
   const headers = new Headers(init.headers);
   if (token.value !== "") headers.set("Authorization", `Bearer ${token.value}`);
-  const answer = await fetch(path, { ...init, headers }).catch(noResponse);
-  if (answer.status < 400 || fine.includes(answer.status)) return answer;
-  throw new Refusal(answer.status, await problemOf(answer));
+  const response = await fetch(path, { ...init, headers }).catch(noResponse);
+  if (response.status < 400 || fine.includes(response.status)) return response;
+  throw new Refusal(response.status, await problemOf(response));
 }
 
-export async function requestJson<T>(path: string, asked?: RequestOptions): Promise<T> {
-  const answer = await sendRequest(path, asked);
+export async function requestJson<T>(path: string, options?: RequestOptions): Promise<T> {
+  const response = await sendRequest(path, options);
   // The node may stop in the middle of its response.
-  return (await answer.json().catch(noResponse)) as T;
+  return (await response.json().catch(noResponse)) as T;
 }
 
 /** Converts a network error or timeout to `NoResponse`. A deliberate abort and invalid JSON are rethrown unchanged. */
@@ -71,8 +71,8 @@ function noResponse(error: unknown): never {
   throw isOther ? error : new NoResponse(error);
 }
 
-async function problemOf(answer: Response): Promise<Readonly<Record<string, unknown>>> {
-  const text = await answer.text().catch(() => "");
+async function problemOf(response: Response): Promise<Readonly<Record<string, unknown>>> {
+  const text = await response.text().catch(() => "");
   try {
     const problem: unknown = JSON.parse(text);
     return typeof problem === "object" && problem !== null ? { ...problem } : {};

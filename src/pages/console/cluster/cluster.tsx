@@ -4,7 +4,7 @@ import { token } from "../../parts/request.ts";
 import { linkTo, place } from "../frame/place.ts";
 import { Buckets } from "./buckets/buckets.tsx";
 import { newest } from "./known.ts";
-import { Places } from "./places.tsx";
+import { MembersTab } from "./members-tab.tsx";
 import { planVersion, refreshPlan } from "./plan/current.ts";
 
 /** The Cluster view: members, partition map and buckets. */
@@ -31,7 +31,7 @@ export function Cluster() {
           Buckets {count !== undefined && <span class="soft">{count}</span>}
         </a>
       </nav>
-      {part === "buckets" ? <Buckets chosen={name} /> : <Places />}
+      {part === "buckets" ? <Buckets chosen={name} /> : <MembersTab />}
     </>
   );
 }

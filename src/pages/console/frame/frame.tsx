@@ -10,7 +10,7 @@ import type { Nodes } from "../node/nodes-response.ts";
 import { nodes, nodesError } from "../node/nodes.ts";
 import { LogIn, LogOut } from "./log-in.tsx";
 import { linkTo, place } from "./place.ts";
-import { ServingNodeAway } from "./serving-node-away.tsx";
+import { ServingNodeDown } from "./serving-node-down.tsx";
 import { hasUnsaved } from "./unsaved.ts";
 
 export interface View {
@@ -26,22 +26,22 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
   const view = views.find(({ path }) => path === (first ?? "")) ?? views[0];
   const error = nodesError.value;
   const found = verdict.value;
-  const isAsked = error instanceof Refusal && error.status === 401;
-  const title = isAsked ? "Quorate: log in" : titleOf(found, view);
+  const needsLogin = error instanceof Refusal && error.status === 401;
+  const title = needsLogin ? "Quorate: log in" : titleOf(found, view);
   // A layout effect, so that the title changes in the same frame as the content.
   useLayoutEffect(() => {
     document.title = title;
   }, [title]);
   // If the token is revoked during an edit, the form stays hidden behind the login and keeps its text.
-  if (isAsked && (token.value === "" || !hasUnsaved())) return <LogIn />;
+  if (needsLogin && (token.value === "" || !hasUnsaved())) return <LogIn />;
   const known = nodes.value;
   return (
     <>
-      {isAsked && <LogIn />}
-      <a class="skip" hidden={isAsked} href="#content" onClick={skip}>
+      {needsLogin && <LogIn />}
+      <a class="skip" hidden={needsLogin} href="#content" onClick={skip}>
         Skip to content
       </a>
-      <header class="top" hidden={isAsked}>
+      <header class="top" hidden={needsLogin}>
         <div>
           <a class="brand" href={linkTo()}>
             <img src="./console/icon.svg" alt="" /> Quorate
@@ -70,8 +70,8 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
           </div>
         </div>
       </header>
-      <main class="stack" id="content" tabIndex={-1} hidden={isAsked}>
-        {error instanceof NoResponse && <ServingNodeAway />}
+      <main class="stack" id="content" tabIndex={-1} hidden={needsLogin}>
+        {error instanceof NoResponse && <ServingNodeDown />}
         {error !== undefined && !(error instanceof NoResponse) && <ErrorNotice error={error} />}
         {known !== undefined && <view.Content />}
         {known === undefined && error === undefined && (

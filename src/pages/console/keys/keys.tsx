@@ -28,7 +28,7 @@ export function Keys() {
     return error === undefined ? (
       <p class="soft">Loading…</p>
     ) : (
-      <Failed error={error} onAgain={() => void refreshBuckets()} />
+      <Failed error={error} onRetry={() => void refreshBuckets()} />
     );
   }
   const [only, ...others] = known;

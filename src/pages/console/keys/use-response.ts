@@ -1,20 +1,20 @@
 import { useCallback, useEffect, useState } from "preact/hooks";
-import { againLater } from "./again.ts";
+import { scheduleRetry } from "./retry.ts";
 
 export interface ResponseState<T> {
   /** The last response; undefined before the first one. */
   readonly value: T | undefined;
   /** The error of the last request, if it failed. */
   readonly error: unknown;
-  readonly again: () => void;
+  readonly reload: () => void;
 }
 
-/** Sends a request on mount, when the inputs change, and when `again` is called. Transient errors are retried. */
+/** Sends a request on mount, when the inputs change, and when `reload` is called. Transient errors are retried. */
 export function useResponse<T>(
-  ask: (signal: AbortSignal) => Promise<T>,
+  request: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
 ): ResponseState<T> {
-  const [answered, setAnswered] = useState<Omit<ResponseState<T>, "again">>({
+  const [state, setState] = useState<Omit<ResponseState<T>, "reload">>({
     value: undefined,
     error: undefined,
   });
@@ -22,13 +22,13 @@ export function useResponse<T>(
   useEffect(() => {
     const end = new AbortController();
     const { signal } = end;
-    ask(signal).then(
-      (value) => signal.aborted || setAnswered({ value, error: undefined }),
-      (error: unknown) => signal.aborted || setAnswered(({ value }) => ({ value, error })),
+    request(signal).then(
+      (value) => signal.aborted || setState({ value, error: undefined }),
+      (error: unknown) => signal.aborted || setState(({ value }) => ({ value, error })),
     );
     return () => end.abort();
   }, [...inputs, round]);
-  const again = useCallback(() => setRound((last) => last + 1), []);
-  useEffect(() => againLater(answered.error, again), [answered.error, again]);
-  return { ...answered, again };
+  const reload = useCallback(() => setRound((last) => last + 1), []);
+  useEffect(() => scheduleRetry(state.error, reload), [state.error, reload]);
+  return { ...state, reload };
 }

@@ -21,8 +21,8 @@ export function nodeStateOf({ state, status }: NodeReport, dev?: DevNode): NodeS
   if (typeof status.clockProblem === "string") return { word: "Clock skew", tone: "bad" };
   if (typeof status.cutOff === "string") return { word: "Isolated", tone: "bad" };
   if (status.damaged === true) return { word: "Data corrupt", tone: "bad" };
-  const told = TOLD.get(status.state);
-  if (told !== undefined) return told;
+  const label = STATE_LABELS.get(status.state);
+  if (label !== undefined) return label;
   if (state === "not-ready") return NOT_READY;
   if (majorityProblem(status) !== undefined) return { word: "No majority", tone: "bad" };
   return typeof status.resync === "object" && status.resync !== null
@@ -46,7 +46,7 @@ export function majorityProblem({ members, transfer }: ClusterStatus): string | 
   return `it reaches ${reached} of ${counted.length} members; a majority is ${needed}`;
 }
 
-const TOLD: ReadonlyMap<string, NodeState> = new Map([
+const STATE_LABELS: ReadonlyMap<string, NodeState> = new Map([
   ["read-only", { word: "Disk full", tone: "bad" }],
   ["starting", { word: "Starting", tone: "quiet" }],
   ["draining", { word: "Draining", tone: "quiet" }],

@@ -30,7 +30,7 @@ export interface NodeReport {
 }
 
 /** A placeholder report for a node that the response does not list. */
-export function unheard(node: string): NodeReport {
+export function unreachableReport(node: string): NodeReport {
   return { node, state: "unreachable", reason: null, status: null, traffic: null };
 }
 

@@ -9,36 +9,36 @@ const POLL_MS = 2_000;
 /**
  * A paused node accepts requests but never responds. A node that is waiting for its peers responds sooner than this.
  */
-const ANSWER_MS_MAX = 6_000;
+const RESPONSE_TIMEOUT_MS = 6_000;
 
 /** The last response; undefined before the first one. */
 export const nodes = signal<Nodes | undefined>(undefined);
 /** The error of the last request, if it failed. */
 export const nodesError = signal<unknown>(undefined);
 
-let asked = 0;
-let told = 0;
+let lastSent = 0;
+let lastApplied = 0;
 
 /** Refreshes the nodes immediately, for example after a change, without waiting for the next poll. */
 export async function refreshNodes(): Promise<void> {
-  asked += 1;
-  const turn = asked;
+  lastSent += 1;
+  const sequence = lastSent;
   /** Responses can arrive out of order. An older one must not replace a newer one. */
-  const isNews = (): boolean => {
-    const isLater = turn > told;
-    if (isLater) told = turn;
+  const isLatest = (): boolean => {
+    const isLater = sequence > lastApplied;
+    if (isLater) lastApplied = sequence;
     return isLater;
   };
   try {
-    const signal = AbortSignal.timeout(ANSWER_MS_MAX);
-    const answer = await requestJson<Nodes>("v1/nodes", { signal });
-    if (!isNews()) return;
+    const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
+    const response = await requestJson<Nodes>("v1/nodes", { signal });
+    if (!isLatest()) return;
     batch(() => {
-      nodes.value = withCommonBuckets(answer);
+      nodes.value = withCommonBuckets(response);
       nodesError.value = undefined;
     });
   } catch (error) {
-    if (isNews()) nodesError.value = error;
+    if (isLatest()) nodesError.value = error;
   }
 }
 

@@ -53,7 +53,7 @@ export function App({ session }: { session: Session }) {
         </main>
         <aside>
           <Choices
-            chosen={picture ?? { ...session.settings.value, hasCrowd: false }}
+            chosen={picture ?? { ...session.settings.value, hasWorkload: false }}
             session={session}
           />
           <Log session={session} />

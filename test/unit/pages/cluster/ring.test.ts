@@ -9,7 +9,7 @@ import {
   shorterWay,
   turnOf,
 } from "../../../../src/pages/console/cluster/ring/model/geometry.ts";
-import { ringOf } from "../../../../src/pages/console/cluster/ring/model/holders.ts";
+import { ringOf } from "../../../../src/pages/console/cluster/ring/model/owners.ts";
 import { labelsOf } from "../../../../src/pages/console/cluster/ring/model/labels.ts";
 import { partitionOfKey } from "../../../../src/pages/console/cluster/ring/partition-of-key.ts";
 import { tintsOf } from "../../../../src/pages/console/cluster/ring/model/tints.ts";
@@ -28,18 +28,18 @@ describe("the ring", () => {
     (count) => {
       const layout = new Layout({ number: 1, members: membersOf(count, 3) });
       const n = Math.min(3, count);
-      const { holders, slots } = ringOf(layout, { n });
+      const { owners, slots } = ringOf(layout, { n });
       expect(slots.map(({ now }) => now)).toEqual(
         slots.map((_, partition) => layout.preferenceList(partition, n)),
       );
-      expect(holders.reduce((sum, { now }) => sum + now, 0)).toBe(n * 256);
+      expect(owners.reduce((sum, { now }) => sum + now, 0)).toBe(n * 256);
     },
   );
 
   test("the arcs of 9 members in 3 zones go once around, zone by zone", () => {
-    const { holders } = ringOf(new Layout({ number: 1, members: membersOf(9, 3) }), { n: 3 });
-    expect(holders.map(({ id }) => id).join(" ")).toBe("n1 n4 n7 n2 n5 n8 n3 n6 n9");
-    const edges = holders.flatMap(({ from, to }) => [from, to]);
+    const { owners } = ringOf(new Layout({ number: 1, members: membersOf(9, 3) }), { n: 3 });
+    expect(owners.map(({ id }) => id).join(" ")).toBe("n1 n4 n7 n2 n5 n8 n3 n6 n9");
+    const edges = owners.flatMap(({ from, to }) => [from, to]);
     expect(edges).toEqual(edges.toSorted((a, b) => a - b));
     expect(
       [edges[0], edges.at(-1)].every((edge) => edge !== undefined && edge >= 0 && edge <= 1),
@@ -50,12 +50,12 @@ describe("the ring", () => {
     const [first, ...others] = membersOf(4);
     const members = membersOf(3);
     const layout = new Layout({ number: 1, members, transfer: { stage: "planned", to: others } });
-    const { holders, slots } = ringOf(layout, { n: 2 });
+    const { owners, slots } = ringOf(layout, { n: 2 });
     for (const [partition, { gaining, losing, now }] of slots.entries()) {
       const next = new Set([...now.filter((id) => !losing.includes(id)), ...gaining]);
       expect(next).toEqual(new Set(layout.coming(partition, { n: 2 })));
     }
-    expect(holders.map(({ fate, id, next }) => [id, fate, next > 0])).toEqual([
+    expect(owners.map(({ fate, id, next }) => [id, fate, next > 0])).toEqual([
       [first?.id, "leaves", false],
       ["n2", "stays", true],
       ["n3", "stays", true],
@@ -65,7 +65,7 @@ describe("the ring", () => {
 
   test("whoever points at a member or a partition finds it", () => {
     const ring = ringOf(new Layout({ number: 1, members: membersOf(9, 3) }), { n: 3 });
-    for (const { from, id, to } of ring.holders) {
+    for (const { from, id, to } of ring.owners) {
       expect(focusAt(pointAt(190, (from + to) / 2), ring)).toEqual({ kind: "member", id });
     }
     for (const partition of [0, 63, 64, 255]) {

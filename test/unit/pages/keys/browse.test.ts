@@ -1,16 +1,20 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { folderFor } from "../../../../src/pages/console/keys/browse/folder-for.ts";
-import { each, having, inFolder } from "../../../../src/pages/console/keys/browse/gatherings.ts";
+import {
+  each,
+  containing,
+  inFolder,
+} from "../../../../src/pages/console/keys/browse/collectors.ts";
 import { Listing, ROWS_MAX } from "../../../../src/pages/console/keys/browse/listing.ts";
-import type { Gathering, ReadPage } from "../../../../src/pages/console/keys/browse/listing.ts";
+import type { RowCollector, ReadPage } from "../../../../src/pages/console/keys/browse/listing.ts";
 import { foldersOf, separatorOf } from "../../../../src/pages/console/keys/browse/separator.ts";
 
 /** A node that has these keys. */
-function pagesOf(keys: readonly string[], limit: number): ReadPage & { asked: number } {
+function pagesOf(keys: readonly string[], limit: number): ReadPage & { params: number } {
   const sorted = keys.toSorted((a, b) => (a < b ? -1 : 1));
   const read = async (start: Parameters<ReadPage>[0]) => {
-    pages.asked += 1;
+    pages.params += 1;
     const from =
       start === undefined
         ? 0
@@ -24,12 +28,12 @@ function pagesOf(keys: readonly string[], limit: number): ReadPage & { asked: nu
       cursor: end < sorted.length ? String(end) : undefined,
     };
   };
-  const pages = Object.assign(read, { asked: 0 });
+  const pages = Object.assign(read, { params: 0 });
   return pages;
 }
 
-async function allOf(pages: ReadPage, gathering: Gathering): Promise<Listing> {
-  const listing = new Listing(pages, gathering);
+async function allOf(pages: ReadPage, collector: RowCollector): Promise<Listing> {
+  const listing = new Listing(pages, collector);
   for (let times = 0; !listing.listed.value.isComplete && times < 1_000; times++)
     await listing.more();
   return listing;
@@ -64,7 +68,7 @@ describe("what is in a folder", () => {
       { kind: "folder", prefix: "small/", keys: 1, hasMore: false },
       { kind: "key", key: "top" },
     ]);
-    expect([pages.asked, keysRead]).toEqual([2, 1_002]);
+    expect([pages.params, keysRead]).toEqual([2, 1_002]);
   });
 
   test("is split at colons where keys have no slashes", () => {
@@ -88,9 +92,9 @@ describe("a listing", () => {
   test("reads only some pages at a time, even if they bring nothing", async () => {
     const keys = Array.from({ length: 50_000 }, (_, i) => `k${i}`);
     const pages = pagesOf(keys, 1_000);
-    const listing = new Listing(pages, having("needle", { in: "" }));
+    const listing = new Listing(pages, containing("needle", { in: "" }));
     await listing.more();
-    expect([pages.asked, listing.listed.value.isComplete]).toEqual([10, false]);
+    expect([pages.params, listing.listed.value.isComplete]).toEqual([10, false]);
   });
 
   test("keeps a bounded number of rows, and says how many were before them", async () => {
@@ -122,7 +126,8 @@ describe("a search", () => {
   test("finds a text anywhere in the names below the folder, but not at their beginning", async () => {
     const keys = ["ada/x", "in/Ada", "in/adam", "in/x/ada", "in/zoe"];
     const below = keys.filter((key) => key.startsWith("in/"));
-    const { rows } = (await allOf(pagesOf(below, 2), having("ada", { in: "in/" }))).listed.value;
+    const { rows } = (await allOf(pagesOf(below, 2), containing("ada", { in: "in/" }))).listed
+      .value;
     expect(rows).toEqual([
       { kind: "key", key: "in/Ada" },
       { kind: "key", key: "in/x/ada" },

@@ -13,25 +13,25 @@ const written = (key: string, second: number, value = "v") => ({
 
 /** @returns the follower after these answers, and how it has asked for them */
 async function after(...answers: readonly ChangesResponse[]) {
-  const asked: unknown[] = [];
+  const params: unknown[] = [];
   const left = [...answers];
-  const follower = new Subscriber(async (since, values) => {
-    asked.push([since, values]);
+  const subscriber = new Subscriber(async (since, values) => {
+    params.push([since, values]);
     const answer = left.shift();
     if (answer === undefined) throw new Error("nothing more was expected");
     return answer;
   });
-  for (const _ of answers) await follower.follow(END);
-  return { asked, follower, keys: follower.changes.value.map(({ key }) => key) };
+  for (const _ of answers) await subscriber.poll(END);
+  return { params, subscriber, keys: subscriber.changes.value.map(({ key }) => key) };
 }
 
 describe("a follower of changes", () => {
   test("has the newest on top, each once, and goes on from the last cursor", async () => {
     const first = { changes: [written("b", 2), written("a", 1)], cursor: "c1", current: true };
     const second = { changes: [written("b", 2), written("c", 3)], cursor: "c2", current: true };
-    const { asked, keys } = await after(first, second);
+    const { params, keys } = await after(first, second);
     expect(keys).toEqual(["c", "b", "a"]);
-    expect(asked).toEqual([
+    expect(params).toEqual([
       ["now", true],
       ["c1", true],
     ]);
@@ -39,18 +39,18 @@ describe("a follower of changes", () => {
 
   test("asks for no values while it has to catch up", async () => {
     const behind = { changes: [written("a", 1)], cursor: "c1", current: false };
-    const { asked } = await after(behind, { ...behind, changes: [], current: true });
-    expect(asked).toEqual([
+    const { params } = await after(behind, { ...behind, changes: [], current: true });
+    expect(params).toEqual([
       ["now", true],
       ["c1", false],
     ]);
   });
 
   test("reports a gap once it has skipped past a refused cursor", async () => {
-    const { follower } = await after({ changes: [], cursor: "c1", current: true });
-    expect(follower.hasGap.value).toBe(false);
-    follower.skip();
-    expect(follower.hasGap.value).toBe(true);
+    const { subscriber } = await after({ changes: [], cursor: "c1", current: true });
+    expect(subscriber.hasGap.value).toBe(false);
+    subscriber.skip();
+    expect(subscriber.hasGap.value).toBe(true);
   });
 
   test("forgets the oldest ones", async () => {

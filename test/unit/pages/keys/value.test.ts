@@ -4,7 +4,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { hexLines } from "../../../../src/pages/console/keys/value/content/hex-lines.ts";
 import { jsonParts } from "../../../../src/pages/console/keys/value/content/json-parts.ts";
 import { seen } from "../../../../src/pages/console/keys/value/content/kind.ts";
-import { sizeText, spanText, whenText } from "../../../../src/pages/console/keys/value/words.ts";
+import { sizeText, spanText, whenText } from "../../../../src/pages/console/keys/value/format.ts";
 import { forAll } from "../../core/support/for-all.ts";
 
 describe("what a value is", () => {

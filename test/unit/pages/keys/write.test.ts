@@ -9,7 +9,7 @@ import {
   ttlSecondsOf,
 } from "../../../../src/pages/console/keys/write/expiry/expiry.ts";
 import { guardOf, isSame } from "../../../../src/pages/console/keys/write/guard.ts";
-import { Overtaken, Write } from "../../../../src/pages/console/keys/write/write.ts";
+import { WriteConflict, Write } from "../../../../src/pages/console/keys/write/write.ts";
 import type { Attempt } from "../../../../src/pages/console/keys/write/write.ts";
 import { editable, edited } from "../../../../src/pages/console/keys/write/line-ends.ts";
 import { forAll } from "../../core/support/for-all.ts";
@@ -123,14 +123,14 @@ describe("a write", () => {
 
   test("tells what is there when its condition does not hold (strong)", async () => {
     const { write, sent } = started("strong", [found('"2"')], ["unmet"]);
-    await expect(write.send()).rejects.toThrow(Overtaken);
+    await expect(write.send()).rejects.toThrow(WriteConflict);
     expect(sent).toEqual([{ "If-Match": '"1"', "KV-Write-Id": "w1" }]);
   });
 
   test("is sent again as the same write while it is in doubt", async () => {
     const { write, sent } = started("strong", [], ["in-doubt", "written"]);
     await expect(write.send()).rejects.toThrow(error);
-    expect(write.isInDoubt).toBe(true);
+    expect(write.isOutcomeUnknown).toBe(true);
     await write.send();
     expect(sent).toEqual([
       { "If-Match": '"1"', "KV-Write-Id": "w1" },
@@ -154,6 +154,6 @@ describe("a write", () => {
   test("that was never sent is in no doubt", async () => {
     const { write } = started("siblings", [], ["failed"]);
     await expect(write.send()).rejects.toThrow(error);
-    expect(write.isInDoubt).toBe(false);
+    expect(write.isOutcomeUnknown).toBe(false);
   });
 });

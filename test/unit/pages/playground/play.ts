@@ -1,4 +1,4 @@
-import { USUAL } from "../../../../src/pages/playground/model/cluster/settings.ts";
+import { DEFAULT_SETTINGS } from "../../../../src/pages/playground/model/cluster/settings.ts";
 import type { Settings } from "../../../../src/pages/playground/model/cluster/settings.ts";
 import { Run } from "../../../../src/pages/playground/model/run/run.ts";
 import type { Step } from "../../../../src/pages/playground/model/run/step.ts";
@@ -12,7 +12,7 @@ export const write = (node: number): Step => ({ kind: "write", node });
 export const read = (node: number): Step => ({ kind: "read", node });
 
 export function open(settings: Partial<Settings> = {}): Promise<Run> {
-  return Run.open({ ...USUAL, ...settings }, drain);
+  return Run.open({ ...DEFAULT_SETTINGS, ...settings }, drain);
 }
 
 /** Takes the steps one after another, each when all that the one before has set in motion is over. */

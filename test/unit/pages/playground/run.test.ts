@@ -70,7 +70,7 @@ test.each([
   await run.take({ kind: "crowd", isRunning: true });
   await run.advance(1_500);
   const kinds = run.log.entries.map(({ verdict }) => verdict?.kind);
-  expect(run.deeds.length).toBeGreaterThan(20);
+  expect(run.ops.length).toBeGreaterThan(20);
   expect(kinds.includes("lost-update")).toBe(loses);
   expect(kinds).not.toContain("broken-promise");
 });

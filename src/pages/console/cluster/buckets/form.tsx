@@ -34,7 +34,7 @@ export function BucketForm({
   const given = isValid ? parsed : {};
   const outcome = isValid ? outcomeOf(given, members, bucket) : parsed;
   const { mode = "lww" } = typed;
-  const usual =
+  const defaults =
     typeof outcome === "string" ? outcomeOf({ mode } as BucketGiven, members, bucket) : outcome;
   useUnsaved(name !== (bucket?.name ?? "") || Object.keys(typed).length > 1);
   const lost =
@@ -48,7 +48,7 @@ export function BucketForm({
       name={each}
       isFixed={each === "mode" && bucket !== undefined}
       value={typed[each]}
-      usual={typeof usual === "string" ? "" : String(usual[each] ?? "none")}
+      defaults={typeof defaults === "string" ? "" : String(defaults[each] ?? "none")}
       onInput={(text) => setTyped({ ...typed, [each]: text })}
     />
   );
@@ -122,12 +122,12 @@ interface PropertyProps {
   /** The typed text; undefined if the user has not edited the field. */
   readonly value: string | undefined;
   /** The default value, which may depend on other properties. */
-  readonly usual: string;
+  readonly defaults: string;
   readonly isFixed: boolean;
   readonly onInput: (text: string) => void;
 }
 
-function Property({ isFixed, name, onInput, usual, value }: PropertyProps) {
+function Property({ isFixed, name, onInput, defaults, value }: PropertyProps) {
   const { choices, doc, json } = PROPERTIES[name];
   return (
     <label class="property">
@@ -135,13 +135,13 @@ function Property({ isFixed, name, onInput, usual, value }: PropertyProps) {
       {choices === undefined ? (
         <input
           inputMode={json === "number" ? "numeric" : "text"}
-          value={value ?? usual}
-          placeholder={usual}
+          value={value ?? defaults}
+          placeholder={defaults}
           onInput={({ currentTarget }) => onInput(currentTarget.value)}
         />
       ) : (
         <select
-          value={value ?? usual}
+          value={value ?? defaults}
           disabled={isFixed}
           onChange={({ currentTarget }) => onInput(currentTarget.value)}
         >

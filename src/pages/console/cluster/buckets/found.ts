@@ -1,5 +1,5 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { byName } from "../words.ts";
+import { byName } from "../format.ts";
 
 /** The maximum number of buckets on a page. A cluster can have up to 4,096. */
 export const SHOWN_MAX = 100;

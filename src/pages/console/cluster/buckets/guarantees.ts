@@ -13,9 +13,9 @@ export interface Guarantees {
 
 export function guaranteesOf(bucket: GuaranteeInputs): Guarantees {
   return {
-    main: [survivalOf(bucket), readsOf(bucket)],
+    main: [durabilityOf(bucket), readsOf(bucket)],
     more: [
-      ...steadinessOf(bucket),
+      ...monotonicityOf(bucket),
       ...concurrencyOf(bucket),
       availabilityOf(bucket),
       ...othersOf(bucket),
@@ -23,7 +23,7 @@ export function guaranteesOf(bucket: GuaranteeInputs): Guarantees {
   };
 }
 
-function survivalOf({ durability, mode, n, w }: GuaranteeInputs): string {
+function durabilityOf({ durability, mode, n, w }: GuaranteeInputs): string {
   if (durability === "async" && mode !== "strong") {
     return "An acknowledged write survives a process crash, but can be lost in a power failure.";
   }
@@ -44,7 +44,7 @@ function readsOf({ mode, n, r, w }: GuaranteeInputs): string {
     : "A read may miss an earlier write; a session token gives a client read-your-writes.";
 }
 
-function steadinessOf({ mode, n, r, readRepair, w }: GuaranteeInputs): readonly string[] {
+function monotonicityOf({ mode, n, r, readRepair, w }: GuaranteeInputs): readonly string[] {
   if (mode === "strong") return [];
   if (2 * r > n && readRepair === "blocking") {
     return ["Once a read has returned a version, no later read returns an older one."];
@@ -81,17 +81,17 @@ function availabilityOf({ n, r, w }: GuaranteeInputs): string {
   const most = Math.max(reads, writes);
   if (n === 1) return "While the only replica of a key is down, the key is unavailable.";
   if (most === 0) return `Reads and writes need all ${numeral(n)} replicas of a key.`;
-  const goOn = `continue while any ${numeral(most)} of the ${numeral(n)} replicas of a key ${are(most)} down`;
+  const continues = `continue while any ${numeral(most)} of the ${numeral(n)} replicas of a key ${are(most)} down`;
   // Without a majority of the members, a node cannot rule out that partition ownership has changed.
   const isDecided = r + w <= n || n === 2 || n - most >= majority(n);
   const also = isDecided ? "" : " A majority of the cluster's members must also be up.";
-  if (reads === writes) return `Reads and writes ${goOn}.${also}`;
+  if (reads === writes) return `Reads and writes ${continues}.${also}`;
   const least = Math.min(reads, writes);
   const others =
     least === 0 ? "need all of them" : `while any ${numeral(least)} ${are(least)} down`;
   return reads > writes
-    ? `Reads ${goOn}; writes ${others}.${also}`
-    : `Writes ${goOn}; reads ${others}.${also}`;
+    ? `Reads ${continues}; writes ${others}.${also}`
+    : `Writes ${continues}; reads ${others}.${also}`;
 }
 
 function othersOf(bucket: GuaranteeInputs): readonly string[] {

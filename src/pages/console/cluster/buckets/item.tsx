@@ -48,8 +48,8 @@ function Details({ bucket }: { readonly bucket: Bucket }) {
   return (
     <div class="stack">
       <ul class="promises">
-        {guaranteesOf(bucket).more.map((promise) => (
-          <li key={promise}>{promise}</li>
+        {guaranteesOf(bucket).more.map((guarantee) => (
+          <li key={guarantee}>{guarantee}</li>
         ))}
       </ul>
       <div class="row">

@@ -3,7 +3,7 @@ import { LATE_PEER } from "../../../../core/membership/failure-detector.ts";
 import { durationText } from "../../../../health/progress.ts";
 import { majorityProblem, nodeStateOf } from "../../node/node-state.ts";
 import type { NodeState } from "../../node/node-state.ts";
-import { unheard } from "../../node/nodes-response.ts";
+import { unreachableReport } from "../../node/nodes-response.ts";
 import type { Nodes } from "../../node/nodes-response.ts";
 
 export interface MemberState extends NodeState {
@@ -21,17 +21,19 @@ export function memberStateOf(
   const others = nodes.flatMap(({ status }) =>
     status === null || status.node === id ? [] : status.members.filter((one) => one.id === id),
   );
-  const report = nodes.find(({ node }) => node === id) ?? unheard(id);
+  const report = nodes.find(({ node }) => node === id) ?? unreachableReport(id);
   const process = dev?.find(({ node }) => node === id);
   const own = nodeStateOf(report, process);
   if (report.status !== null) {
-    return own.tone === "good" ? (lateOf(others) ?? own) : { ...own, why: whyOf(report.status) };
+    return own.tone === "good"
+      ? (slowStateOf(others) ?? own)
+      : { ...own, why: whyOf(report.status) };
   }
   if (process?.state !== "paused" && others.some(({ state }) => state !== "unreachable")) {
     return { word: "Partly reachable", tone: "warn", why: "only some nodes can reach it" };
   }
-  const told = others.map(({ reason }) => reason).find((reason) => reason !== null);
-  return { ...own, why: told ?? report.reason ?? undefined };
+  const peerReason = others.map(({ reason }) => reason).find((reason) => reason !== null);
+  return { ...own, why: peerReason ?? report.reason ?? undefined };
 }
 
 function whyOf(status: ClusterStatus): string | undefined {
@@ -49,7 +51,7 @@ function whyOf(status: ClusterStatus): string | undefined {
 }
 
 /** Returns "Slow" if a peer's failure detector suspects the member. Peers query such a member last. */
-function lateOf(others: readonly Seen[]): MemberState | undefined {
+function slowStateOf(others: readonly Seen[]): MemberState | undefined {
   const late = others.find(({ state }) => state === "suspect");
   if (late === undefined) return undefined;
   const since = typeof late.suspectMs === "number" ? ` for ${durationText(late.suspectMs)}` : "";

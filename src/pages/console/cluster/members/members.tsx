@@ -15,13 +15,13 @@ import { rowsOf } from "./rows.ts";
 import type { MemberRow } from "./rows.ts";
 import { listed } from "../../../../health/names.ts";
 
-const NOBODY = { dev: null, nodes: [] };
+const NO_NODES = { dev: null, nodes: [] };
 
 /** The member table, with the status of each member. */
 export function Members({ aside }: { readonly aside?: ComponentChildren }) {
   const status = newest.value;
   if (status === undefined) return null;
-  const rows = rowsOf(status, nodes.value ?? NOBODY, ring.value);
+  const rows = rowsOf(status, nodes.value ?? NO_NODES, ring.value);
   const zones = new Set(rows.map(({ zone }) => zone)).size;
   // Hide columns in which every member has the default value.
   const columns = {
@@ -57,7 +57,7 @@ export function Members({ aside }: { readonly aside?: ComponentChildren }) {
           ))}
         </tbody>
       </table>
-      <WithoutData ids={status.coordinators ?? []} />
+      <CoordinatorNodes ids={status.coordinators ?? []} />
     </Card>
   );
 }
@@ -69,12 +69,12 @@ interface RowProps {
 }
 
 function Row({ columns, row }: RowProps) {
-  const { holder, id, release, state, weight, zone } = row;
+  const { owner, id, release, state, weight, zone } = row;
   const isPinned = pinned.value?.kind === "member" && pinned.value.id === id;
   return (
     <tr
       class={isFocus(id) ? "tinted shown" : "tinted"}
-      style={holder && tintStyle(holder)}
+      style={owner && tintStyle(owner)}
       onMouseEnter={() => (pointed.value = { kind: "member", id })}
       onMouseLeave={() => (pointed.value = undefined)}
     >
@@ -91,7 +91,7 @@ function Row({ columns, row }: RowProps) {
       </th>
       {columns.zone && <td data-name="zone">{zone ?? "–"}</td>}
       {columns.weight && <td data-name="weight">{weight}</td>}
-      <td>{holder === undefined ? "–" : <Share {...holder} />}</td>
+      <td>{owner === undefined ? "–" : <Share {...owner} />}</td>
       <td data-name="release">{release ?? "–"}</td>
       <td>
         <Badge tone={state.tone}>{state.word}</Badge>
@@ -115,13 +115,13 @@ function Share({ next, now }: { readonly now: number; readonly next: number }) {
   );
 }
 
-function WithoutData({ ids }: { readonly ids: readonly string[] }) {
+function CoordinatorNodes({ ids }: { readonly ids: readonly string[] }) {
   if (ids.length === 0) return null;
   return (
     <p class="small soft without-data">
       Coordinator-only {ids.length === 1 ? "node" : "nodes"} (no data): {listed(ids)}.{" "}
       {ids
-        .map((id) => ({ id, state: memberStateOf(id, nodes.value ?? NOBODY) }))
+        .map((id) => ({ id, state: memberStateOf(id, nodes.value ?? NO_NODES) }))
         .filter(({ state }) => state.tone !== "good")
         .map(({ id, state }) => `${id}: ${state.why ?? state.word}.`)
         .join(" ")}

@@ -1,10 +1,10 @@
 import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
 import { upgradeOf } from "../../../../health/upgrade.ts";
 import type { Nodes } from "../../node/nodes-response.ts";
-import type { Holder, Ring } from "../ring/model/holders.ts";
+import type { Owner, Ring } from "../ring/model/owners.ts";
 import { memberStateOf } from "./member-state.ts";
 import type { MemberState } from "./member-state.ts";
-import { byName } from "../words.ts";
+import { byName } from "../format.ts";
 
 export interface MemberRow {
   readonly id: string;
@@ -13,30 +13,33 @@ export interface MemberRow {
   readonly release: string | undefined;
   readonly state: MemberState;
   /** undefined if the member's partition ownership is unknown. */
-  readonly holder: Holder | undefined;
+  readonly owner: Owner | undefined;
 }
 
 /** Builds one row per member, sorted by name. */
 export function rowsOf(
   newest: ClusterStatus,
-  answer: Pick<Nodes, "dev" | "nodes">,
+  response: Pick<Nodes, "dev" | "nodes">,
   ring: Ring | undefined,
 ): readonly MemberRow[] {
-  const statuses = answer.nodes.flatMap(({ status }) => status ?? []);
+  const statuses = response.nodes.flatMap(({ status }) => status ?? []);
   const releases = new Map(upgradeOf(statuses).members.map(({ id, release }) => [id, release]));
-  const holders = new Map(ring?.holders.map((holder) => [holder.id, holder]));
+  const owners = new Map(ring?.owners.map((owner) => [owner.id, owner]));
   const known = new Map(newest.members.map((member) => [member.id, member]));
   // A draft plan can include members that no node knows yet.
-  const ids = [...new Set([...known.keys(), ...holders.keys()])].toSorted(byName);
+  const ids = [...new Set([...known.keys(), ...owners.keys()])].toSorted(byName);
   return ids.map((id) => {
-    const [holder, member] = [holders.get(id), known.get(id)];
+    const [owner, member] = [owners.get(id), known.get(id)];
     return {
       id,
-      zone: holder === undefined ? (member?.zone ?? undefined) : holder.zone,
-      weight: holder?.weight ?? member?.weight ?? 1,
+      zone: owner === undefined ? (member?.zone ?? undefined) : owner.zone,
+      weight: owner?.weight ?? member?.weight ?? 1,
       release: releases.get(id) ?? undefined,
-      state: withFate(member === undefined ? undefined : memberStateOf(id, answer), holder),
-      holder,
+      state: withRebalanceState(
+        member === undefined ? undefined : memberStateOf(id, response),
+        owner,
+      ),
+      owner,
     };
   });
 }
@@ -46,8 +49,8 @@ export function rowsOf(
  *
  * @param state undefined if the node is not a member yet
  */
-function withFate(state: MemberState | undefined, holder: Holder | undefined): MemberState {
+function withRebalanceState(state: MemberState | undefined, owner: Owner | undefined): MemberState {
   if (state === undefined) return { tone: "quiet", word: "Planned" };
-  if (state.tone !== "good" || holder === undefined || holder.fate === "stays") return state;
-  return { tone: "quiet", word: holder.fate === "joins" ? "Joining" : "Leaving" };
+  if (state.tone !== "good" || owner === undefined || owner.fate === "stays") return state;
+  return { tone: "quiet", word: owner.fate === "joins" ? "Joining" : "Leaving" };
 }

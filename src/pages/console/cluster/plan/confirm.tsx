@@ -9,25 +9,25 @@ import { newest } from "../known.ts";
 import { makePlan } from "./plan-requests.ts";
 import { discard } from "./drafted.ts";
 import { RiskList } from "./risk-list.tsx";
-import { sentence } from "../words.ts";
+import { sentence } from "../format.ts";
 
 interface ConfirmProps {
   readonly given: PlanGiven;
   readonly plan: Plan;
   /** A description of the data at risk; undefined if there is none. */
-  readonly stake: string | undefined;
+  readonly risk: string | undefined;
   readonly onClose: () => void;
 }
 
 /** Confirms a rebalance. Possible data loss from removing dead members is confirmed in a second dialog. */
-export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
-  const [isLossAsked, askLoss] = useState(false);
-  const goesOn = useRef(false);
+export function Confirm({ given, onClose, plan, risk }: ConfirmProps) {
+  const [isConfirmingLoss, setConfirmingLoss] = useState(false);
+  const isContinuing = useRef(false);
   const begin = async (more: Partial<PlanGiven> = {}): Promise<void> => {
     await makePlan({ ...given, ...more });
     discard();
   };
-  if (stake !== undefined && isLossAsked) {
+  if (risk !== undefined && isConfirmingLoss) {
     return (
       <Dialog
         key="loss"
@@ -37,7 +37,7 @@ export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
         onAct={() => begin({ acceptDataLoss: true })}
         onClose={onClose}
       >
-        <RiskList dead={given.dead ?? []} told={sentence(stake)} />
+        <RiskList dead={given.dead ?? []} description={sentence(risk)} />
       </Dialog>
     );
   }
@@ -47,15 +47,15 @@ export function Confirm({ given, onClose, plan, stake }: ConfirmProps) {
     <Dialog
       key="change"
       title={removal === undefined ? "Start the rebalance?" : "Remove members?"}
-      action={stake === undefined ? "Start" : "Continue"}
+      action={risk === undefined ? "Start" : "Continue"}
       isDangerous={removal !== undefined || weakened.length > 0}
       onAct={async () => {
-        if (stake === undefined) return begin();
-        goesOn.current = true;
-        askLoss(true);
+        if (risk === undefined) return begin();
+        isContinuing.current = true;
+        setConfirmingLoss(true);
       }}
       onClose={() => {
-        if (!goesOn.current) onClose();
+        if (!isContinuing.current) onClose();
       }}
     >
       <p>{plannedText(plan)}.</p>

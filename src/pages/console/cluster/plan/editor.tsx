@@ -81,7 +81,7 @@ export function PlanEditor() {
         <Confirm
           given={wanted}
           plan={preview.plan}
-          stake={preview.stake}
+          risk={preview.risk}
           onClose={() => setConfirming(false)}
         />
       )}
@@ -91,7 +91,7 @@ export function PlanEditor() {
 
 function Outcome({
   onBegin,
-  preview: { plan, stake },
+  preview: { plan, risk },
 }: {
   readonly preview: Preview;
   readonly onBegin: () => void;
@@ -103,7 +103,7 @@ function Outcome({
         <strong>{plannedText(plan)}.</strong> Data transfer: {copyingText(plan)}. The partition map
         and the member list show the resulting ownership.
       </p>
-      {stake !== undefined && (
+      {risk !== undefined && (
         <Notice tone="bad">
           <strong>Acknowledged writes may be lost.</strong> Restart one of the dead members if you
           can. You must confirm the loss before the rebalance starts.

@@ -10,11 +10,11 @@ import { cancelPlan } from "./plan-requests.ts";
 import { copiedShare } from "./copied.ts";
 import { Ownership } from "./ownership.tsx";
 import { listed } from "../../../../health/names.ts";
-import { sentence } from "../words.ts";
+import { sentence } from "../format.ts";
 
 /** The progress of the current rebalance, or the result of the last one. */
 export function InProgress() {
-  const [isAsking, setAsking] = useState(false);
+  const [isConfirming, setConfirming] = useState(false);
   const progress = progressOf(statuses.value);
   if (progress === undefined) return <Ended />;
   const copied =
@@ -26,7 +26,7 @@ export function InProgress() {
       class="plan"
       aside={
         isOperator.value === true && (
-          <button type="button" onClick={() => setAsking(true)}>
+          <button type="button" onClick={() => setConfirming(true)}>
             Cancel rebalance…
           </button>
         )
@@ -45,13 +45,13 @@ export function InProgress() {
           </details>
         )}
       </div>
-      {isAsking && (
+      {isConfirming && (
         <Dialog
           title="Cancel the rebalance?"
           action="Cancel rebalance"
           dismiss="Keep running"
           onAct={cancelPlan}
-          onClose={() => setAsking(false)}
+          onClose={() => setConfirming(false)}
         >
           <p>
             This cancels every change in progress, including those that other operators started. All

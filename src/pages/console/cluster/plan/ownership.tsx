@@ -1,6 +1,6 @@
 import type { Plan } from "../../../../client/calls/plan-calls.ts";
 import { shareText } from "./shares.ts";
-import { byName } from "../words.ts";
+import { byName } from "../format.ts";
 
 const NAMED_MAX = 4;
 

@@ -10,7 +10,7 @@ export interface Preview {
   /** null if nothing would change. */
   readonly plan: Plan | null;
   /** The node's description of the data at risk; undefined if there is none. */
-  readonly stake: string | undefined;
+  readonly risk: string | undefined;
 }
 
 /** Previews a plan with a dry run. Possible data loss is returned as part of the preview instead of being thrown. */
@@ -18,11 +18,11 @@ export async function previewOf(given: PlanGiven, signal: AbortSignal): Promise<
   const post = (more: Partial<PlanGiven>): Promise<PlanStatus> =>
     postPlan({ ...given, ...more, dryRun: true }, signal);
   try {
-    return { plan: (await post({})).plan, stake: undefined };
+    return { plan: (await post({})).plan, risk: undefined };
   } catch (error) {
-    const stake = stakeIn(error);
-    if (stake === undefined || given.dead === undefined) throw error;
-    return { plan: (await post({ acceptDataLoss: true })).plan, stake };
+    const risk = riskIn(error);
+    if (risk === undefined || given.dead === undefined) throw error;
+    return { plan: (await post({ acceptDataLoss: true })).plan, risk };
   }
 }
 
@@ -38,7 +38,7 @@ export async function cancelPlan(): Promise<void> {
   await Promise.all([refreshNodes(), refreshPlan()]);
 }
 
-function stakeIn(error: unknown): string | undefined {
+function riskIn(error: unknown): string | undefined {
   if (!(error instanceof Refusal) || error.code !== "data-at-stake") return undefined;
   const { detail } = error.problem;
   return typeof detail === "string" ? detail : error.message;

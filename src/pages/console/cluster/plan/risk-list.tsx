@@ -6,17 +6,16 @@ import { listed } from "../../../../health/names.ts";
 /** Lists the data at risk, by bucket. */
 export function RiskList({
   dead,
-  told,
+  description,
 }: {
   readonly dead: readonly string[];
   /** The node's own description of the risk. */
-  readonly told: string;
+  readonly description: string;
 }) {
   const [status, present] = [newest.value, layout.value];
-  const stakes =
-    status === undefined || present === undefined ? [] : risksOf(status, present, dead);
+  const risks = status === undefined || present === undefined ? [] : risksOf(status, present, dead);
   // During a rebalance, the node can find risks that `risksOf` does not.
-  if (stakes.length === 0) return <p>{told}</p>;
+  if (risks.length === 0) return <p>{description}</p>;
   return (
     <>
       <p>
@@ -32,7 +31,7 @@ export function RiskList({
             </tr>
           </thead>
           <tbody>
-            {stakes.map(({ bucket, partitions }) => (
+            {risks.map(({ bucket, partitions }) => (
               <tr key={bucket}>
                 <th scope="row">{bucket}</th>
                 <td>{shareText(partitions)}</td>

@@ -1,7 +1,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import { newest } from "../known.ts";
 import type { Step } from "./steps.ts";
-import { byName } from "../words.ts";
+import { byName } from "../format.ts";
 
 interface StepProps<S extends Step = Step> {
   readonly step: S;
@@ -67,7 +67,7 @@ function Join({ onChange, step }: StepProps<Of<"join">>) {
 }
 
 function Leave({ onChange, step }: StepProps<Of<"leave">>) {
-  const isAway = newest.value?.members.some(
+  const isUnreachable = newest.value?.members.some(
     ({ id, state }) => id === step.id && state === "unreachable",
   );
   return (
@@ -83,7 +83,7 @@ function Leave({ onChange, step }: StepProps<Of<"leave">>) {
         />
         The node is permanently dead: remove it without waiting for it
       </label>
-      {isAway === true && !step.isDead && (
+      {isUnreachable === true && !step.isDead && (
         <p class="small soft">
           {step.id} is unreachable. Unless you mark it as dead, it may have to come back online
           before it can leave.

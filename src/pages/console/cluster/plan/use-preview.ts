@@ -6,13 +6,13 @@ import type { Preview } from "./plan-requests.ts";
 import { previewed } from "./previewed.ts";
 
 /** The debounce delay while the user types. */
-const PAUSE_MS = 250;
+const DEBOUNCE_MS = 250;
 
 interface Found {
   readonly preview?: Preview;
   readonly error?: unknown;
   /** The request that this result belongs to. Only a plan that was previewed can be confirmed. */
-  readonly asked?: string;
+  readonly request?: string;
 }
 
 /**
@@ -22,12 +22,12 @@ interface Found {
  */
 export function usePreview(given: PlanGiven | undefined): Pick<Found, "error" | "preview"> {
   const [found, setFound] = useState<Found>({});
-  const asked = JSON.stringify(given);
+  const request = JSON.stringify(given);
   useEffect(() => {
     const abort = new AbortController();
     const show = (next: Found): void => {
       if (abort.signal.aborted) return;
-      setFound({ ...next, asked });
+      setFound({ ...next, request });
       previewed.value = next.preview?.plan ?? undefined;
     };
     const timer = setTimeout(() => {
@@ -36,12 +36,12 @@ export function usePreview(given: PlanGiven | undefined): Pick<Found, "error" | 
         (preview) => show({ preview }),
         (error: unknown) => show({ error }),
       );
-    }, PAUSE_MS);
+    }, DEBOUNCE_MS);
     return () => {
       clearTimeout(timer);
       abort.abort();
     };
-  }, [asked, newest.value?.documentVersion]);
+  }, [request, newest.value?.documentVersion]);
   useEffect(() => () => (previewed.value = undefined), []);
-  return found.asked === asked ? found : {};
+  return found.request === request ? found : {};
 }

@@ -1,11 +1,11 @@
 import { RADIUS } from "./model/drawing.ts";
 import { pointAt, sectorPath } from "./model/geometry.ts";
-import type { Holder } from "./model/holders.ts";
+import type { Owner } from "./model/owners.ts";
 import { tintStyle } from "./tint-style.ts";
 
 interface ArcProps {
-  readonly holder: Holder;
-  readonly isAway: boolean;
+  readonly owner: Owner;
+  readonly isUnreachable: boolean;
   readonly isLit: boolean;
 }
 
@@ -15,9 +15,9 @@ const LETTER = 0.6;
 const PADDING = 14;
 
 /** A member's arc on the inner circle, with its name. */
-export function Arc({ holder, isAway, isLit }: ArcProps) {
+export function Arc({ owner, isUnreachable, isLit }: ArcProps) {
   const [inner, outer] = RADIUS.arcs;
-  const { fate, from, label: name, to } = holder;
+  const { fate, from, label: name, to } = owner;
   const radius = (inner + outer) / 2;
   const middle = (from + to) / 2;
   const { x, y } = pointAt(radius, middle);
@@ -29,9 +29,9 @@ export function Arc({ holder, isAway, isLit }: ArcProps) {
   const turned = label.isAlong ? middle * 360 - (middle < 0.5 ? 90 : 270) : 0;
   // An SVG arc cannot end where it starts.
   const path = sectorPath({ inner, outer, from, to: Math.min(to, from + 0.9999) });
-  const classes = ["arc", fate, isAway ? "away" : "", isLit ? "" : "dim"];
+  const classes = ["arc", fate, isUnreachable ? "away" : "", isLit ? "" : "dim"];
   return (
-    <g class={classes.join(" ")} style={tintStyle(holder)}>
+    <g class={classes.join(" ")} style={tintStyle(owner)}>
       <path d={path} />
       <text transform={`translate(${x} ${y}) rotate(${turned})`} font-size={label.size}>
         {name}

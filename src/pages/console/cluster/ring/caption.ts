@@ -2,12 +2,12 @@ import type { Standing } from "../../../../health/effects.ts";
 import { percentOf } from "../../../../health/plans/uneven.ts";
 import type { Focus } from "./focus.ts";
 import { listed } from "../../../../health/names.ts";
-import type { Ring } from "./model/holders.ts";
+import type { Ring } from "./model/owners.ts";
 
 /** The caption that describes the focused member or partition. */
 export function captionOf(
   focus: Focus | undefined,
-  { holders, slots }: Ring,
+  { owners, slots }: Ring,
   standings: readonly Standing[],
 ): string {
   if (focus === undefined) {
@@ -20,9 +20,9 @@ export function captionOf(
     const text = `${what}partition ${focus.partition}, stored on ${listed(now)}${now.length === 1 ? "" : " (in preference order)"}.${coming}${troubleOf(standings[focus.partition])}`;
     return text.charAt(0).toUpperCase() + text.slice(1);
   }
-  const holder = holders.find(({ id }) => id === focus.id);
-  if (holder === undefined) return `${focus.id} owns no partitions.`;
-  const { id, next, now, zone } = holder;
+  const owner = owners.find(({ id }) => id === focus.id);
+  if (owner === undefined) return `${focus.id} owns no partitions.`;
+  const { id, next, now, zone } = owner;
   const first = slots.filter((slot) => slot.now[0] === id).length;
   const where = zone === undefined ? "" : ` in zone ${zone}`;
   const after = next === now ? "" : ` After the rebalance it owns ${next} (${percentOf(next)}).`;

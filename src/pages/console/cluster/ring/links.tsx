@@ -11,17 +11,17 @@ import {
   tracksOf,
 } from "./model/drawing.ts";
 import { PARTITION_TURN, pointAt, sectorPath, swirlPath } from "./model/geometry.ts";
-import type { Ring } from "./model/holders.ts";
+import type { Ring } from "./model/owners.ts";
 import { tintStyle } from "./tint-style.ts";
 
 /**
  * Faint background lines from each partition to its first replica or, during a rebalance, to the members that gain it.
  */
-export function Halo({ ring }: { ring: Ring }) {
+export function BackgroundLinks({ ring }: { ring: Ring }) {
   const moves = ring.slots.reduce((sum, { gaining }) => sum + gaining.length, 0);
   const isMoving = moves > 0;
   const paths = useMemo(
-    () => ring.holders.map((holder) => linksPath(ring, holder, isMoving ? gains : isFirst)),
+    () => ring.owners.map((owner) => linksPath(ring, owner, isMoving ? gains : isFirst)),
     [ring],
   );
   return (
@@ -30,8 +30,8 @@ export function Halo({ ring }: { ring: Ring }) {
       // Use thinner lines when there are many, so that they do not hide each other.
       style={{ "--width": `${Math.max(0.6, Math.min(2, 600 / moves))}` }}
     >
-      {ring.holders.map((holder, index) => (
-        <path key={holder.id} style={tintStyle(holder)} d={paths[index]} />
+      {ring.owners.map((owner, index) => (
+        <path key={owner.id} style={tintStyle(owner)} d={paths[index]} />
       ))}
     </g>
   );
@@ -39,9 +39,9 @@ export function Halo({ ring }: { ring: Ring }) {
 
 /** Lines from a member to all of its partitions. */
 export function MemberLinks({ id, ring }: { readonly id: string; readonly ring: Ring }) {
-  const holder = ring.holders.find((one) => one.id === id);
-  if (holder === undefined) return null;
-  return <path class="links" style={tintStyle(holder)} d={linksPath(ring, holder, holds)} />;
+  const owner = ring.owners.find((one) => one.id === id);
+  if (owner === undefined) return null;
+  return <path class="links" style={tintStyle(owner)} d={linksPath(ring, owner, holds)} />;
 }
 
 /** Lines from a partition to its replicas, numbered in preference order. */
@@ -56,18 +56,18 @@ export function PartitionLinks({
   const count = tracksOf(ring.slots);
   const turn = (partition + 0.5) * PARTITION_TURN;
   const replicas = [...now, ...gaining].flatMap((id, index) => {
-    const holder = ring.holders.find((one) => one.id === id);
-    return holder === undefined ? [] : [{ holder, index }];
+    const owner = ring.owners.find((one) => one.id === id);
+    return owner === undefined ? [] : [{ owner, index }];
   });
   return (
     <g class="chosen">
-      {replicas.map(({ holder, index }) => {
-        const middle = (holder.from + holder.to) / 2;
+      {replicas.map(({ owner, index }) => {
+        const middle = (owner.from + owner.to) / 2;
         const start = { radius: RADIUS.arcs[1], turn: middle };
         const end = { radius: innermost(count) - 4, turn };
         const badge = pointAt(RADIUS.arcs[1], middle);
         return (
-          <g key={holder.id} style={tintStyle(holder)} class={index < now.length ? "" : "gaining"}>
+          <g key={owner.id} style={tintStyle(owner)} class={index < now.length ? "" : "gaining"}>
             <path class="links" d={swirlPath(start, end)} />
             {index < now.length && (
               <path

@@ -1,6 +1,6 @@
 import { PARTITION_COUNT } from "../../../../core/partition.ts";
 import type { Focus } from "./focus.ts";
-import type { Ring } from "./model/holders.ts";
+import type { Ring } from "./model/owners.ts";
 
 const LETTERS_MAX = 15;
 
@@ -31,10 +31,10 @@ export function Middle({
   );
 }
 
-function textOf(focus: Focus | undefined, { holders, slots }: Ring): readonly string[] {
+function textOf(focus: Focus | undefined, { owners, slots }: Ring): readonly string[] {
   if (focus === undefined) {
     const copies = slots[0]?.now.length ?? 0;
-    const members = holders.filter(({ fate }) => fate !== "joins").length;
+    const members = owners.filter(({ fate }) => fate !== "joins").length;
     return [
       members === 1 ? "1 member" : `${members} members`,
       copies === 1 ? "1 replica per key" : `${copies} replicas per key`,
@@ -46,12 +46,12 @@ function textOf(focus: Focus | undefined, { holders, slots }: Ring): readonly st
       ...(focus.key === undefined ? [] : [`partition ${focus.partition}`]),
     ];
   }
-  const holder = holders.find(({ id }) => id === focus.id);
-  if (holder === undefined) return [focus.id];
+  const owner = owners.find(({ id }) => id === focus.id);
+  if (owner === undefined) return [focus.id];
   return [
-    cut(holder.id),
-    `${Math.round((100 * holder.now) / PARTITION_COUNT)}% of the keys`,
-    ...(holder.zone === undefined ? [] : [`zone ${cut(holder.zone)}`]),
+    cut(owner.id),
+    `${Math.round((100 * owner.now) / PARTITION_COUNT)}% of the keys`,
+    ...(owner.zone === undefined ? [] : [`zone ${cut(owner.zone)}`]),
   ];
 }
 

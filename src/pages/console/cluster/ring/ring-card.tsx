@@ -29,7 +29,7 @@ export function RingCard() {
       <RingPicture
         ring={shown}
         shown={focus}
-        away={absent.value.down}
+        unreachable={absent.value.down}
         standings={standings.value}
       />
       <Trouble />

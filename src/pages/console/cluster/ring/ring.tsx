@@ -1,18 +1,18 @@
-import "./ring.css";
-import { useMemo } from "preact/hooks";
 import type { TargetedMouseEvent } from "preact";
+import { useMemo } from "preact/hooks";
 import type { Standing } from "../../../../health/effects.ts";
 import { Arc } from "./arc.tsx";
-import { focusAt } from "./model/at-point.ts";
-import { cellsPath, gainsPath } from "./model/drawing.ts";
 import { pin, pinned, pointed } from "./focus.ts";
 import type { Focus } from "./focus.ts";
-import type { Ring } from "./model/holders.ts";
-import { Halo, MemberLinks, PartitionLinks } from "./links.tsx";
-import { Marks } from "./marks.tsx";
+import { BackgroundLinks, MemberLinks, PartitionLinks } from "./links.tsx";
 import { Middle } from "./middle.tsx";
+import { focusAt } from "./model/at-point.ts";
+import { cellsPath, gainsPath, partitionSector, RADIUS } from "./model/drawing.ts";
+import { sectorPath } from "./model/geometry.ts";
+import type { Ring } from "./model/owners.ts";
 import { tintStyle } from "./tint-style.ts";
 import { Zones } from "./zones.tsx";
+import "./ring.css";
 
 interface RingProps {
   readonly ring: Ring;
@@ -20,11 +20,11 @@ interface RingProps {
   /** One for each partition. */
   readonly standings: readonly Standing[];
   /** The unreachable members. */
-  readonly away: ReadonlySet<string>;
+  readonly unreachable: ReadonlySet<string>;
 }
 
 /** The partition map as an SVG ring. Hovering over a member highlights its partitions, and vice versa. */
-export function RingPicture({ away, ring, shown, standings }: RingProps) {
+export function RingPicture({ unreachable, ring, shown, standings }: RingProps) {
   const point = (event: PointerEvent & TargetedMouseEvent<SVGSVGElement>): void => {
     if (event.pointerType !== "touch") pointed.value = pointedAt(event, ring);
   };
@@ -50,19 +50,23 @@ export function RingPicture({ away, ring, shown, standings }: RingProps) {
         pinned.value = next;
       }}
     >
-      <Cells ring={ring} away={away} lit={shown?.kind === "member" ? shown.id : undefined} />
+      <Cells
+        ring={ring}
+        unreachable={unreachable}
+        lit={shown?.kind === "member" ? shown.id : undefined}
+      />
       <Marks standings={standings} />
-      {shown === undefined && <Halo ring={ring} />}
+      {shown === undefined && <BackgroundLinks ring={ring} />}
       {shown?.kind === "member" && <MemberLinks ring={ring} id={shown.id} />}
-      {ring.holders.map((holder) => (
+      {ring.owners.map((owner) => (
         <Arc
-          key={holder.id}
-          holder={holder}
-          isAway={away.has(holder.id)}
-          isLit={isLit(holder.id, shown, ring)}
+          key={owner.id}
+          owner={owner}
+          isUnreachable={unreachable.has(owner.id)}
+          isLit={isLit(owner.id, shown, ring)}
         />
       ))}
-      <Zones holders={ring.holders} />
+      <Zones owners={ring.owners} />
       {shown?.kind === "partition" && <PartitionLinks ring={ring} partition={shown.partition} />}
       <Middle ring={ring} focus={shown} />
     </svg>
@@ -71,17 +75,17 @@ export function RingPicture({ away, ring, shown, standings }: RingProps) {
 
 /** A separate component with memoised paths, because pointer movement changes only the highlight. */
 function Cells({
-  away,
+  unreachable,
   lit,
   ring,
 }: {
   readonly ring: Ring;
-  readonly away: ReadonlySet<string>;
+  readonly unreachable: ReadonlySet<string>;
   readonly lit: string | undefined;
 }) {
   const paths = useMemo(
     () =>
-      ring.holders.map(({ id }) => ({
+      ring.owners.map(({ id }) => ({
         staying: cellsPath(ring, id, false),
         losing: cellsPath(ring, id, true),
         gaining: gainsPath(ring, id),
@@ -90,11 +94,11 @@ function Cells({
   );
   return (
     <>
-      {ring.holders.map((holder, index) => (
+      {ring.owners.map((owner, index) => (
         <g
-          key={holder.id}
-          class={`cells ${away.has(holder.id) ? "away" : ""} ${lit === holder.id ? "lit" : ""}`}
-          style={tintStyle(holder)}
+          key={owner.id}
+          class={`cells ${unreachable.has(owner.id) ? "away" : ""} ${lit === owner.id ? "lit" : ""}`}
+          style={tintStyle(owner)}
         >
           <path d={paths[index]?.staying} />
           <path class="losing" d={paths[index]?.losing} />
@@ -141,4 +145,27 @@ function steppedBy(key: string, shown: Focus | undefined, count: number): Focus 
 function valueText(shown: Focus | undefined, { slots }: Ring): string {
   if (shown?.kind !== "partition") return "none";
   return `${shown.partition}, on ${slots[shown.partition]?.now.join(", ")}`;
+}
+
+const [INNER, OUTER] = RADIUS.marks;
+
+/** Marks outside the ring for partitions with too few available replicas. */
+function Marks({ standings }: { readonly standings: readonly Standing[] }) {
+  const pathOf = (holds: (standing: Standing) => boolean): string =>
+    standings
+      .map((standing, partition) =>
+        holds(standing)
+          ? sectorPath(partitionSector(partition, { inner: INNER, outer: OUTER }))
+          : "",
+      )
+      .join("");
+  return (
+    <g class="marks">
+      <path
+        class="unwritable"
+        d={pathOf(({ isReadable, isWritable }) => isReadable && !isWritable)}
+      />
+      <path class="unreadable" d={pathOf(({ isReadable }) => !isReadable)} />
+    </g>
+  );
 }

@@ -5,7 +5,7 @@ import { plannedLayout } from "../../../../health/placement.ts";
 import { layout, newest, statuses } from "../known.ts";
 import { previewed } from "../plan/previewed.ts";
 import { focus } from "./focus.ts";
-import { ringOf } from "./model/holders.ts";
+import { ringOf } from "./model/owners.ts";
 
 /** The bucket selected for the partition map. */
 export const chosenBucket = signal<string>(DEFAULT_BUCKET);
@@ -39,7 +39,7 @@ export const ring = computed(() => {
 export const shownFocus = computed(() => {
   const looked = focus.value;
   const isGone =
-    looked?.kind === "member" && !ring.value?.holders.some(({ id }) => id === looked.id);
+    looked?.kind === "member" && !ring.value?.owners.some(({ id }) => id === looked.id);
   return isGone ? undefined : looked;
 });
 

@@ -1,17 +1,17 @@
 import { useId } from "preact/hooks";
 import { RADIUS } from "./model/drawing.ts";
 import { pointAt } from "./model/geometry.ts";
-import type { Holder } from "./model/holders.ts";
+import type { Owner } from "./model/owners.ts";
 
 /** The zone names, drawn inside the member arcs. */
-export function Zones({ holders }: { readonly holders: readonly Holder[] }) {
+export function Zones({ owners }: { readonly owners: readonly Owner[] }) {
   const id = useId();
-  const zones = [...new Set(holders.map(({ zone }) => zone))];
+  const zones = [...new Set(owners.map(({ zone }) => zone))];
   if (zones.length < 2) return null;
   return (
     <g class="zones">
       {zones.map((zone, index) => {
-        const members = holders.filter((holder) => holder.zone === zone);
+        const members = owners.filter((owner) => owner.zone === zone);
         const middle = ((members[0]?.from ?? 0) + (members.at(-1)?.to ?? 0)) / 2;
         return (
           <g key={zone ?? ""}>

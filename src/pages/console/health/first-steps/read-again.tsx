@@ -4,7 +4,7 @@ import { read } from "./store.ts";
 
 /** Reads the first key again, so that a user who has killed a node sees that no data is lost. */
 export function ReadAgain({ bucketKey }: { bucketKey: string }) {
-  const [answer, setResponse] = useState<string>();
+  const [response, setResponse] = useState<string>();
   const [error, setError] = useState<unknown>();
   const again = async (): Promise<void> => {
     const begun = performance.now();
@@ -23,7 +23,7 @@ export function ReadAgain({ bucketKey }: { bucketKey: string }) {
         <button type="button" class="primary" onClick={() => void again()}>
           Read key
         </button>
-        <output>{answer}</output>
+        <output>{response}</output>
       </div>
       {error !== undefined && <ErrorNotice error={error} />}
     </>

@@ -59,6 +59,6 @@ export async function store(key: string, value: string): Promise<Stored> {
 }
 
 export async function read(key: string): Promise<string> {
-  const answer = await sendRequest(pathOf(key));
-  return answer.text();
+  const response = await sendRequest(pathOf(key));
+  return response.text();
 }

@@ -16,13 +16,13 @@ export function factsOf(nodes: readonly NodeReport[]): Facts {
     nodes.flatMap(({ status }) => status?.members.map(({ id, zone }) => [id, zone] as const) ?? []),
   );
   const facts = nodes.map(({ node, status }) => {
-    const told = [
+    const details = [
       zones.get(node),
       status?.role === "coordinator" ? "coordinator-only" : undefined,
       release === undefined ? status?.version : undefined,
     ];
-    return [node, told.filter((fact) => typeof fact === "string").join(" · ")] as const;
+    return [node, details.filter((fact) => typeof fact === "string").join(" · ")] as const;
   });
-  const isTold = facts.some(([, text]) => text !== "");
-  return { release, byNode: new Map(isTold ? facts : []) };
+  const hasDetails = facts.some(([, text]) => text !== "");
+  return { release, byNode: new Map(hasDetails ? facts : []) };
 }

@@ -1,9 +1,8 @@
-import type { DevNode, NodeReport } from "../../node/nodes-response.ts";
-import { rateText } from "../traffic/figures.ts";
-import { DevButtons } from "./dev-buttons.tsx";
 import { nodeStateOf } from "../../node/node-state.ts";
-import { ratesOf } from "./rates.ts";
-import { Sparkline } from "./sparkline.tsx";
+import type { DevNode, NodeReport, Traffic } from "../../node/nodes-response.ts";
+import { rateText } from "../traffic/figures.ts";
+import { total } from "../traffic/histogram.ts";
+import { DevButtons } from "./dev-buttons.tsx";
 
 interface NodeCardProps {
   readonly report: NodeReport;
@@ -49,5 +48,34 @@ export function NodeCard({ report, dev, facts, isServing }: NodeCardProps) {
       )}
       {dev !== undefined && <DevButtons dev={dev} />}
     </li>
+  );
+}
+
+/** The request rates of one node, per second, oldest first. */
+function ratesOf({ intervalMs, samples }: Traffic): readonly number[] {
+  return samples.map(({ reads, writes }) => ((total(reads) + total(writes)) * 1_000) / intervalMs);
+}
+const WIDTH = 60;
+const HEIGHT = 20;
+/** The number of samples that a node keeps. It has fewer shortly after a start. */
+const VALUES_MAX = 30;
+
+/** The trend of the last few minutes. The caller shows the latest value as text. */
+function Sparkline({ values }: { values: readonly number[] }) {
+  const most = Math.max(...values, 1);
+  const step = WIDTH / (VALUES_MAX - 1);
+  const points = values.map((value, at) => {
+    const y = HEIGHT - 1 - ((HEIGHT - 2) * value) / most;
+    return `${(WIDTH - (values.length - 1 - at) * step).toFixed(1)},${y.toFixed(1)}`;
+  });
+  return (
+    <svg
+      class="sparkline"
+      viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
+      aria-hidden="true"
+      preserveAspectRatio="none"
+    >
+      <polyline points={points.join(" ")} />
+    </svg>
   );
 }

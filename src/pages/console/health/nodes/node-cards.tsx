@@ -13,11 +13,11 @@ const MANY = 13;
 
 /** A card for each node, with its controls. */
 export function NodeCards() {
-  const told = nodes.value;
-  if (told === undefined) return null;
-  const { dev, nodes: all } = told;
+  const response = nodes.value;
+  if (response === undefined) return null;
+  const { dev, nodes: all } = response;
   const { byNode, release } = factsOf(all);
-  const cards = withProcesses(told);
+  const cards = withProcesses(response);
   return (
     <Card
       title={
@@ -36,7 +36,7 @@ export function NodeCards() {
             key={report.node}
             report={report}
             dev={process}
-            isServing={report.node === told.node}
+            isServing={report.node === response.node}
             facts={byNode.get(report.node)}
           />
         ))}

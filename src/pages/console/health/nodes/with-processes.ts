@@ -1,4 +1,4 @@
-import { unheard } from "../../node/nodes-response.ts";
+import { unreachableReport } from "../../node/nodes-response.ts";
 import type { DevNode, NodeReport, Nodes } from "../../node/nodes-response.ts";
 
 export interface NodeWithProcess {
@@ -19,7 +19,10 @@ export function withProcesses({
     dev: dev?.find((process) => isOf(report.node, process)),
   }));
   const stopped = (dev ?? []).filter((process) => !known.some((node) => node.dev === process));
-  return [...known, ...stopped.map((process) => ({ report: unheard(process.node), dev: process }))];
+  return [
+    ...known,
+    ...stopped.map((process) => ({ report: unreachableReport(process.node), dev: process })),
+  ];
 }
 
 /** A coordinator-only node gets a new id on each start: its `kv dev` name plus a suffix. */

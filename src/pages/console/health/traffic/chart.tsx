@@ -92,7 +92,9 @@ function optionsOf(place: HTMLElement, props: { readonly current: ChartProps }):
         stroke: () => colour(name),
         width: 2,
         points:
-          form === "bars" ? { show: false } : { size: 5, fill: () => colour(name), filter: loners },
+          form === "bars"
+            ? { show: false }
+            : { size: 5, fill: () => colour(name), filter: isolatedPoints },
         ...(form === "dashed" && { dash: [4, 4] }),
         ...(form === "bars" && bars !== undefined && { paths: bars }),
         ...(form === "bars" && { width: 0, fill: () => colour(name) }),
@@ -105,7 +107,7 @@ function optionsOf(place: HTMLElement, props: { readonly current: ChartProps }):
 }
 
 /** Returns the indexes of isolated values, which need a dot because no line reaches them. */
-function loners({ data }: uPlot, series: number): number[] {
+function isolatedPoints({ data }: uPlot, series: number): number[] {
   const values = data[series] ?? [];
   return [...values.keys()].filter(
     (at) =>

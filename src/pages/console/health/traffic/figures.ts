@@ -2,7 +2,7 @@ import { quantile, total } from "./histogram.ts";
 import type { Merged, Slot } from "./merge.ts";
 
 /** Latency percentiles in milliseconds; undefined if there were no requests. */
-export interface Speed {
+export interface Latency {
   readonly p50: number | undefined;
   readonly p99: number | undefined;
 }
@@ -13,8 +13,8 @@ export interface Figures {
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
   readonly failedPerSecond: number;
-  readonly read: Speed;
-  readonly write: Speed;
+  readonly read: Latency;
+  readonly write: Latency;
 }
 
 export function figuresOf(
@@ -22,7 +22,7 @@ export function figuresOf(
   { boundsMs, intervalMs }: Pick<Merged, "boundsMs" | "intervalMs">,
 ): Figures {
   const perSecond = (count: number) => (count * 1_000) / intervalMs;
-  const speed = (counts: readonly number[]): Speed => ({
+  const latency = (counts: readonly number[]): Latency => ({
     p50: quantile(counts, boundsMs, 0.5),
     p99: quantile(counts, boundsMs, 0.99),
   });
@@ -31,8 +31,8 @@ export function figuresOf(
     readsPerSecond: perSecond(total(reads)),
     writesPerSecond: perSecond(total(writes)),
     failedPerSecond: perSecond(failed),
-    read: speed(reads),
-    write: speed(writes),
+    read: latency(reads),
+    write: latency(writes),
   };
 }
 

@@ -5,15 +5,15 @@ import type { Requests } from "./requests.ts";
 
 interface GroupChartProps {
   readonly group: Group;
-  readonly told: Requests;
+  readonly stats: Requests;
   /** The index of the interval whose figures are shown as text. */
   readonly at: number;
   readonly onPoint: (at: number | undefined) => void;
 }
 
-export function GroupChart({ group, told, at, onPoint }: GroupChartProps) {
+export function GroupChart({ group, stats, at, onPoint }: GroupChartProps) {
   const { measures, textOf, title } = group;
-  const { endsAtMs, figures, intervalMs, longestMs } = told;
+  const { endsAtMs, figures, intervalMs, longestMs } = stats;
   const shown = figures[at];
   const data = useMemo((): [number[], ...(number | null)[][]] => {
     const last = figures.length - 1;
@@ -27,7 +27,7 @@ export function GroupChart({ group, told, at, onPoint }: GroupChartProps) {
         }),
       ),
     ];
-  }, [measures, told]);
+  }, [measures, stats]);
   return (
     <figure>
       <figcaption>

@@ -20,16 +20,16 @@ export type History = ReadonlyMap<string, Remembered>;
  * @returns the same object if no node has new samples
  */
 export function remember(history: History, nodes: readonly NodeReport[], nowMs: number): History {
-  const news = nodes.flatMap(({ node, traffic }) => {
+  const updates = nodes.flatMap(({ node, traffic }) => {
     const before = history.get(node);
     if (traffic === null) return [];
     const shiftMs = shiftOf(traffic, before?.shiftMs ?? 0, nowMs);
     const endedAtMs = traffic.endedAtMs + shiftMs;
     if (before?.traffic.endedAtMs === endedAtMs) return [];
-    const told = { ...traffic, endedAtMs };
-    return [[node, { traffic: joined(before?.traffic, told), shiftMs }] as const];
+    const reported = { ...traffic, endedAtMs };
+    return [[node, { traffic: joined(before?.traffic, reported), shiftMs }] as const];
   });
-  return news.length === 0 ? history : new Map([...history, ...news]);
+  return updates.length === 0 ? history : new Map([...history, ...updates]);
 }
 
 /** Estimates the clock offset. A node's newest sample has always just ended, so an implausible age means clock skew. */
@@ -39,10 +39,10 @@ function shiftOf({ endedAtMs, intervalMs }: Traffic, shiftMs: number, nowMs: num
 }
 
 /** Appends new samples to the old ones. A restarted node has lost its earlier samples, and the gap counts as idle. */
-function joined(before: Traffic | undefined, told: Traffic): Traffic {
-  const { boundsMs, endedAtMs, intervalMs } = told;
-  if (before === undefined || before.intervalMs !== intervalMs) return told;
-  const beganAtMs = endedAtMs - told.samples.length * intervalMs;
+function joined(before: Traffic | undefined, reported: Traffic): Traffic {
+  const { boundsMs, endedAtMs, intervalMs } = reported;
+  if (before === undefined || before.intervalMs !== intervalMs) return reported;
+  const beganAtMs = endedAtMs - reported.samples.length * intervalMs;
   const apart = Math.round((beganAtMs - before.endedAtMs) / intervalMs);
   const kept = before.samples.slice(0, Math.max(0, before.samples.length + Math.min(0, apart)));
   const idle = { reads: [], writes: [], failed: 0 };
@@ -53,7 +53,7 @@ function joined(before: Traffic | undefined, told: Traffic): Traffic {
       failed,
     })),
     ...Array.from({ length: Math.min(SAMPLES_MAX, Math.max(0, apart)) }, () => idle),
-    ...told.samples,
+    ...reported.samples,
   ];
-  return { ...told, samples: samples.slice(-SAMPLES_MAX) };
+  return { ...reported, samples: samples.slice(-SAMPLES_MAX) };
 }

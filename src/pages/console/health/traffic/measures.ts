@@ -24,7 +24,7 @@ function roundTime(ms: number): string {
   return ms < 1_000 ? `${ms} ms` : `${ms / 1_000} s`;
 }
 
-function speeds(colour: "reads" | "writes", kind: "read" | "write"): readonly Measure[] {
+function latencies(colour: "reads" | "writes", kind: "read" | "write"): readonly Measure[] {
   return [
     { name: "p50", colour, form: "solid", of: (figures) => figures[kind].p50 },
     { name: "p99", colour, form: "dashed", of: (figures) => figures[kind].p99 },
@@ -47,12 +47,12 @@ export const GROUPS: readonly Group[] = [
     title: "Read latency",
     textOf: timeText,
     axisText: roundTime,
-    measures: speeds("reads", "read"),
+    measures: latencies("reads", "read"),
   },
   {
     title: "Write latency",
     textOf: timeText,
     axisText: roundTime,
-    measures: speeds("writes", "write"),
+    measures: latencies("writes", "write"),
   },
 ];

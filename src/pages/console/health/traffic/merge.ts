@@ -33,10 +33,10 @@ export function merge(traffics: readonly Traffic[], length: number): Merged | un
   const intervalMs = Math.max(...traffics.map((traffic) => traffic.intervalMs));
   const newest = Math.max(...traffics.map(({ endedAtMs }) => endedAtMs));
   // Do not wait for new samples from a node that is down.
-  const told = [first, ...others]
+  const endTimes = [first, ...others]
     .map(({ endedAtMs }) => endedAtMs)
     .filter((endedAtMs) => endedAtMs > newest - 2 * intervalMs);
-  const last = Math.floor(Math.min(...told) / intervalMs);
+  const last = Math.floor(Math.min(...endTimes) / intervalMs);
   const slots = Array.from({ length }, (_, at) => {
     const endsAtMs = (last - length + 1 + at) * intervalMs;
     return traffics.reduce<Slot | undefined>(

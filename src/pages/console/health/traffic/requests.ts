@@ -11,8 +11,8 @@ const SLOTS = 30;
 
 const history = signal<History>(new Map());
 effect(() => {
-  const told = nodes.value?.nodes ?? [];
-  history.value = remember(history.peek(), told, Date.now());
+  const reports = nodes.value?.nodes ?? [];
+  history.value = remember(history.peek(), reports, Date.now());
 });
 
 /** The node whose requests are shown; undefined shows the sum of all nodes. */

@@ -4,8 +4,8 @@ import type { Requests } from "./requests.ts";
 const TIME = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 
 /** The chart data as a table, for screen readers and for copying. */
-export function TrafficTable({ told }: { told: Requests }) {
-  const rows = told.figures.flatMap((figures) => figures ?? []).toReversed();
+export function TrafficTable({ stats }: { stats: Requests }) {
+  const rows = stats.figures.flatMap((figures) => figures ?? []).toReversed();
   return (
     <details>
       <summary>Show as table</summary>
@@ -38,7 +38,7 @@ export function TrafficTable({ told }: { told: Requests }) {
                 <th scope="row">{TIME.format(figures.endsAtMs)}</th>
                 {GROUPS.flatMap(({ measures, textOf, title }) =>
                   measures.map(({ name, of }) => (
-                    <td key={`${title} ${name}`}>{textOf(of(figures), told.longestMs)}</td>
+                    <td key={`${title} ${name}`}>{textOf(of(figures), stats.longestMs)}</td>
                   )),
                 )}
               </tr>

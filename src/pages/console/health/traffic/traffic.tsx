@@ -10,10 +10,10 @@ import { TrafficTable } from "./traffic-table.tsx";
 
 /** Request rates and latencies of the last few minutes. */
 export function Traffic() {
-  const told = requests.value;
+  const stats = requests.value;
   return (
     <Card title="Requests" aside={<WhichNode />} class="traffic">
-      {told === undefined ? <p class="soft">No request data yet.</p> : <Charts told={told} />}
+      {stats === undefined ? <p class="soft">No request data yet.</p> : <Charts stats={stats} />}
     </Card>
   );
 }
@@ -39,8 +39,8 @@ function WhichNode() {
 
 const TIME = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 
-function Charts({ told }: { told: Requests }) {
-  const { endsAtMs, figures, intervalMs } = told;
+function Charts({ stats }: { stats: Requests }) {
+  const { endsAtMs, figures, intervalMs } = stats;
   const last = figures.length - 1;
   const [pointed, setPointed] = useState<number>();
   const at = Math.min(pointed ?? last, last);
@@ -52,10 +52,10 @@ function Charts({ told }: { told: Requests }) {
       </p>
       <div class="charts">
         {GROUPS.map((group) => (
-          <GroupChart key={group.title} group={group} told={told} at={at} onPoint={setPointed} />
+          <GroupChart key={group.title} group={group} stats={stats} at={at} onPoint={setPointed} />
         ))}
       </div>
-      <TrafficTable told={told} />
+      <TrafficTable stats={stats} />
     </div>
   );
 }

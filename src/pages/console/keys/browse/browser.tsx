@@ -1,16 +1,22 @@
-import "./browser.css";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { Pane } from "../pane.tsx";
+import { SearchField } from "../../../parts/search-field.tsx";
+import { linkTo } from "../../frame/place.ts";
+import { AboutBucket } from "../buckets/about-bucket.tsx";
+import { buckets } from "../buckets/buckets.ts";
+import { Changes } from "../changes/changes.tsx";
 import type { ByteText } from "../names/byte-text.ts";
+import { labelOf } from "../names/label.ts";
 import { linkToFolder } from "../names/place.ts";
 import type { KeysPlace } from "../names/place.ts";
-import { Crumbs } from "./crumbs.tsx";
+import { KeyView } from "../value/key-view.tsx";
+import { NewKey } from "../write/new-key.tsx";
+import { folderFor } from "./folder-for.ts";
 import { Folder } from "./folder.tsx";
 import { Found } from "./found.tsx";
-import { folderFor } from "./folder-for.ts";
 import { listChanged, listChanges } from "./list-changed.ts";
-import { SearchField } from "../../../parts/search-field.tsx";
+import { foldersOf, separatorOf } from "./separator.ts";
+import "./browser.css";
 
 interface BrowserProps {
   readonly bucket: Bucket;
@@ -70,4 +76,41 @@ export function Browser({ bucket, place }: BrowserProps) {
       </div>
     </div>
   );
+}
+
+/** The breadcrumb of the current folder. */
+function Crumbs({ bucket, folder }: { bucket: string; folder: ByteText }) {
+  const folders = foldersOf(folder, separatorOf(folder, []));
+  const parts = folders.at(-1) === folder || folder === "" ? folders : [...folders, folder];
+  return (
+    <nav class="crumbs" aria-label="Breadcrumb">
+      {(buckets.value?.length ?? 0) > 1 && <a href={linkTo("keys")}>Buckets</a>}
+      <a href={linkToFolder(bucket, "")} aria-current={folder === "" ? "location" : undefined}>
+        {bucket}
+      </a>
+      {parts.map((part, index) => (
+        <a
+          key={part}
+          href={linkToFolder(bucket, part)}
+          aria-current={part === folder ? "location" : undefined}
+        >
+          {labelOf(part.slice(parts[index - 1]?.length ?? 0))}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+interface PaneProps {
+  readonly bucket: Bucket;
+  readonly place: KeysPlace;
+  readonly folder: ByteText;
+}
+
+/** The detail pane beside the key list. */
+function Pane({ bucket, place: { key, pane }, folder }: PaneProps) {
+  if (pane === "changes") return <Changes key={folder} bucket={bucket} prefix={key ?? folder} />;
+  if (pane === "new") return <NewKey key={folder} bucket={bucket} folder={folder} />;
+  if (key === undefined) return <AboutBucket bucket={bucket} />;
+  return <KeyView key={key} bucket={bucket} keyName={key} pane={pane} />;
 }

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { ByteText } from "../names/byte-text.ts";
 import type { Row } from "./folding.ts";
-import { inFolder } from "./gatherings.ts";
+import { inFolder } from "./collectors.ts";
 import { pagesOf } from "./read-page.ts";
 import { Rows } from "./rows.tsx";
 import { SEPARATORS } from "./separator.ts";

@@ -1,13 +1,13 @@
 import { useEffect, useState } from "preact/hooks";
 import { byteText } from "../names/byte-text.ts";
 import type { ByteText } from "../names/byte-text.ts";
-import { each, having } from "./gatherings.ts";
+import { each, containing } from "./collectors.ts";
 import { pagesOf } from "./read-page.ts";
 import { Rows } from "./rows.tsx";
 import { useListing } from "./use-listing.ts";
 
 /** The debounce delay while the user types. */
-const TYPING_MS = 200;
+const DEBOUNCE_MS = 200;
 
 interface FoundProps {
   readonly bucket: string;
@@ -19,21 +19,21 @@ interface FoundProps {
 /** Search results: a cheap prefix search and, on request, a substring search that scans the folder. */
 export function Found({ wanted, ...where }: FoundProps) {
   const [text, setText] = useState(wanted);
-  const [isThorough, setThorough] = useState(false);
+  const [isSubstringSearch, setSubstringSearch] = useState(false);
   useEffect(() => {
     const timer = setTimeout(() => {
       setText(wanted);
-      setThorough(false);
-    }, TYPING_MS);
+      setSubstringSearch(false);
+    }, DEBOUNCE_MS);
     return () => clearTimeout(timer);
   }, [wanted]);
   return (
     <div class="found">
-      <Beginning {...where} wanted={text} />
-      {isThorough ? (
-        <Anywhere {...where} wanted={text} />
+      <PrefixMatches {...where} wanted={text} />
+      {isSubstringSearch ? (
+        <SubstringMatches {...where} wanted={text} />
       ) : (
-        <button type="button" class="more" onClick={() => setThorough(true)}>
+        <button type="button" class="more" onClick={() => setSubstringSearch(true)}>
           Search for keys containing “{text}”
         </button>
       )}
@@ -41,7 +41,7 @@ export function Found({ wanted, ...where }: FoundProps) {
   );
 }
 
-function Beginning({ bucket, folder, wanted, open }: FoundProps) {
+function PrefixMatches({ bucket, folder, wanted, open }: FoundProps) {
   const prefix = folder + byteText(wanted);
   const listing = useListing(() => [pagesOf(bucket, prefix), each], [bucket, prefix]);
   return (
@@ -59,9 +59,9 @@ function Beginning({ bucket, folder, wanted, open }: FoundProps) {
   );
 }
 
-function Anywhere({ bucket, folder, wanted, open }: FoundProps) {
+function SubstringMatches({ bucket, folder, wanted, open }: FoundProps) {
   const listing = useListing(
-    () => [pagesOf(bucket, folder), having(wanted, { in: folder })],
+    () => [pagesOf(bucket, folder), containing(wanted, { in: folder })],
     [bucket, folder, wanted],
   );
   return (

@@ -24,8 +24,8 @@ export type Start = { readonly cursor: string } | { readonly from: ByteText } | 
 export type ReadPage = (start: Start, signal: AbortSignal) => Promise<Page>;
 
 /** Turns listed keys into rows. */
-export interface Gathering {
-  readonly gather: (rows: readonly Row[], keys: readonly ByteText[]) => readonly Row[];
+export interface RowCollector {
+  readonly collect: (rows: readonly Row[], keys: readonly ByteText[]) => readonly Row[];
   /** Skips keys that would add no rows. */
   readonly skip?: (rows: readonly Row[], page: Page) => Skipped | undefined;
 }
@@ -59,13 +59,13 @@ export class Listing {
     error: undefined,
   });
   readonly #read: ReadPage;
-  readonly #gathering: Gathering;
+  readonly #collector: RowCollector;
   readonly #end = new AbortController();
   #next: Start;
 
-  constructor(read: ReadPage, gathering: Gathering) {
+  constructor(read: ReadPage, collector: RowCollector) {
     this.#read = read;
-    this.#gathering = gathering;
+    this.#collector = collector;
   }
 
   get listed(): ReadonlySignal<Listed> {
@@ -102,8 +102,8 @@ export class Listing {
     const page = await this.#read(this.#next, this.#end.signal);
     this.#end.signal.throwIfAborted();
     const { keysRead, rows: before } = this.#listed.value;
-    const rows = this.#gathering.gather(before, page.keys);
-    const skipped = page.cursor === undefined ? undefined : this.#gathering.skip?.(rows, page);
+    const rows = this.#collector.collect(before, page.keys);
+    const skipped = page.cursor === undefined ? undefined : this.#collector.skip?.(rows, page);
     this.#next =
       skipped === undefined
         ? page.cursor === undefined

@@ -1,5 +1,5 @@
 import { useEffect, useRef } from "preact/hooks";
-import { againLater } from "../again.ts";
+import { scheduleRetry } from "../retry.ts";
 import { ROWS_MAX } from "./listing.ts";
 import type { Listing } from "./listing.ts";
 
@@ -23,7 +23,7 @@ export function More({ listing, isEndless }: { listing: Listing; isEndless: bool
     observer.observe(element);
     return () => observer.disconnect();
   }, [listing, isEndless, isBusy, isFull, rows.length, error]);
-  useEffect(() => againLater(error, () => void listing.more()), [listing, error]);
+  useEffect(() => scheduleRetry(error, () => void listing.more()), [listing, error]);
   if (isComplete || isBusy) return null;
   return (
     <button ref={button} type="button" class="more" onClick={() => void listing.more()}>

@@ -1,7 +1,7 @@
 import { requestJson } from "../../../parts/request.ts";
 import { byteTextOf, percentOf } from "../names/byte-text.ts";
 import type { ByteText, NamedKey } from "../names/byte-text.ts";
-import { PATIENCE_MS } from "../patience.ts";
+import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 import { PAGE_KEYS } from "./listing.ts";
 import type { ReadPage } from "./listing.ts";
 
@@ -13,7 +13,11 @@ interface ListResponse {
 /** Returns a function that reads pages of the keys with this prefix. */
 export function pagesOf(bucket: string, prefix: ByteText): ReadPage {
   return async (start, signal) => {
-    const query = [`prefix=${percentOf(prefix)}`, `limit=${PAGE_KEYS}`, `timeout=${PATIENCE_MS}`];
+    const query = [
+      `prefix=${percentOf(prefix)}`,
+      `limit=${PAGE_KEYS}`,
+      `timeout=${REQUEST_TIMEOUT_MS}`,
+    ];
     if (start !== undefined) {
       query.push("from" in start ? `from=${percentOf(start.from)}` : `cursor=${start.cursor}`);
     }

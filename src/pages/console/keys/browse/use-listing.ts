@@ -1,10 +1,10 @@
 import { useEffect, useMemo } from "preact/hooks";
 import { Listing } from "./listing.ts";
-import type { Gathering, ReadPage } from "./listing.ts";
+import type { RowCollector, ReadPage } from "./listing.ts";
 
 /** Creates a listing, loads its first rows, and stops it when the component unmounts or the inputs change. */
 export function useListing(
-  make: () => readonly [ReadPage, Gathering],
+  make: () => readonly [ReadPage, RowCollector],
   inputs: readonly unknown[],
 ): Listing {
   const listing = useMemo(() => new Listing(...make()), inputs);

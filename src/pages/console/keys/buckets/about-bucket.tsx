@@ -2,8 +2,8 @@ import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { Card } from "../../../parts/card.tsx";
 import { linkTo } from "../../frame/place.ts";
 import { Facts } from "../value/facts.tsx";
-import { sizeText, spanText } from "../value/words.ts";
-import { modeText, quorumText } from "./bucket-words.ts";
+import { sizeText, spanText } from "../value/format.ts";
+import { modeText, quorumText } from "./format.ts";
 
 /** The bucket summary, shown until the user selects a key. */
 export function AboutBucket({ bucket }: { bucket: Bucket }) {

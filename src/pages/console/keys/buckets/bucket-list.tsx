@@ -4,7 +4,7 @@ import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { Empty } from "../../../parts/notice.tsx";
 import { linkTo } from "../../frame/place.ts";
 import { linkToFolder } from "../names/place.ts";
-import { modeText } from "./bucket-words.ts";
+import { modeText } from "./format.ts";
 import { SearchField } from "../../../parts/search-field.tsx";
 
 /** The list from which the user selects a bucket. */

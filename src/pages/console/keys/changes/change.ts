@@ -3,7 +3,7 @@ import { utf8Text } from "../../../../core/encoding/bytes.ts";
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
 import { byteTextOf } from "../names/byte-text.ts";
 import type { ByteText, NamedKey } from "../names/byte-text.ts";
-import { sizeText } from "../value/words.ts";
+import { sizeText } from "../value/format.ts";
 
 const PREVIEW_LENGTH = 160;
 

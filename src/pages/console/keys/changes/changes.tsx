@@ -9,7 +9,7 @@ import { labelOf } from "../names/label.ts";
 import { useVisible } from "../use-visible.ts";
 import { ChangeRow } from "./change-row.tsx";
 import { CHANGES_MAX } from "./subscriber.ts";
-import { TurnOn } from "./turn-on.tsx";
+import { EnableChangeFeed } from "./enable-change-feed.tsx";
 import { useSubscriber } from "./use-subscriber.ts";
 
 interface ChangesProps {
@@ -21,17 +21,17 @@ interface ChangesProps {
 /** The live change feed of a bucket. */
 export function Changes({ bucket, prefix }: ChangesProps) {
   return bucket.changes === "on" ? (
-    <Followed bucket={bucket} prefix={prefix} />
+    <LiveChanges bucket={bucket} prefix={prefix} />
   ) : (
-    <TurnOn bucket={bucket} />
+    <EnableChangeFeed bucket={bucket} />
   );
 }
 
-function Followed({ bucket: { name }, prefix }: ChangesProps) {
+function LiveChanges({ bucket: { name }, prefix }: ChangesProps) {
   const [isPaused, setPaused] = useState(false);
   const isVisible = useVisible();
-  const { follower, error } = useSubscriber(name, prefix, isVisible && !isPaused);
-  const changes = follower.changes.value;
+  const { subscriber, error } = useSubscriber(name, prefix, isVisible && !isPaused);
+  const changes = subscriber.changes.value;
   const where = prefix === "" ? name : `${name}, prefix ${labelOf(prefix)}`;
   return (
     <Card
@@ -49,7 +49,7 @@ function Followed({ bucket: { name }, prefix }: ChangesProps) {
     >
       <div class="stack">
         {error !== undefined && <ErrorNotice error={error} />}
-        {follower.hasGap.value && (
+        {subscriber.hasGap.value && (
           <Notice tone="quiet">
             Some changes are missing from this list: the cluster could not resume the change feed,
             so it restarted with new changes only.

@@ -36,7 +36,7 @@ export class Subscriber {
   #isCurrent = true;
   #count = 0;
   /** The feed can deliver a change more than once. */
-  readonly #told = new RecentlyDelivered();
+  readonly #delivered = new RecentlyDelivered();
 
   constructor(read: ReadChanges) {
     this.#read = read;
@@ -52,20 +52,20 @@ export class Subscriber {
   }
 
   /** Makes one long-poll request, and adds its changes to the list. */
-  async follow(end: AbortSignal): Promise<void> {
+  async poll(end: AbortSignal): Promise<void> {
     // Omit the values while catching up, to reach the end sooner.
     const { changes, cursor, current } = await this.#read(this.#cursor, this.#isCurrent, end);
     end.throwIfAborted();
     this.#cursor = cursor;
     this.#isCurrent = current;
-    const news = changes
+    const added = changes
       .map(changeOf)
-      .filter(({ key, state }) => this.#told.add(key, state))
+      .filter(({ key, state }) => this.#delivered.add(key, state))
       // The feed does not order the changes of different keys.
       .toSorted((a, b) => (a.at ?? "").localeCompare(b.at ?? ""))
       .map((change) => ({ ...change, number: this.#count++ }));
-    if (news.length === 0) return;
-    this.#changes.value = [...news.toReversed(), ...this.#changes.value].slice(0, CHANGES_MAX);
+    if (added.length === 0) return;
+    this.#changes.value = [...added.toReversed(), ...this.#changes.value].slice(0, CHANGES_MAX);
   }
 
   /** Restarts from the current position after the cursor has become too old. */

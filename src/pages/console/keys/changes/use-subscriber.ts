@@ -10,8 +10,8 @@ const WAIT_MS = 25_000;
 /** The maximum number of changes per request. They include their values. */
 const LIMIT = 100;
 /** The pause between requests. It batches changes, and users cannot read faster anyway. */
-const REST_MS = 500;
-const PATIENCE_MS = 3_000;
+const THROTTLE_MS = 500;
+const RETRY_DELAY_MS = 3_000;
 
 /**
  * Subscribes to the changes under a prefix.
@@ -22,32 +22,32 @@ export function useSubscriber(
   bucket: string,
   prefix: ByteText,
   isOn: boolean,
-): { readonly follower: Subscriber; readonly error: unknown } {
-  const follower = useMemo(() => new Subscriber(changesOf(bucket, prefix)), [bucket, prefix]);
+): { readonly subscriber: Subscriber; readonly error: unknown } {
+  const subscriber = useMemo(() => new Subscriber(changesOf(bucket, prefix)), [bucket, prefix]);
   const [error, setError] = useState<unknown>();
   useEffect(() => {
     const end = new AbortController();
-    if (isOn) void keepFollowing(follower, end.signal, setError);
+    if (isOn) void keepPolling(subscriber, end.signal, setError);
     return () => end.abort();
-  }, [follower, isOn]);
-  return { follower, error };
+  }, [subscriber, isOn]);
+  return { subscriber, error };
 }
 
-async function keepFollowing(
-  follower: Subscriber,
+async function keepPolling(
+  subscriber: Subscriber,
   end: AbortSignal,
   onError: (error: unknown) => void,
 ): Promise<void> {
   while (!end.aborted) {
     try {
-      await follower.follow(end);
+      await subscriber.poll(end);
       onError(undefined);
-      await pause(REST_MS, end);
+      await pause(THROTTLE_MS, end);
     } catch (error) {
       if (end.aborted) return;
       onError(error);
-      if (error instanceof Refusal && error.code === "cursor-too-old") follower.skip();
-      await pause(PATIENCE_MS, end);
+      if (error instanceof Refusal && error.code === "cursor-too-old") subscriber.skip();
+      await pause(RETRY_DELAY_MS, end);
     }
   }
 }

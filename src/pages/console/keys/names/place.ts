@@ -25,18 +25,18 @@ export interface KeysPlace {
 export function placeOf(address: string): KeysPlace {
   const [, path = "", query = ""] = /^([^?]*)\??(.*)$/s.exec(address) ?? [];
   const [, bucket = "", key = ""] = /^\/?([^/]*)\/?(.*)$/s.exec(path) ?? [];
-  const asked = new Map(
+  const params = new Map(
     query.split("&").map((pair): [string, string] => {
       const [name = "", ...value] = pair.split("=");
       return [name, value.join("=")];
     }),
   );
-  const prefix = asked.get("prefix");
+  const prefix = params.get("prefix");
   return {
     bucket: bucket === "" ? undefined : fromPercent(bucket),
     key: key === "" ? undefined : fromPercent(key),
     prefix: prefix === undefined ? undefined : fromPercent(prefix),
-    pane: PANES.find((pane) => pane === asked.get("pane")) ?? "value",
+    pane: PANES.find((pane) => pane === params.get("pane")) ?? "value",
   };
 }
 
@@ -53,6 +53,6 @@ function paneText(pane: Pane): string {
 }
 
 function linkOf(bucket: string, key: string, query: readonly string[]): string {
-  const asked = query.filter((pair) => pair !== "").join("&");
-  return `#/keys/${bucket}/${key}${asked === "" ? "" : `?${asked}`}`;
+  const params = query.filter((pair) => pair !== "").join("&");
+  return `#/keys/${bucket}/${key}${params === "" ? "" : `?${params}`}`;
 }

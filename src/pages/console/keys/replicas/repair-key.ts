@@ -5,11 +5,11 @@ import { base64urlOf } from "../names/byte-text.ts";
 import type { KeyAddress } from "../value/read-key.ts";
 
 /** How many times, and at what interval, to check whether a background repair has finished. */
-const LOOKS_MAX = 20;
-const LOOK_EVERY_MS = 150;
+const CHECKS_MAX = 20;
+const POLL_INTERVAL_MS = 150;
 
 /** The timeout of each check. A hung replica makes the check take this long. */
-const LOOK_TIMEOUT_MS = 3_000;
+const EXPLAIN_TIMEOUT_MS = 3_000;
 
 /**
  * Fetches each replica's record of a key.
@@ -17,7 +17,7 @@ const LOOK_TIMEOUT_MS = 3_000;
  * @throws Refusal `forbidden` unless the user is an operator
  */
 export function explainKey(address: KeyAddress, signal?: AbortSignal): Promise<KeyExplanation> {
-  return requestJson(`${pathOf(address)}?explain&timeout=${LOOK_TIMEOUT_MS}`, {
+  return requestJson(`${pathOf(address)}?explain&timeout=${EXPLAIN_TIMEOUT_MS}`, {
     signal: signal ?? null,
   });
 }
@@ -38,10 +38,10 @@ export async function repairKey(
     const headers = { "If-Match": '"none"' };
     await sendRequest(pathOf(address), { method: "PUT", body: "", headers, fine: [412] });
   }
-  for (let looks = 1; ; looks += 1) {
+  for (let checks = 1; ; checks += 1) {
     const after = await explainKey(address);
-    if (!isRepairing(after) || looks === LOOKS_MAX) return after;
-    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
+    if (!isRepairing(after) || checks === CHECKS_MAX) return after;
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
   }
 }
 

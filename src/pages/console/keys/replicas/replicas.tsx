@@ -14,21 +14,21 @@ import { explainKey, repairKey } from "./repair-key.ts";
 import { Versions } from "./versions.tsx";
 
 /** The refresh interval. */
-const LOOK_EVERY_MS = 3_000;
+const POLL_INTERVAL_MS = 3_000;
 
 /** The Replicas tab: each replica's versions of a key, and what reads would return. */
 export function Replicas({ bucket, keyName: key }: { bucket: string; keyName: ByteText }) {
   const isVisible = useVisible();
-  const { value, error, again } = useResponse(
+  const { value, error, reload } = useResponse(
     (signal) => explainKey({ bucket, key }, signal),
     [bucket, key],
   );
   const isForbidden = error instanceof Refusal && error.status === 403;
   useEffect(() => {
     if (!isVisible || isForbidden) return undefined;
-    const timer = setInterval(again, LOOK_EVERY_MS);
+    const timer = setInterval(reload, POLL_INTERVAL_MS);
     return () => clearInterval(timer);
-  }, [isVisible, isForbidden, again]);
+  }, [isVisible, isForbidden, reload]);
   if (isForbidden) {
     return (
       <Notice tone="quiet">
@@ -46,7 +46,7 @@ export function Replicas({ bucket, keyName: key }: { bucket: string; keyName: By
   return (
     <div class="stack">
       {error !== undefined && <ErrorNotice error={error} />}
-      <Verdict bucket={bucket} keyName={key} explained={value} onRepaired={again} />
+      <Verdict bucket={bucket} keyName={key} explained={value} onRepaired={reload} />
       <Figure explained={value} labels={new VersionLabels(value)} />
       <Versions explained={value} labels={new VersionLabels(value)} />
     </div>

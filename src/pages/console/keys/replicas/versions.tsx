@@ -4,7 +4,7 @@ import type {
 } from "../../../../client/responses/key-explanation.ts";
 import type { VersionLabels } from "../../../../health/key/version-labels.ts";
 import { useNow } from "../use-now.ts";
-import { sizeText, whenText } from "../value/words.ts";
+import { sizeText, whenText } from "../value/format.ts";
 import { Chips } from "./chips.tsx";
 
 interface VersionsProps {

@@ -2,7 +2,7 @@ import type { Sibling } from "../../../../client/responses/reading.ts";
 import { useNow } from "../use-now.ts";
 import { Content } from "../value/content/content.tsx";
 import { ValueFacts } from "../value/value-facts.tsx";
-import { spanText } from "../value/words.ts";
+import { spanText } from "../value/format.ts";
 import { hasPassed } from "../write/expiry/expiry.ts";
 import type { compared } from "./merge.ts";
 

@@ -23,7 +23,7 @@ interface KeyValueProps {
 export function KeyValue({ bucket, keyName }: KeyValueProps) {
   const { name } = bucket;
   const isVisible = useVisible();
-  const { value, error, again } = useResponse(
+  const { value, error, reload } = useResponse(
     (signal) => readKey({ bucket: name, key: keyName }, signal),
     [name, keyName],
   );
@@ -33,7 +33,7 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
     if (value === undefined || !isVisible) return undefined;
     const end = new AbortController();
     void watchKey({ bucket: name, key: keyName }, value, end.signal).then(
-      (isNews) => isNews && again(),
+      (hasChanged) => hasChanged && reload(),
     );
     return () => end.abort();
   }, [name, keyName, value, isVisible]);
@@ -41,7 +41,7 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
     return error === undefined ? (
       <p class="soft">Loading…</p>
     ) : (
-      <Failed error={error} onAgain={again} />
+      <Failed error={error} onRetry={reload} />
     );
   }
   return (
@@ -58,7 +58,7 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
         onAction={(action) => setBegun(action && { action, seen: value })}
         onChanged={() => {
           setBegun(undefined);
-          again();
+          reload();
         }}
       />
     </div>

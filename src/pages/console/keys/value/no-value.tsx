@@ -3,7 +3,7 @@ import { Notice } from "../../../parts/notice.tsx";
 import { listChanged } from "../browse/list-changed.ts";
 import { ReplaceValue } from "../write/replace-value.tsx";
 import type { AboutValue } from "./about-value.ts";
-import { absenceText } from "./words.ts";
+import { absenceText } from "./format.ts";
 
 /** Shown for a key without a value, with a button to set one. */
 export function NoValue(props: AboutValue & { readonly absent: Absent }) {

@@ -6,7 +6,7 @@ import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
 import { requestJson, Refusal } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import type { ByteText } from "../names/byte-text.ts";
-import { PATIENCE_MS } from "../patience.ts";
+import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 
 /** A key of a bucket. */
 export interface KeyAddress {
@@ -29,7 +29,7 @@ export async function readKey(
   signal: AbortSignal | null = null,
 ): Promise<Reading> {
   const operations = [{ op: "get", bucket, key64: base64urlOf(key) }];
-  const { results } = await requestJson<BatchResponse>(`v1/batch?timeout=${PATIENCE_MS}`, {
+  const { results } = await requestJson<BatchResponse>(`v1/batch?timeout=${REQUEST_TIMEOUT_MS}`, {
     method: "POST",
     body: JSON.stringify({ operations }),
     signal,

@@ -1,5 +1,7 @@
 import type { Found } from "../../../../client/responses/reading.ts";
 import { listChanged } from "../browse/list-changed.ts";
+import type { ByteText } from "../names/byte-text.ts";
+import { labelOf } from "../names/label.ts";
 import { DeleteKey } from "../write/delete-key.tsx";
 import { EditText } from "../write/edit-text.tsx";
 import { ExpiryDialog } from "../write/expiry/expiry-dialog.tsx";
@@ -8,7 +10,6 @@ import { ReplaceValue } from "../write/replace-value.tsx";
 import type { AboutValue, Action } from "./about-value.ts";
 import { decodeText } from "./content/charset.ts";
 import { Content } from "./content/content.tsx";
-import { download } from "./download.ts";
 import { ValueFacts } from "./value-facts.tsx";
 
 /** A single value, with its metadata and actions. */
@@ -79,4 +80,19 @@ function Actions({ canEdit, onAction, onDownload }: ActionsProps) {
       </button>
     </div>
   );
+}
+
+/** Saves the value as a file, byte for byte as it is stored. */
+function download(key: ByteText, { value, contentType }: Pick<Found, "value" | "contentType">) {
+  const type = contentType ?? "application/octet-stream";
+  const url = URL.createObjectURL(new Blob([new Uint8Array(value)], { type }));
+  const link = document.createElement("a");
+  link.href = url;
+  link.download =
+    labelOf(key)
+      .split("/")
+      .findLast((part) => part !== "") ?? "value";
+  link.click();
+  // The download may start after a delay, so keep the URL valid for a while.
+  setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }

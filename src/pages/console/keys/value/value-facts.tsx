@@ -4,7 +4,7 @@ import { Facts } from "./facts.tsx";
 import type { Fact } from "./facts.tsx";
 import { seen } from "./content/kind.ts";
 import type { Kind } from "./content/kind.ts";
-import { sizeText, whenText } from "./words.ts";
+import { sizeText, whenText } from "./format.ts";
 
 const KINDS: Readonly<Record<Kind, string>> = {
   empty: "empty",

@@ -7,9 +7,9 @@ import type { KeyAddress } from "./read-key.ts";
 /** The timeout of each long poll. */
 const WAIT_MS = 25_000;
 /** The minimum time between updates, because a key can change a thousand times per second. */
-const REST_MS = 1_000;
+const THROTTLE_MS = 1_000;
 /** The delay after an error. The error is not shown here; the user's next action reports it. */
-const PATIENCE_MS = 10_000;
+const RETRY_DELAY_MS = 10_000;
 
 /**
  * Waits until the key changes.
@@ -25,13 +25,13 @@ export async function watchKey(
   const path = `v1/kv64/${bucket}/${base64urlOf(key)}?wait&timeout=${WAIT_MS}`;
   // The status that means "unchanged": 404 for a key without a value.
   const quiet = known.kind === "absent" ? 404 : 304;
-  await pause(REST_MS, signal);
+  await pause(THROTTLE_MS, signal);
   while (!signal.aborted) {
     try {
       const { status } = await sendRequest(path, { method: "HEAD", headers, signal, fine: [404] });
       if (status !== quiet) return true;
     } catch {
-      await pause(PATIENCE_MS, signal);
+      await pause(RETRY_DELAY_MS, signal);
     }
   }
   return false;

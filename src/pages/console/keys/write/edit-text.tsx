@@ -3,12 +3,12 @@ import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { contentsOf } from "../../../../client/responses/reading.ts";
 import type { Conflict, Found } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
-import { jsonProblem } from "../value/content/json-parts.ts";
+import { formattedJson, jsonProblem } from "../value/content/json-parts.ts";
 import { ContentTypeField } from "./content-type-field.tsx";
 import { textDraft } from "./draft.ts";
-import { JsonField } from "./json-field.tsx";
 import { edited } from "./line-ends.ts";
 import type { Editable } from "./line-ends.ts";
+import { TextField } from "./text-field.tsx";
 import { useWrite } from "./use-write.ts";
 import { ValueForm } from "./value-form.tsx";
 
@@ -61,5 +61,30 @@ function JsonWarning({ before, now }: { before: string; now: string }) {
     <p class="small warning" role="status">
       The value is no longer valid JSON: {problem}
     </p>
+  );
+}
+
+/** Longer texts are not formatted, because doing so on every keystroke would make typing lag. */
+const FORMATTED_MAX = 100_000;
+
+interface JsonFieldProps {
+  readonly label: string;
+  readonly text: string;
+  readonly onChange: (text: string) => void;
+}
+
+/** A text field with a Format button for JSON, which programs usually store on one line. */
+function JsonField({ label, text, onChange }: JsonFieldProps) {
+  const isJson = text.length <= FORMATTED_MAX && jsonProblem(text) === undefined;
+  const formatted = isJson ? formattedJson(text) : text;
+  return (
+    <div>
+      <TextField isFirst label={label} text={text} onChange={onChange} />
+      {formatted !== text && (
+        <button type="button" class="plain small" onClick={() => onChange(formatted)}>
+          Format
+        </button>
+      )}
+    </div>
   );
 }

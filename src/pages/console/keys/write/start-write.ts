@@ -1,7 +1,7 @@
 import { hex } from "../../../../core/encoding/bytes.ts";
 import { sendRequest, NoResponse, Refusal } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
-import { PATIENCE_MS } from "../patience.ts";
+import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 import { readKey } from "../value/read-key.ts";
 import { Write } from "./write.ts";
 import type { Attempt, WriteCalls, WritePlan } from "./write.ts";
@@ -16,11 +16,14 @@ const CALLS: WriteCalls = {
       sent.set("Content-Encoding", content.contentEncoding);
     }
     try {
-      await sendRequest(`v1/kv64/${bucket}/${base64urlOf(key)}?timeout=${PATIENCE_MS}${ttl}`, {
-        method: content === undefined ? "DELETE" : "PUT",
-        body: content === undefined ? null : new Uint8Array(content.value),
-        headers: sent,
-      });
+      await sendRequest(
+        `v1/kv64/${bucket}/${base64urlOf(key)}?timeout=${REQUEST_TIMEOUT_MS}${ttl}`,
+        {
+          method: content === undefined ? "DELETE" : "PUT",
+          body: content === undefined ? null : new Uint8Array(content.value),
+          headers: sent,
+        },
+      );
       return { kind: "written" };
     } catch (error) {
       return { kind: kindOf(error), error };
@@ -48,7 +51,7 @@ export async function sendFromDialog(write: Write, button: string): Promise<void
   try {
     await write.send();
   } catch (error) {
-    if (!write.isInDoubt) throw error;
+    if (!write.isOutcomeUnknown) throw error;
     const why = error instanceof Error ? error.message : String(error);
     throw new Error(
       `${why}. The outcome of the write is unknown. Click ${button} again to retry; the retry is idempotent.`,

@@ -1,7 +1,7 @@
 import { useRef, useState } from "preact/hooks";
 import type { Reading } from "../../../../client/responses/reading.ts";
 import { startWrite } from "./start-write.ts";
-import { Overtaken } from "./write.ts";
+import { WriteConflict } from "./write.ts";
 import type { Write, WritePlan } from "./write.ts";
 
 export interface Writing {
@@ -14,7 +14,7 @@ export interface Writing {
   /** Clears the result of the last attempt. */
   readonly reset: () => void;
   /** Retries the last write idempotently; undefined unless its outcome is unknown. */
-  readonly again: (() => Promise<void>) | undefined;
+  readonly retry: (() => Promise<void>) | undefined;
 }
 
 /**
@@ -36,11 +36,12 @@ export function useWrite(onDone: () => void): Writing {
       onDone();
     } catch (raised) {
       setError(raised);
-      if (raised instanceof Overtaken) setConflicting(raised.now);
+      if (raised instanceof WriteConflict) setConflicting(raised.now);
     }
     setBusy(false);
   };
-  const doubtful = error !== undefined && last.current?.isInDoubt ? last.current : undefined;
+  const unconfirmed =
+    error !== undefined && last.current?.isOutcomeUnknown ? last.current : undefined;
   return {
     isBusy,
     error,
@@ -50,6 +51,6 @@ export function useWrite(onDone: () => void): Writing {
       setError(undefined);
       setConflicting(undefined);
     },
-    again: doubtful && (() => send(doubtful)),
+    retry: unconfirmed && (() => send(unconfirmed)),
   };
 }

@@ -72,7 +72,7 @@ export function ValueForm(props: ValueFormProps) {
       )}
       <ExpiryFields
         bucket={bucket}
-        presently={hasExpired ? undefined : expiresAt}
+        currentExpiry={hasExpired ? undefined : expiresAt}
         expiry={expiry}
         onChange={(next) => setChosen(next.kind === "keep" ? undefined : next)}
       />

@@ -4,7 +4,7 @@ import type { Found } from "../../../../client/responses/reading.ts";
 import { Choice } from "../value/choice.tsx";
 import { seen } from "../value/content/kind.ts";
 import { useResponse } from "../use-response.ts";
-import { sizeText } from "../value/words.ts";
+import { sizeText } from "../value/format.ts";
 import { ContentTypeField } from "./content-type-field.tsx";
 import { bytesDraft, guessContentType, textDraft } from "./draft.ts";
 import type { Draft } from "./draft.ts";

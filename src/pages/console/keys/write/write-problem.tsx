@@ -4,7 +4,7 @@ import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { Content } from "../value/content/content.tsx";
 import { ValueFacts } from "../value/value-facts.tsx";
 import type { Writing } from "./use-write.ts";
-import { Overtaken } from "./write.ts";
+import { WriteConflict } from "./write.ts";
 
 interface WriteProblemProps {
   readonly writing: Writing;
@@ -14,9 +14,9 @@ interface WriteProblemProps {
 
 /** Explains a failed write, and offers to overwrite or retry. */
 export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
-  const { error, again, isBusy } = writing;
+  const { error, retry, isBusy } = writing;
   if (error === undefined) return null;
-  if (error instanceof Overtaken) {
+  if (error instanceof WriteConflict) {
     return (
       <Notice tone="warn">
         <p>
@@ -31,7 +31,7 @@ export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
       </Notice>
     );
   }
-  if (again !== undefined) {
+  if (retry !== undefined) {
     return (
       <>
         <ErrorNotice error={error} />
@@ -40,7 +40,7 @@ export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
             <strong>The outcome of the write is unknown.</strong> It may have been applied, or may
             still be applied. Retrying is safe, because the retry is idempotent.
           </p>
-          <button type="button" disabled={isBusy} onClick={() => void again()}>
+          <button type="button" disabled={isBusy} onClick={() => void retry()}>
             Retry
           </button>
         </Notice>

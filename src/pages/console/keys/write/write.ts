@@ -33,13 +33,13 @@ export interface WriteCalls {
 }
 
 /** A write conflict: another client has changed the key since the user read it. */
-export class Overtaken extends Error {
+export class WriteConflict extends Error {
   readonly now: Reading;
 
   /** @param wasInDoubt whether an earlier attempt of this write may have been applied */
-  constructor(now: Reading, wasInDoubt: boolean) {
+  constructor(now: Reading, wasOutcomeUnknown: boolean) {
     super(
-      wasInDoubt
+      wasOutcomeUnknown
         ? "Another client has changed this key. Your write may have been applied before that, but it is not the current value."
         : "Another client has changed this key since you read it, so nothing was written.",
     );
@@ -53,7 +53,7 @@ export class Write {
   readonly #id: string;
   readonly #calls: WriteCalls;
   #attempts = 0;
-  #isInDoubt = false;
+  #isOutcomeUnknown = false;
 
   constructor(plan: WritePlan, id: string, calls: WriteCalls) {
     this.#plan = plan;
@@ -62,11 +62,11 @@ export class Write {
   }
 
   /** Whether a failed attempt may have been applied, or may still be. */
-  get isInDoubt(): boolean {
-    return this.#isInDoubt;
+  get isOutcomeUnknown(): boolean {
+    return this.#isOutcomeUnknown;
   }
 
-  /** @throws Overtaken on a conflict, or the error of the request */
+  /** @throws WriteConflict on a conflict, or the error of the request */
   async send(): Promise<void> {
     const { mode, seen } = this.#plan;
     if (mode === "lww" && (await this.#isThere())) return;
@@ -79,7 +79,7 @@ export class Write {
     const attempt = await this.#calls.write(this.#plan, headers);
     if (attempt.kind === "written") return;
     if (attempt.kind === "unmet" && (await this.#isThere())) return;
-    this.#isInDoubt ||= attempt.kind === "in-doubt";
+    this.#isOutcomeUnknown ||= attempt.kind === "in-doubt";
     throw attempt.error;
   }
 
@@ -87,14 +87,14 @@ export class Write {
    * Reads the key.
    *
    * @returns true if it has this write, false if it is unchanged
-   * @throws Overtaken if it has another write
+   * @throws WriteConflict if it has another write
    */
   async #isThere(): Promise<boolean> {
     const now = await this.#calls.read(this.#plan);
     if (this.#attempts > 0 && "writeId" in now && now.writeId === this.#id) return true;
     if (isSame(this.#plan.seen, now)) return false;
-    const wasInDoubt = this.#isInDoubt;
-    this.#isInDoubt = false;
-    throw new Overtaken(now, wasInDoubt);
+    const wasOutcomeUnknown = this.#isOutcomeUnknown;
+    this.#isOutcomeUnknown = false;
+    throw new WriteConflict(now, wasOutcomeUnknown);
   }
 }

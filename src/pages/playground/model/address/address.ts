@@ -72,7 +72,7 @@ function broken(why: string): Address {
 
 function recordingIn(fields: URLSearchParams): Recording | undefined {
   const settings = settingsIn(fields);
-  const untilMs = wholeIn(fields.get("until"));
+  const untilMs = integerIn(fields.get("until"));
   const sum = fields.get("sum");
   if (settings === undefined || untilMs === undefined || untilMs > RUN_MS_MAX) return undefined;
   const texts = (fields.get("steps") ?? "").split("_").filter((text) => text !== "");
@@ -84,16 +84,16 @@ function recordingIn(fields: URLSearchParams): Recording | undefined {
 }
 
 function settingsIn(fields: URLSearchParams): Settings | undefined {
-  const whole = (name: string): number => wholeIn(fields.get(name)) ?? Number.NaN;
+  const integer = (name: string): number => integerIn(fields.get(name)) ?? Number.NaN;
   const mode = MODES.find((it) => it === fields.get("mode"));
   const habit = HABITS.find((it) => it === fields.get("habit"));
   if (mode === undefined || habit === undefined) return undefined;
   const [nodes, n, r, w, seed] = [
-    whole("nodes"),
-    whole("n"),
-    whole("r"),
-    whole("w"),
-    whole("seed"),
+    integer("nodes"),
+    integer("n"),
+    integer("r"),
+    integer("w"),
+    integer("seed"),
   ];
   const wanted: Settings = { nodes, n, r, w, mode, habit, seed };
   const had = possible(wanted);
@@ -103,11 +103,11 @@ function settingsIn(fields: URLSearchParams): Settings | undefined {
 
 function takenIn(text: string, settings: Settings): Taken | undefined {
   const dot = text.indexOf(".");
-  const atMs = wholeIn(text.slice(0, dot));
+  const atMs = integerIn(text.slice(0, dot));
   const step = parseStep(text.slice(dot + 1), settings);
   return atMs === undefined || step === undefined ? undefined : { atMs, step };
 }
 
-function wholeIn(text: string | null): number | undefined {
+function integerIn(text: string | null): number | undefined {
   return text !== null && /^\d{1,7}$/.test(text) ? Number(text) : undefined;
 }

@@ -2,7 +2,7 @@ import type { Addition, CollectionRead } from "../../../../checker/collection-op
 import { hasCode } from "../../../../core/errors.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import type { ReadResult, WriteResult } from "../../../../ports/operations.ts";
-import type { Deed } from "./history.ts";
+import type { ClientOp } from "./history.ts";
 import { cartWith, itemsIn } from "./names.ts";
 import { get, put, shown } from "./requests.ts";
 import type { Basis } from "./requests.ts";
@@ -13,7 +13,7 @@ import type { Work } from "./work.ts";
 const ROUNDS_MAX = 8;
 
 /** Reads the items in the cart: the union of all siblings. */
-export async function readCart(work: Work): Promise<Deed> {
+export async function readCart(work: Work): Promise<ClientOp> {
   const { ended, facts, common } = await done(work, () => get(work.caller));
   const { result } = ended;
   const values = result === undefined ? [] : shown(result);
@@ -24,7 +24,7 @@ export async function readCart(work: Work): Promise<Deed> {
 }
 
 /** Adds an item to the cart by read-modify-write. */
-export async function addToCart(work: Work, item: string): Promise<Deed> {
+export async function addToCart(work: Work, item: string): Promise<ClientOp> {
   const { ended, facts, common } = await done(work, () => add(work, item));
   const { result } = ended;
   const seen = work.memory.values;

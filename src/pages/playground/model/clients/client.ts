@@ -1,7 +1,7 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PlayingMachine } from "../cluster/playing-machine.ts";
 import { addToCart, readCart } from "./cart.ts";
-import type { Deed, History } from "./history.ts";
+import type { ClientOp, History } from "./history.ts";
 import type { Names } from "./names.ts";
 import type { Sizes } from "./requests.ts";
 import { readValue, writeValue } from "./value.ts";
@@ -13,7 +13,7 @@ interface ClientModules {
   readonly names: Names;
   /** Returns the current R and W, which are read when a request starts. */
   readonly sizes: () => Sizes;
-  readonly onDone: (deed: Deed) => void;
+  readonly onDone: (op: ClientOp) => void;
 }
 
 /** A simulated client that reads and writes the key through one node, one operation at a time. */
@@ -22,8 +22,8 @@ export class Client {
   readonly machine: PlayingMachine;
   readonly #modules: ClientModules;
   readonly #memory: Memory = { values: [], context: undefined };
-  #doing: Deed["kind"] | undefined;
-  #last: Deed | undefined;
+  #doing: ClientOp["kind"] | undefined;
+  #last: ClientOp | undefined;
 
   constructor(number: number, machine: PlayingMachine, modules: ClientModules) {
     this.number = number;
@@ -36,27 +36,27 @@ export class Client {
     return `c${this.number}`;
   }
 
-  get doing(): Deed["kind"] | undefined {
+  get doing(): ClientOp["kind"] | undefined {
     return this.#doing;
   }
 
   /** The last completed operation. */
-  get last(): Deed | undefined {
+  get last(): ClientOp | undefined {
     return this.#last;
   }
 
   /** Runs an operation. Does nothing if another one is in flight. */
-  async do(kind: Deed["kind"]): Promise<void> {
+  async do(kind: ClientOp["kind"]): Promise<void> {
     if (this.#doing !== undefined) return;
     this.#doing = kind;
-    const deed = await this.#deed(kind);
+    const op = await this.#perform(kind);
     this.#doing = undefined;
-    this.#last = deed;
-    this.#modules.history.deeds.push(deed);
-    this.#modules.onDone(deed);
+    this.#last = op;
+    this.#modules.history.ops.push(op);
+    this.#modules.onDone(op);
   }
 
-  #deed(kind: Deed["kind"]): Promise<Deed> {
+  #perform(kind: ClientOp["kind"]): Promise<ClientOp> {
     const { cluster, history, names, sizes } = this.#modules;
     const caller = { cluster, client: this.name, machine: this.machine, sizes: sizes() };
     const work: Work = { caller, client: this.number, history, memory: this.#memory };

@@ -7,7 +7,7 @@ import type { Sizes } from "./requests.ts";
 const INSTANT_MS = 1e-6;
 
 /** One completed client operation. */
-export interface Deed {
+export interface ClientOp {
   readonly kind: "read" | "write";
   readonly client: number;
   /** The node that received the request. */
@@ -29,7 +29,7 @@ export interface Deed {
 
 /** The client operations, in order of completion. */
 export class History {
-  readonly deeds: Deed[] = [];
+  readonly ops: ClientOp[] = [];
   readonly #now: () => number;
   #instant = 0;
 

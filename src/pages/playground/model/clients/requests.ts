@@ -34,9 +34,9 @@ export function get({ cluster, client, machine, sizes }: Caller): Promise<ReadRe
   return call(cluster, {
     client,
     machine,
-    saying: { kind: "asks" },
+    summary: { kind: "asks" },
     perform: (operations) => operations.read({ ...TARGET, r }),
-    answer: (result) => ({ kind: "tells", values: shown(result) }),
+    response: (result) => ({ kind: "tells", values: shown(result) }),
   });
 }
 
@@ -62,9 +62,9 @@ export function put(
   return call(cluster, {
     client,
     machine,
-    saying: { kind: "brings", values: [value] },
+    summary: { kind: "brings", values: [value] },
     perform: (operations) => operations.write(request),
-    answer: () => ({ kind: "agrees" }),
+    response: () => ({ kind: "agrees" }),
   });
 }
 

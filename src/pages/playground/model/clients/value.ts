@@ -4,13 +4,13 @@ import { dotText } from "../../../../core/version/dot.ts";
 import type { Version } from "../../../../core/version/version.ts";
 import type { ReadResult } from "../../../../ports/operations.ts";
 import { textOf } from "../cluster/held.ts";
-import type { Deed } from "./history.ts";
+import type { ClientOp } from "./history.ts";
 import { get, put, shown } from "./requests.ts";
 import { done } from "./work.ts";
 import type { Facts, Work } from "./work.ts";
 
 /** Reads the value of the key, or all of its siblings. */
-export async function readValue(work: Work): Promise<Deed> {
+export async function readValue(work: Work): Promise<ClientOp> {
   const { memory } = work;
   const { ended, facts, common } = await done(work, () => get(work.caller));
   const { result } = ended;
@@ -27,7 +27,7 @@ export async function readValue(work: Work): Promise<Deed> {
 }
 
 /** Replaces the value of the key. In a `siblings` bucket, it replaces only the values that the client has seen. */
-export async function writeValue(work: Work, value: string): Promise<Deed> {
+export async function writeValue(work: Work, value: string): Promise<ClientOp> {
   const { memory } = work;
   const { context: sent, values: seen } = memory;
   const { ended, facts, common } = await done(work, () =>
@@ -61,20 +61,20 @@ function usual({ caller }: Work, facts: Facts): Omit<Operation, "kind" | "versio
 
 function causalityOf(
   { caller }: Work,
-  told: {
+  fields: {
     readonly sent?: string | undefined;
     readonly context: ReadResult["context"];
     readonly siblings: readonly Version[];
   },
 ): Causality | undefined {
   if (caller.cluster.settings.mode !== "siblings") return undefined;
-  const siblings = told.siblings.map((version) => ({
+  const siblings = fields.siblings.map((version) => ({
     version: textOf(version.content?.value) ?? "",
     dot: dotText(version),
     stamp: version.stamp,
     expiresAt: undefined,
     expired: false,
   }));
-  const { context, sent } = told;
+  const { context, sent } = fields;
   return { blindWrites: "sibling", siblingsMax: SIBLINGS_MAX, sent, context, siblings };
 }

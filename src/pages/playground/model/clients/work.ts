@@ -1,7 +1,7 @@
 import { KvError } from "../../../../core/errors.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { held } from "../cluster/held.ts";
-import type { Deed, History } from "./history.ts";
+import type { ClientOp, History } from "./history.ts";
 import type { Caller } from "./requests.ts";
 
 /** Name of the key in histories. */
@@ -41,7 +41,7 @@ export interface Facts {
   readonly error: string | undefined;
 }
 
-type Common = Pick<Deed, "client" | "node" | "error" | "before" | "sizes">;
+type Common = Pick<ClientOp, "client" | "node" | "error" | "before" | "sizes">;
 
 /** Runs an operation, and records its start, end and outcome. */
 export async function done<T>(

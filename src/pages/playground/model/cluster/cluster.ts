@@ -10,7 +10,7 @@ import { SeededRng } from "../../../../testing/seeded-rng.ts";
 import { VirtualTime } from "../../../../testing/virtual-clock.ts";
 import { ADDRESS, held } from "./held.ts";
 import { PlayingMachine } from "./playing-machine.ts";
-import { sayingOf } from "./saying.ts";
+import { summaryOf } from "./message-summary.ts";
 import type { Settings } from "./settings.ts";
 import { Traffic } from "./traffic.ts";
 import type { Flight } from "./traffic.ts";
@@ -19,7 +19,7 @@ import type { Flight } from "./traffic.ts";
 const LATENCY_MS = 10;
 const JITTER_MS = 4;
 /** The latency of all other messages, such as heartbeats. */
-const UNSEEN_MS = 1;
+const BACKGROUND_LATENCY_MS = 1;
 /** The startup timeout. A cluster without faults is ready sooner. */
 const READY_MS_MAX = 10_000;
 
@@ -64,7 +64,7 @@ export class Cluster {
     const cluster = new Cluster(settings, drain);
     const { machines, time } = cluster;
     for (const machine of machines) machine.start();
-    await time.runUntil(() => cluster.isCalm, { withinMs: READY_MS_MAX });
+    await time.runUntil(() => cluster.isStable, { withinMs: READY_MS_MAX });
     await time.advance(Math.ceil(time.now()) - time.now());
     cluster.#readyAt = time.now();
     return cluster;
@@ -81,7 +81,7 @@ export class Cluster {
   }
 
   /** Whether every running node is serving, and is connected to every running peer that it can reach. */
-  get isCalm(): boolean {
+  get isStable(): boolean {
     const running = this.machines.filter(({ state }) => state !== "down" && state !== "paused");
     return running.every(
       (machine) =>
@@ -122,11 +122,11 @@ export class Cluster {
   #carry(message: Message): readonly number[] {
     const { from, to } = message;
     const sender = this.machines.find(({ id }) => id === from);
-    const saying = sayingOf(message, () => (sender === undefined ? [] : held(sender.disk)));
-    if (saying === undefined) return [UNSEEN_MS];
+    const summary = summaryOf(message, () => (sender === undefined ? [] : held(sender.disk)));
+    if (summary === undefined) return [BACKGROUND_LATENCY_MS];
     const ms = this.latencyMs();
     const sentAt = this.nowMs;
-    this.traffic.note({ from, to, sentAt, arrivesAt: sentAt + ms, saying });
+    this.traffic.note({ from, to, sentAt, arrivesAt: sentAt + ms, summary });
     return [ms];
   }
 }

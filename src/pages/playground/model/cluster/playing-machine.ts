@@ -24,7 +24,7 @@ interface PlayingMachineModules extends MachineModules {
 export class PlayingMachine extends Machine {
   readonly #document: ClusterConfig;
   /** Callbacks of the requests that wait for the current process. They are called if it dies. */
-  readonly #bereaved = new Set<() => void>();
+  readonly #deathListeners = new Set<() => void>();
   #isPaused = false;
 
   constructor(id: NodeId, { document, ...modules }: PlayingMachineModules) {
@@ -74,8 +74,8 @@ export class PlayingMachine extends Machine {
     if (!this.isUp) return;
     this.#isPaused = false;
     super.kill();
-    for (const end of this.#bereaved) end();
-    this.#bereaved.clear();
+    for (const end of this.#deathListeners) end();
+    this.#deathListeners.clear();
   }
 
   /** Simulates a disk failure: kills the process and replaces the disk with an empty one. */
@@ -89,8 +89,8 @@ export class PlayingMachine extends Machine {
    *
    * @returns a function that unregisters it
    */
-  mourn(end: () => void): () => void {
-    this.#bereaved.add(end);
-    return () => this.#bereaved.delete(end);
+  onDeath(end: () => void): () => void {
+    this.#deathListeners.add(end);
+    return () => this.#deathListeners.delete(end);
   }
 }

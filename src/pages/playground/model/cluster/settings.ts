@@ -24,7 +24,7 @@ export const MODES: readonly Mode[] = ["lww", "siblings", "strong"];
 export const HABITS: readonly Habit[] = ["value", "cart"];
 
 /** The default settings. */
-export const USUAL: Settings = {
+export const DEFAULT_SETTINGS: Settings = {
   nodes: 3,
   n: 3,
   r: 2,

@@ -1,4 +1,4 @@
-import type { Saying } from "./saying.ts";
+import type { MessageSummary } from "./message-summary.ts";
 
 /** A message in flight between two nodes, or between a client and a node. Names look like `n1` and `c1`. */
 export interface Flight {
@@ -7,7 +7,7 @@ export interface Flight {
   readonly to: string;
   readonly sentAt: number;
   readonly arrivesAt: number;
-  readonly saying: Saying;
+  readonly summary: MessageSummary;
   /** When the message was lost because its link or a node failed. */
   readonly lostAt?: number | undefined;
 }

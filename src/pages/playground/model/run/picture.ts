@@ -39,12 +39,12 @@ export interface Picture {
   readonly links: readonly LinkPicture[];
   readonly r: number;
   readonly w: number;
-  readonly hasCrowd: boolean;
+  readonly hasWorkload: boolean;
   readonly isFull: boolean;
 }
 
 export function pictureOf(run: Run): Picture {
-  const { clients, cluster, crowd, isFull, sizes } = run;
+  const { clients, cluster, workload, isFull, sizes } = run;
   const { machines, replicas } = cluster;
   const nodes = clients.map((client, i): NodePicture => {
     const { disk, id, state, wallOffsetMs } = client.machine;
@@ -58,7 +58,7 @@ export function pictureOf(run: Run): Picture {
       return { nodes: [i + 1, i + j + 2], isCut: cluster.isCut(a, b) };
     }),
   );
-  return { nodes, links, ...sizes, hasCrowd: crowd.isRunning, isFull };
+  return { nodes, links, ...sizes, hasWorkload: workload.isRunning, isFull };
 }
 
 function clientPicture({ doing, last, name, number }: Client, { log }: Run): ClientPicture {

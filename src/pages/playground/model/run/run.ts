@@ -4,15 +4,15 @@ import type { Drain } from "../cluster/cluster.ts";
 import type { PlayingMachine } from "../cluster/playing-machine.ts";
 import type { Settings } from "../cluster/settings.ts";
 import { Client } from "../clients/client.ts";
-import { Crowd } from "../clients/crowd.ts";
+import { Workload } from "../clients/workload.ts";
 import { History } from "../clients/history.ts";
-import type { Deed } from "../clients/history.ts";
+import type { ClientOp } from "../clients/history.ts";
 import { Names } from "../clients/names.ts";
 import type { Sizes } from "../clients/requests.ts";
 import { heldNow } from "../clients/work.ts";
-import { judge } from "../verdicts/judge.ts";
+import { assess } from "../verdicts/assess.ts";
 import type { Verdict } from "../verdicts/verdict.ts";
-import { named } from "../verdicts/words.ts";
+import { named } from "../verdicts/format.ts";
 import { Faults } from "./faults.ts";
 import { Log } from "./log.ts";
 import type { Step, Taken } from "./step.ts";
@@ -20,7 +20,7 @@ import type { Step, Taken } from "./step.ts";
 export const STEPS_MAX = 200;
 /** The maximum virtual duration. A browser replays a run of this length within seconds. */
 export const RUN_MS_MAX = 180_000;
-const DEEDS_MAX = 500;
+const OPS_MAX = 500;
 /** A node that is not ready this long after the last step will not recover without another step. */
 const SETTLING_MS_MAX = 6_000;
 
@@ -30,7 +30,7 @@ export class Run {
   readonly clients: readonly Client[];
   readonly log = new Log();
   readonly steps: Taken[] = [];
-  readonly crowd: Crowd;
+  readonly workload: Workload;
   readonly #faults: Faults;
   readonly #history: History;
   #sizes: Sizes;
@@ -49,13 +49,13 @@ export class Run {
       history: this.#history,
       names: new Names(),
       sizes: () => this.#sizes,
-      onDone: (deed: Deed) => this.#judge(deed),
+      onDone: (op: ClientOp) => this.#assess(op),
     };
     this.clients = machines.map((machine, i) => new Client(i + 1, machine, modules));
-    const mayGoOn = (): boolean => this.#history.deeds.length < DEEDS_MAX;
-    this.crowd = new Crowd(this.clients, { mayGoOn, rng: rng.fork("crowd"), time });
-    traffic.onSent = ({ from, to, saying }) =>
-      this.log.trace(this.nowMs, `${from} ${to} ${JSON.stringify(saying)}`);
+    const mayContinue = (): boolean => this.#history.ops.length < OPS_MAX;
+    this.workload = new Workload(this.clients, { mayContinue, rng: rng.fork("crowd"), time });
+    traffic.onSent = ({ from, to, summary }) =>
+      this.log.trace(this.nowMs, `${from} ${to} ${JSON.stringify(summary)}`);
   }
 
   static async open(settings: Settings, drain: Drain): Promise<Run> {
@@ -71,8 +71,8 @@ export class Run {
     return this.#sizes;
   }
 
-  get deeds(): readonly Deed[] {
-    return this.#history.deeds;
+  get ops(): readonly ClientOp[] {
+    return this.#history.ops;
   }
 
   /** Whether the run has reached its limit of steps or time. */
@@ -82,10 +82,11 @@ export class Run {
 
   /** Whether there is visible activity, or will be soon. */
   get isBusy(): boolean {
-    if (this.crowd.isRunning || this.clients.some(({ doing }) => doing !== undefined)) return true;
+    if (this.workload.isRunning || this.clients.some(({ doing }) => doing !== undefined))
+      return true;
     if (this.cluster.flights.length > 0) return true;
     const sinceMs = this.nowMs - (this.steps.at(-1)?.atMs ?? 0);
-    return sinceMs < SETTLING_MS_MAX && !this.cluster.isCalm;
+    return sinceMs < SETTLING_MS_MAX && !this.cluster.isStable;
   }
 
   /** How long the run has been idle; undefined if it is busy. */
@@ -135,8 +136,8 @@ export class Run {
         this.#sizes = { r: step.r, w: step.w };
         return `Clients now use R = ${step.r} and W = ${step.w}`;
       case "crowd":
-        if (step.isRunning) this.crowd.run();
-        else this.crowd.rest();
+        if (step.isRunning) this.workload.run();
+        else this.workload.stop();
         return step.isRunning ? "Random workload started" : "Random workload stopped";
       case "pause":
       case "resume":
@@ -147,17 +148,17 @@ export class Run {
     }
   }
 
-  #judge(deed: Deed): void {
+  #assess(op: ClientOp): void {
     const { cluster } = this;
     const { settings } = cluster;
     const aheadMs = new Map(cluster.machines.map((it) => [it.id as string, it.wallOffsetMs]));
     const { lostDisks } = this.#faults;
-    const told = new Set(this.log.entries.flatMap((entry) => entry.verdict?.missed ?? []));
-    const scene = { settings, held: heldNow(cluster), lostDisks, aheadMs, told };
-    const { error, kind, node, values } = deed;
+    const reported = new Set(this.log.entries.flatMap((entry) => entry.verdict?.missed ?? []));
+    const scene = { settings, held: heldNow(cluster), lostDisks, aheadMs, reported };
+    const { error, kind, node, values } = op;
     this.log.trace(this.nowMs, [node, kind, error?.code, ...values].join(" "));
-    const verdict: Verdict = judge(deed, this.deeds, scene);
-    this.log.note(this.nowMs, toldOf(deed), verdict);
+    const verdict: Verdict = assess(op, this.ops, scene);
+    this.log.note(this.nowMs, logLineOf(op), verdict);
   }
 
   #machine(number: number): PlayingMachine {
@@ -173,7 +174,7 @@ export class Run {
   }
 }
 
-function toldOf({ error, kind, node, values }: Deed): string {
+function logLineOf({ error, kind, node, values }: ClientOp): string {
   const what = named(values);
   if (kind === "write")
     return `${node}: ${error === undefined ? "wrote" : "failed to write"} ${what}`;

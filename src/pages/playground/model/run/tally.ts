@@ -14,8 +14,8 @@ export function tallyOf(entries: readonly Entry[]): Tally {
   const verdicts = entries.flatMap(({ verdict }) => verdict ?? []);
   const lost = verdicts.filter(({ kind, tone }) => tone === "bad" && kind !== "stale-read");
   return {
-    reads: verdicts.filter(({ deed }) => deed === "read").length,
-    writes: verdicts.filter(({ deed }) => deed === "write").length,
+    reads: verdicts.filter(({ op }) => op === "read").length,
+    writes: verdicts.filter(({ op }) => op === "write").length,
     stale: verdicts.filter(({ kind }) => kind === "stale-read").length,
     lost: new Set(lost.map(({ missed }) => missed)).size,
     refused: verdicts.filter(({ kind }) => kind === "refused" || kind === "unknown").length,

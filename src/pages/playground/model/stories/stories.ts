@@ -1,4 +1,4 @@
-import { USUAL } from "../cluster/settings.ts";
+import { DEFAULT_SETTINGS } from "../cluster/settings.ts";
 import type { Step } from "../run/step.ts";
 import type { Story } from "./story.ts";
 
@@ -20,7 +20,7 @@ const staleRead: Story = {
   id: "stale-read",
   title: "A stale read",
   question: "Can a read miss a write that was already acknowledged?",
-  settings: { ...USUAL, r: 1, w: 1 },
+  settings: { ...DEFAULT_SETTINGS, r: 1, w: 1 },
   chapters: [
     {
       sentence: "A client writes A through n1, and all three replicas store it.",
@@ -45,7 +45,7 @@ const quorum: Story = {
   id: "quorum",
   title: "A quorum read",
   question: "What changes when two of three replicas must respond?",
-  settings: { ...USUAL, r: 2, w: 2 },
+  settings: { ...DEFAULT_SETTINGS, r: 2, w: 2 },
   chapters: [
     {
       sentence: "A client writes A through n1, and all three replicas store it.",
@@ -70,7 +70,7 @@ const carts: Story = {
   id: "carts",
   title: "Concurrent writes",
   question: "Two clients add to the same cart concurrently. Is one item lost?",
-  settings: { ...USUAL, mode: "siblings", habit: "cart" },
+  settings: { ...DEFAULT_SETTINGS, mode: "siblings", habit: "cart" },
   chapters: [
     {
       sentence:
@@ -95,7 +95,7 @@ const clocks: Story = {
   id: "clocks",
   title: "Clock skew",
   question: "The last write wins. But which one was the last?",
-  settings: { ...USUAL, r: 1, w: 1 },
+  settings: { ...DEFAULT_SETTINGS, r: 1, w: 1 },
   chapters: [
     {
       sentence: "n3 is partitioned from the others, and its clock is one minute ahead.",
@@ -119,7 +119,7 @@ const strong: Story = {
   id: "strong",
   title: "A network partition",
   question: "The network splits. Which side can still serve a strong bucket?",
-  settings: { ...USUAL, mode: "strong" },
+  settings: { ...DEFAULT_SETTINGS, mode: "strong" },
   chapters: [
     { sentence: "A client writes A through n1.", steps: [write(1)] },
     { sentence: "n3 is partitioned from the other two nodes.", steps: LOSE_N3 },
@@ -138,7 +138,7 @@ const disk: Story = {
   id: "disk",
   title: "A disk failure",
   question: "A node loses its disk. Is any data lost?",
-  settings: USUAL,
+  settings: DEFAULT_SETTINGS,
   chapters: [
     { sentence: "A client writes A through n1.", steps: [write(1)] },
     {

@@ -1,25 +1,25 @@
 import { majority } from "../../../../core/buckets/bucket.ts";
 import type { Settings } from "../cluster/settings.ts";
-import type { Deed } from "../clients/history.ts";
+import type { ClientOp } from "../clients/history.ts";
 import type { Missed } from "./missed.ts";
-import { diskWith, holdersOf } from "./scene.ts";
+import { diskWith, replicasWith } from "./scene.ts";
 import type { Scene } from "./scene.ts";
 import type { Verdict } from "./verdict.ts";
-import { counted, named } from "./words.ts";
+import { counted, named } from "./format.ts";
 
 /** A verdict without the client that it applies to. */
 export type Fault = Pick<Verdict, "kind" | "title" | "sentence" | "instead" | "missed">;
 
 /** Explains why a read missed an acknowledged write. */
-export function faultOf(read: Deed, { name, isPromised }: Missed, scene: Scene): Fault {
+export function faultOf(read: ClientOp, { name, isGuaranteed }: Missed, scene: Scene): Fault {
   const disk = diskWith(name, scene);
   if (disk !== undefined) return lostWrite(name, disk.node, scene);
-  if (isPromised) return brokenPromise(name);
-  if (holdersOf(name, scene).length > 0) return staleRead(read, name, scene);
+  if (isGuaranteed) return guaranteeViolation(name);
+  if (replicasWith(name, scene).length > 0) return staleRead(read, name, scene);
   return scene.settings.habit === "cart" ? lostUpdate(name) : wrongOrder(read, name, scene);
 }
 
-function brokenPromise(name: string): Fault {
+function guaranteeViolation(name: string): Fault {
   return {
     kind: "broken-promise",
     title: "Guarantee violated",
@@ -27,7 +27,11 @@ function brokenPromise(name: string): Fault {
   };
 }
 
-function staleRead({ acked = 1, node, values }: Deed, name: string, { settings }: Scene): Fault {
+function staleRead(
+  { acked = 1, node, values }: ClientOp,
+  name: string,
+  { settings }: Scene,
+): Fault {
   const { n } = settings;
   const size = majority(n);
   const asked = acked === 1 ? "one replica, which" : `${acked} replicas, which`;
@@ -62,7 +66,7 @@ function lostUpdate(name: string): Fault {
   };
 }
 
-function wrongOrder({ values }: Deed, name: string, { aheadMs, settings }: Scene): Fault {
+function wrongOrder({ values }: ClientOp, name: string, { aheadMs, settings }: Scene): Fault {
   const size = majority(settings.n);
   const [node, ms] = [...aheadMs].toSorted(([, a], [, b]) => b - a)[0] ?? ["a node", 0];
   const clock =

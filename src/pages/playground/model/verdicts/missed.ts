@@ -5,34 +5,34 @@ import type { AnyOperation, Checker, History } from "../../../../checker/history
 import { lostSiblings } from "../../../../checker/guarantees/lost-siblings.ts";
 import { regular } from "../../../../checker/guarantees/regular.ts";
 import type { Mode } from "../../../../core/buckets/bucket.ts";
-import type { Deed } from "../clients/history.ts";
+import type { ClientOp } from "../clients/history.ts";
 
 /** An acknowledged write that a read missed, according to the project's consistency checkers. */
 export interface Missed {
   /** The value or the item whose write had been acknowledged before the read was called. */
   readonly name: string;
   /** Whether the bucket guarantees, at the requested R and W, that the read returns it. */
-  readonly isPromised: boolean;
+  readonly isGuaranteed: boolean;
 }
 
 /**
  * Checks the read as if all requests had used majority quorums. A violation that appears only under that assumption is
  * a guarantee that the weaker quorums give up.
  */
-export function missedBy(read: Deed, deeds: readonly Deed[], mode: Mode): readonly Missed[] {
-  const history = historyOf(deeds.filter((it) => it.kind === "write" || it === read));
+export function missedBy(read: ClientOp, ops: readonly ClientOp[], mode: Mode): readonly Missed[] {
+  const history = historyOf(ops.filter((it) => it.kind === "write" || it === read));
   const checker = checkerOf(read, mode);
   // An `lww` bucket guarantees nothing for concurrent updates of a cart.
   const isKept = !(isOfCollection(read.operation) && mode === "lww");
-  const promised = new Set(isKept ? objections(checker, history) : []);
-  return objections(checker, asIfStrict(history)).map((name) => ({
+  const guaranteed = new Set(isKept ? violations(checker, history) : []);
+  return violations(checker, asIfStrict(history)).map((name) => ({
     name,
-    isPromised: promised.has(name),
+    isGuaranteed: guaranteed.has(name),
   }));
 }
 
-function historyOf(deeds: readonly Deed[]): History {
-  const operations = deeds.map(({ operation }) => operation);
+function historyOf(ops: readonly ClientOp[]): History {
+  const operations = ops.map(({ operation }) => operation);
   return {
     // Drop the timestamps, so that writes are ordered by real time, as users expect, and not by skewed clocks.
     operations: operations
@@ -43,13 +43,13 @@ function historyOf(deeds: readonly Deed[]): History {
   };
 }
 
-function checkerOf({ operation }: Deed, mode: Mode): Checker {
+function checkerOf({ operation }: ClientOp, mode: Mode): Checker {
   if (isOfCollection(operation)) return setFull;
   return mode === "siblings" ? (history) => lostSiblings(history) : regular;
 }
 
 /** Returns the writes that reads have missed: in each violation, the last operation before the read. */
-function objections(checker: Checker, history: History): readonly string[] {
+function violations(checker: Checker, history: History): readonly string[] {
   return checker(history).violations.flatMap(({ operations }) => nameOf(operations.at(-2)) ?? []);
 }
 

@@ -1,5 +1,5 @@
 import type { ErrorCode, KvError } from "../../../../core/errors.ts";
-import type { Deed } from "../clients/history.ts";
+import type { ClientOp } from "../clients/history.ts";
 import type { Fault } from "./faults.ts";
 import type { Scene } from "./scene.ts";
 
@@ -12,23 +12,23 @@ const TOO_FEW: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Explains why a client operation failed. */
-export function refusalOf(deed: Deed, error: KvError, scene: Scene): Fault {
-  const { kind, node } = deed;
-  if (kind === "write" && error.outcome === "unknown") return unknown(deed, error);
+export function refusalOf(op: ClientOp, error: KvError, scene: Scene): Fault {
+  const { kind, node } = op;
+  if (kind === "write" && error.outcome === "unknown") return unknown(op, error);
   if (error.code === "clock-unsafe") {
     const sentence = `${node} rejects requests: its clock differs from the majority's, so its timestamps would be wrong. Correct the clock or try another node.`;
     return { kind: "refused", title: "Rejected", sentence };
   }
-  if (TOO_FEW.has(error.code)) return tooFew(deed, scene);
+  if (TOO_FEW.has(error.code)) return tooFew(op, scene);
   return { kind: "refused", title: "No response", sentence: `${error.message}. Try another node.` };
 }
 
-function unknown({ node, values }: Deed, { message }: KvError): Fault {
+function unknown({ node, values }: ClientOp, { message }: KvError): Fault {
   const sentence = `${node} did not confirm the write, so ${values.join()} may or may not be stored (${message}). The client should retry.`;
   return { kind: "unknown", title: "Outcome unknown", sentence };
 }
 
-function tooFew({ kind, node, sizes }: Deed, { settings }: Scene): Fault {
+function tooFew({ kind, node, sizes }: ClientOp, { settings }: Scene): Fault {
   const { mode, n } = settings;
   const refused = kind === "read" ? "rejected the read" : "rejected the write";
   if (mode === "strong") {

@@ -14,18 +14,18 @@ export interface Scene {
   readonly held: ReadonlyMap<string, readonly string[]>;
   readonly lostDisks: readonly LostDisk[];
   /** The missed writes that earlier verdicts have reported. */
-  readonly told: ReadonlySet<string>;
+  readonly reported: ReadonlySet<string>;
   /** How far each node's clock is ahead, in milliseconds. */
   readonly aheadMs: ReadonlyMap<string, number>;
 }
 
 /** The replicas that store this value, or a cart that contains this item. */
-export function holdersOf(name: string, { held }: Pick<Scene, "held">): readonly string[] {
+export function replicasWith(name: string, { held }: Pick<Scene, "held">): readonly string[] {
   return [...held].filter(([, values]) => has(values, name)).map(([node]) => node);
 }
 
 /** The failed disk on which the value was lost; undefined if a replica still stores it or no failed disk did. */
 export function diskWith(name: string, scene: Scene): LostDisk | undefined {
-  if (holdersOf(name, scene).length > 0) return undefined;
+  if (replicasWith(name, scene).length > 0) return undefined;
   return scene.lostDisks.find(({ values }) => has(values, name));
 }

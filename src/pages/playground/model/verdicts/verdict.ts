@@ -37,7 +37,7 @@ export interface Verdict {
   /** The write that a read missed. */
   readonly missed?: string | undefined;
   readonly client: number;
-  readonly deed: "read" | "write";
+  readonly op: "read" | "write";
 }
 
 export const TONES: Readonly<Record<VerdictKind, VerdictTone>> = {

@@ -3,7 +3,6 @@ import { HABITS, MODES } from "../../model/cluster/settings.ts";
 import type { Habit, Settings } from "../../model/cluster/settings.ts";
 import type { Picture } from "../../model/run/picture.ts";
 import type { Session } from "../play/session.ts";
-import { Options } from "./options.tsx";
 import { Sizes } from "./sizes.tsx";
 
 const MODE_WORDS: Readonly<Record<Mode, string>> = {
@@ -17,7 +16,7 @@ const HABIT_WORDS: Readonly<Record<Habit, string>> = {
 };
 
 /** The settings that can change during a run. */
-type Chosen = Pick<Picture, "r" | "w" | "hasCrowd">;
+type Chosen = Pick<Picture, "r" | "w" | "hasWorkload">;
 
 interface ChoicesProps {
   readonly chosen: Chosen;
@@ -35,7 +34,7 @@ function meaningOf({ r, w }: Chosen, { mode, n }: Settings): string {
 /** The Settings panel: the cluster, the bucket and the workload. */
 export function Choices({ chosen, session }: ChoicesProps) {
   const { habit, mode } = session.settings.value;
-  const { hasCrowd } = chosen;
+  const { hasWorkload } = chosen;
   return (
     <section class="card choices" aria-labelledby="choices">
       <h2 id="choices">Settings</h2>
@@ -56,8 +55,11 @@ export function Choices({ chosen, session }: ChoicesProps) {
         onChoose={(option) => void session.begin({ habit: option })}
       />
       <div class="row">
-        <button type="button" onClick={() => session.do({ kind: "crowd", isRunning: !hasCrowd })}>
-          {hasCrowd ? "Stop workload" : "Run workload"}
+        <button
+          type="button"
+          onClick={() => session.do({ kind: "crowd", isRunning: !hasWorkload })}
+        >
+          {hasWorkload ? "Stop workload" : "Run workload"}
         </button>
         <button type="button" onClick={() => void session.begin()}>
           Reset
@@ -67,5 +69,34 @@ export function Choices({ chosen, session }: ChoicesProps) {
         R and W apply from the next request. Other settings reset the cluster.
       </p>
     </section>
+  );
+}
+interface OptionsProps<T extends string> {
+  readonly name: string;
+  readonly all: readonly T[];
+  readonly words: Readonly<Record<T, string>>;
+  readonly chosen: T;
+  readonly onChoose: (chosen: T) => void;
+}
+
+/** A radio group in which each option has a description. */
+function Options<T extends string>({ name, all, words, chosen, onChoose }: OptionsProps<T>) {
+  return (
+    <fieldset>
+      <legend>{name}</legend>
+      {all.map((option) => (
+        <label key={option}>
+          <input
+            type="radio"
+            name={name}
+            checked={option === chosen}
+            onChange={() => onChoose(option)}
+          />
+          <span>
+            <b>{option}</b> <span class="soft small">{words[option]}</span>
+          </span>
+        </label>
+      ))}
+    </fieldset>
   );
 }

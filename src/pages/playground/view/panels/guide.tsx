@@ -1,6 +1,6 @@
 import { STORIES } from "../../model/stories/stories.ts";
 import { hasEnded } from "../play/scene.ts";
-import type { Scene, Telling } from "../play/scene.ts";
+import type { Scene, StoryScene } from "../play/scene.ts";
 import type { Session } from "../play/session.ts";
 
 interface GuideProps {
@@ -13,7 +13,7 @@ export function Guide({ session }: GuideProps) {
   return (
     <section class="guide" aria-label="Guide">
       {scene.kind === "story" ? (
-        <Story session={session} telling={scene} />
+        <Story session={session} storyScene={scene} />
       ) : (
         <Aside session={session} scene={scene} />
       )}
@@ -21,11 +21,11 @@ export function Guide({ session }: GuideProps) {
   );
 }
 
-function Story({ session, telling }: GuideProps & { telling: Telling }) {
-  const { begun, isAuto, story } = telling;
+function Story({ session, storyScene }: GuideProps & { storyScene: StoryScene }) {
+  const { begun, isAuto, story } = storyScene;
   const { chapters, contrast, question, title } = story;
   const isMoving = session.player.isMoving.value;
-  const isOver = hasEnded(telling) && !isMoving;
+  const isOver = hasEnded(storyScene) && !isMoving;
   const next = STORIES[STORIES.indexOf(story) + 1];
   return (
     <>
@@ -49,7 +49,7 @@ function Story({ session, telling }: GuideProps & { telling: Telling }) {
               Replay with {contrast.label}
             </button>
             {next !== undefined && (
-              <button type="button" onClick={() => void session.tell(next)}>
+              <button type="button" onClick={() => void session.openStory(next)}>
                 Next scenario
               </button>
             )}
@@ -57,9 +57,12 @@ function Story({ session, telling }: GuideProps & { telling: Telling }) {
         ) : (
           <>
             <button type="button" class="primary" onClick={() => session.next()}>
-              {begun === 0 ? "Start" : hasEnded(telling) ? "Skip to end" : "Next"}
+              {begun === 0 ? "Start" : hasEnded(storyScene) ? "Skip to end" : "Next"}
             </button>
-            <button type="button" onClick={() => (isAuto ? session.wait() : session.letRun())}>
+            <button
+              type="button"
+              onClick={() => (isAuto ? session.wait() : session.startAutoplay())}
+            >
               {isAuto ? "Stop autoplay" : "Autoplay"}
             </button>
           </>
@@ -69,7 +72,7 @@ function Story({ session, telling }: GuideProps & { telling: Telling }) {
   );
 }
 
-function Aside({ session, scene }: GuideProps & { scene: Exclude<Scene, Telling> }) {
+function Aside({ session, scene }: GuideProps & { scene: Exclude<Scene, StoryScene> }) {
   const story = scene.kind === "variation" ? scene.story : undefined;
   return (
     <>
@@ -106,7 +109,7 @@ function Aside({ session, scene }: GuideProps & { scene: Exclude<Scene, Telling>
           </button>
         )}
         {story !== undefined && (
-          <button type="button" onClick={() => void session.tell(story)}>
+          <button type="button" onClick={() => void session.openStory(story)}>
             Back to scenario
           </button>
         )}

@@ -1,18 +1,18 @@
 import { useEffect, useRef } from "preact/hooks";
-import { USUAL } from "../../model/cluster/settings.ts";
+import { DEFAULT_SETTINGS } from "../../model/cluster/settings.ts";
 import { STORIES } from "../../model/stories/stories.ts";
 import type { Session } from "../play/session.ts";
 
 /** The navigation between the scenarios and the sandbox. */
 export function StoryList({ session }: { session: Session }) {
   const { value: scene } = session.scene;
-  const told = "story" in scene ? scene.story : undefined;
+  const currentStory = "story" in scene ? scene.story : undefined;
   const list = useRef<HTMLElement>(null);
   useEffect(() => {
     // On a narrow screen the scenarios are in a row that scrolls horizontally.
     const current = list.current?.querySelector("[aria-current]");
     current?.scrollIntoView({ block: "nearest", inline: "center" });
-  }, [told, scene.kind]);
+  }, [currentStory, scene.kind]);
   return (
     <nav ref={list} class="stories" aria-label="Scenarios">
       <ol>
@@ -20,8 +20,8 @@ export function StoryList({ session }: { session: Session }) {
           <li key={story.id}>
             <button
               type="button"
-              aria-current={story === told ? "true" : undefined}
-              onClick={() => void session.tell(story)}
+              aria-current={story === currentStory ? "true" : undefined}
+              onClick={() => void session.openStory(story)}
             >
               <span class="number">{i + 1}</span> {story.title}
             </button>
@@ -31,7 +31,7 @@ export function StoryList({ session }: { session: Session }) {
           <button
             type="button"
             aria-current={scene.kind === "free" ? "true" : undefined}
-            onClick={() => void session.begin(USUAL)}
+            onClick={() => void session.begin(DEFAULT_SETTINGS)}
           >
             <span class="number">∗</span> Sandbox
           </button>

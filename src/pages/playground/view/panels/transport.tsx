@@ -11,7 +11,7 @@ export function Transport({ session }: { session: Session }) {
     <div class="transport" role="group" aria-label="Playback">
       <button
         type="button"
-        onClick={() => (isPaused.value ? session.goOn() : session.player.pause())}
+        onClick={() => (isPaused.value ? session.resume() : session.player.pause())}
       >
         {isPaused.value ? "▶ Resume" : "❚❚ Pause"}
       </button>

@@ -5,8 +5,8 @@ import type { Session } from "../play/session.ts";
 export function VerdictPanel({ session }: { session: Session }) {
   const { entries, picture } = session.player;
   const verdicts = entries.value.flatMap((entry) => entry.verdict ?? []);
-  const isCrowded = picture.value?.hasCrowd === true;
-  const wrong = isCrowded ? verdicts.findLast(({ tone }) => tone === "bad") : undefined;
+  const hasWorkload = picture.value?.hasWorkload === true;
+  const wrong = hasWorkload ? verdicts.findLast(({ tone }) => tone === "bad") : undefined;
   const verdict = wrong ?? verdicts.at(-1);
   if (verdict === undefined) {
     return <Legend />;

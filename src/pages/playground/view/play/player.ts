@@ -15,9 +15,9 @@ const FRAME_MS_MAX = 250;
 
 interface PlayerEvents {
   /** Whether the run has nothing left to do, so that time stops until the next user action. */
-  readonly rests: (run: Run) => boolean;
+  readonly isIdle: (run: Run) => boolean;
   /** Called when time stops. */
-  readonly onRest: (run: Run) => void;
+  readonly onIdle: (run: Run) => void;
   readonly onError: (error: unknown) => void;
 }
 
@@ -37,7 +37,7 @@ export class Player {
   #pressed: Step[] = [];
   #isAsleep = true;
   /** Whether to fast-forward until time stops. */
-  #isHurried = false;
+  #isFastForwarding = false;
   #frameAt = 0;
   #shape = "";
 
@@ -58,7 +58,7 @@ export class Player {
     this.#run = run;
     this.#script = script;
     this.#pressed = [];
-    this.#isHurried = false;
+    this.#isFastForwarding = false;
     this.isPaused.value = false;
     this.shownMs.value = run.nowMs;
     this.wake();
@@ -79,8 +79,8 @@ export class Player {
   }
 
   /** Fast-forwards through the current activity. */
-  hurry(): void {
-    this.#isHurried = true;
+  fastForward(): void {
+    this.#isFastForwarding = true;
     this.play();
   }
 
@@ -104,9 +104,9 @@ export class Player {
 
   async #passOne(run: Run): Promise<void> {
     try {
-      const isNews = newsOf(run);
+      const hasChanged = changeDetector(run);
       do await this.#tick(run);
-      while (run === this.#run && !isNews() && !this.#isOver(run));
+      while (run === this.#run && !hasChanged() && !this.#isOver(run));
       if (run !== this.#run) return;
       this.shownMs.value = run.nowMs;
       this.#publish(run);
@@ -145,19 +145,19 @@ export class Player {
     const elapsedMs = Math.min(FRAME_MS_MAX, Math.max(0, at - this.#frameAt)) * this.speed.value;
     this.#frameAt = at;
     for (const step of this.#pressed.splice(0)) await run.take(step);
-    const goesOn = !this.isPaused.value && !this.#isOver(run);
-    if (goesOn) await this.#flow(run, elapsedMs / 1_000);
+    const continues = !this.isPaused.value && !this.#isOver(run);
+    if (continues) await this.#flow(run, elapsedMs / 1_000);
     // Another run may have replaced this one in the meantime.
     if (run === this.#run) this.#publish(run);
-    if (goesOn || this.#pressed.length > 0 || run !== this.#run) return this.#next();
+    if (continues || this.#pressed.length > 0 || run !== this.#run) return this.#next();
     this.#isAsleep = true;
-    this.#isHurried = false;
+    this.#isFastForwarding = false;
     this.isMoving.value = false;
-    if (!this.isPaused.value) this.#events.onRest(run);
+    if (!this.isPaused.value) this.#events.onIdle(run);
   }
 
   #isOver(run: Run): boolean {
-    return run.isFull || (!this.isScripted && this.#events.rests(run));
+    return run.isFull || (!this.isScripted && this.#events.isIdle(run));
   }
 
   async #flow(run: Run, seconds: number): Promise<void> {
@@ -165,18 +165,18 @@ export class Player {
     const shownMs = wasWatched
       ? Math.max(run.nowMs, this.shownMs.value + seconds * WATCHED_MS)
       : run.nowMs + Math.max(1, seconds * SKIPPED_MS);
-    const goesOn = (): boolean => run === this.#run && !this.#isOver(run);
+    const continues = (): boolean => run === this.#run && !this.#isOver(run);
     // Stop early when the first message appears or the last one arrives, because the speed changes then.
-    while (run.nowMs + 1 <= shownMs && this.#isWatched(run) === wasWatched && goesOn()) {
+    while (run.nowMs + 1 <= shownMs && this.#isWatched(run) === wasWatched && continues()) {
       await this.#tick(run);
     }
     if (run !== this.#run) return;
-    const isOnItsWay = wasWatched && this.#isWatched(run) && goesOn();
+    const isOnItsWay = wasWatched && this.#isWatched(run) && continues();
     this.shownMs.value = isOnItsWay ? shownMs : run.nowMs;
   }
 
   #isWatched({ cluster }: Run): boolean {
-    return cluster.flights.length > 0 && !this.#isHurried;
+    return cluster.flights.length > 0 && !this.#isFastForwarding;
   }
 
   async #tick(run: Run): Promise<void> {
@@ -202,9 +202,9 @@ export class Player {
 /**
  * Returns a function that reports whether a message was sent, a message arrived or an event was logged since this call.
  */
-function newsOf(run: Run): () => boolean {
-  const told = (): string =>
+function changeDetector(run: Run): () => boolean {
+  const snapshot = (): string =>
     [run.cluster.traffic.count, run.cluster.flights.length, run.log.entries.length].join();
-  const before = told();
-  return () => told() !== before;
+  const before = snapshot();
+  return () => snapshot() !== before;
 }

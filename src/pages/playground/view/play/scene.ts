@@ -4,14 +4,14 @@ import type { Story } from "../../model/stories/story.ts";
 
 /** The playground's current mode. */
 export type Scene =
-  | Telling
+  | StoryScene
   /** A replay of the previous run with changed settings. */
   | { readonly kind: "variation"; readonly change: string; readonly story: Story | undefined }
   /** A run opened from a link, up to its recorded end time. */
   | { readonly kind: "recording"; readonly untilMs: number }
   | { readonly kind: "free" };
 
-export interface Telling {
+export interface StoryScene {
   readonly kind: "story";
   readonly story: Story;
   /** How many chapters have begun. */
@@ -26,7 +26,7 @@ export interface Telling {
 const LINGER_MS = 1_200;
 
 /** Whether the run has nothing left to do, so that time stops until the next user action. */
-export function rests(scene: Scene, run: Run): boolean {
+export function isIdle(scene: Scene, run: Run): boolean {
   if (scene.kind === "recording") return run.nowMs >= scene.untilMs;
   if (run.steps.length === 0 && scene.kind === "free") return true;
   if (scene.kind !== "story") return (run.idleMs ?? 0) >= LINGER_MS;
@@ -34,6 +34,6 @@ export function rests(scene: Scene, run: Run): boolean {
   return chapter === undefined || isOver(chapter, run, scene.begunMs);
 }
 
-export function hasEnded({ begun, story }: Telling): boolean {
+export function hasEnded({ begun, story }: StoryScene): boolean {
   return begun >= story.chapters.length;
 }

@@ -2,7 +2,7 @@ import { batch, signal } from "@preact/signals";
 import { addressOf, addressOfStory, parseAddress } from "../../model/address/address.ts";
 import type { Recording } from "../../model/address/address.ts";
 import { replay } from "../../model/address/replay.ts";
-import { possible, USUAL } from "../../model/cluster/settings.ts";
+import { possible, DEFAULT_SETTINGS } from "../../model/cluster/settings.ts";
 import type { Settings } from "../../model/cluster/settings.ts";
 import { Run } from "../../model/run/run.ts";
 import { Script } from "../../model/run/script.ts";
@@ -11,7 +11,7 @@ import { STORIES } from "../../model/stories/stories.ts";
 import type { Story } from "../../model/stories/story.ts";
 import { drain } from "./drain.ts";
 import { Player } from "./player.ts";
-import { hasEnded, rests } from "./scene.ts";
+import { hasEnded, isIdle } from "./scene.ts";
 import type { Scene } from "./scene.ts";
 
 /** The pause between chapters during autoplay. */
@@ -20,17 +20,17 @@ const READING_MS = 1_800;
 /** The state of the playground page, which shows one run at a time. */
 export class Session {
   readonly scene = signal<Scene>({ kind: "free" });
-  readonly settings = signal<Settings>(USUAL);
+  readonly settings = signal<Settings>(DEFAULT_SETTINGS);
   readonly isOpening = signal(true);
   /** A message about an invalid link or an internal error. */
   readonly trouble = signal<string | undefined>(undefined);
   readonly player = new Player({
-    rests: (run) => rests(this.scene.value, run),
-    onRest: (run) => this.#rest(run),
+    isIdle: (run) => isIdle(this.scene.value, run),
+    onIdle: (run) => this.#onIdle(run),
     onError: (error) => this.#fail(error),
   });
   /** Counts the requested runs. Only the latest one is shown. */
-  #asked = 0;
+  #requestedRuns = 0;
   /** The number of chapters that the user has requested and that have not begun. */
   #wanted = 0;
 
@@ -40,11 +40,11 @@ export class Session {
     if (address.kind === "recording") return this.#replay(address.recording);
     const [first] = STORIES;
     const story = address.kind === "story" ? address.story : first;
-    if (story !== undefined) await this.tell(story);
+    if (story !== undefined) await this.openStory(story);
     if (address.kind === "broken") this.trouble.value = address.why;
   }
 
-  async tell(story: Story): Promise<void> {
+  async openStory(story: Story): Promise<void> {
     const scene = { kind: "story", story, begun: 0, begunMs: 0, isAuto: false } as const;
     if (await this.#open(story.settings, scene))
       history.replaceState(null, "", addressOfStory(story));
@@ -53,28 +53,28 @@ export class Session {
   /** Queues the next chapter, which begins when the earlier ones have finished. */
   next(): void {
     this.#wanted += 1;
-    if (this.player.isMoving.value || this.isOpening.value) return this.player.hurry();
+    if (this.player.isMoving.value || this.isOpening.value) return this.player.fastForward();
     this.#begin();
   }
 
   #begin(): void {
     const { scene } = this;
     const { run } = this.player;
-    const telling = scene.value.kind === "story" ? scene.value : undefined;
-    const chapter = telling?.story.chapters[telling.begun];
-    if (telling === undefined || chapter === undefined || run === undefined) {
+    const storyScene = scene.value.kind === "story" ? scene.value : undefined;
+    const chapter = storyScene?.story.chapters[storyScene.begun];
+    if (storyScene === undefined || chapter === undefined || run === undefined) {
       this.#wanted = 0;
       return;
     }
     this.#wanted -= 1;
-    scene.value = { ...telling, begun: telling.begun + 1, begunMs: run.nowMs };
+    scene.value = { ...storyScene, begun: storyScene.begun + 1, begunMs: run.nowMs };
     this.player.press(...chapter.steps);
-    if (this.#wanted > 0) this.player.hurry();
+    if (this.#wanted > 0) this.player.fastForward();
     else this.player.play();
   }
 
   /** Starts autoplay from the current chapter. */
-  letRun(): void {
+  startAutoplay(): void {
     if (this.scene.value.kind !== "story") return;
     this.scene.value = { ...this.scene.value, isAuto: true };
     if (!this.player.isMoving.value) this.next();
@@ -87,12 +87,12 @@ export class Session {
   }
 
   /** Resumes playback. At the end of a recording, it switches to the sandbox. */
-  goOn(): void {
+  resume(): void {
     const { run } = this.player;
     if (
       run !== undefined &&
       this.scene.value.kind === "recording" &&
-      rests(this.scene.value, run)
+      isIdle(this.scene.value, run)
     ) {
       this.scene.value = { kind: "free" };
     }
@@ -151,7 +151,7 @@ export class Session {
     scene: Scene,
     open: () => Promise<{ readonly run: Run; readonly script?: Script | undefined }>,
   ): Promise<boolean> {
-    const number = ++this.#asked;
+    const number = ++this.#requestedRuns;
     batch(() => {
       this.isOpening.value = true;
       this.trouble.value = undefined;
@@ -161,7 +161,7 @@ export class Session {
     });
     try {
       const { run, script } = await open();
-      if (number !== this.#asked) return false;
+      if (number !== this.#requestedRuns) return false;
       batch(() => {
         this.settings.value = run.cluster.settings;
         this.isOpening.value = false;
@@ -170,12 +170,12 @@ export class Session {
       if (this.#wanted > 0) this.#begin();
       return true;
     } catch (error) {
-      if (number === this.#asked) this.#fail(error);
+      if (number === this.#requestedRuns) this.#fail(error);
       return false;
     }
   }
 
-  #rest(run: Run): void {
+  #onIdle(run: Run): void {
     const { value: scene } = this.scene;
     // Pause, so that messages in flight at the end of the recording stay where they were.
     if (scene.kind === "recording" && run.isBusy) this.player.pause();

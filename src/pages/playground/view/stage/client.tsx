@@ -17,7 +17,7 @@ export function Client({ node, picture, session }: ClientProps) {
     <div class={`client ${client.last?.tone ?? "quiet"}`}>
       <p class="told">
         {(client.doing ?? client.last) !== undefined && <span class="of soft">{id} </span>}
-        <Told client={client} id={id} />
+        <LastResult client={client} id={id} />
       </p>
       <div class="pair" role="group" aria-label={`Client of ${id}`}>
         {(["write", "read"] as const).map((kind) => (
@@ -36,7 +36,7 @@ export function Client({ node, picture, session }: ClientProps) {
   );
 }
 
-function Told({ client, id }: { client: ClientPicture; id: string }) {
+function LastResult({ client, id }: { client: ClientPicture; id: string }) {
   const { doing, last } = client;
   if (doing !== undefined)
     return <span class="soft">{doing === "read" ? "reading…" : "writing…"}</span>;

@@ -30,7 +30,7 @@ interface MessageProps {
 }
 
 function Message({ flight, geometry, nowMs }: MessageProps) {
-  const { arrivesAt, from, lostAt, saying, sentAt, to } = flight;
+  const { arrivesAt, from, lostAt, summary, sentAt, to } = flight;
   const [a, b] = lane(placeOf(from, geometry), placeOf(to, geometry), {
     aside: ASIDE,
     leave: [reachOf(from, geometry), reachOf(to, geometry)],
@@ -38,11 +38,11 @@ function Message({ flight, geometry, nowMs }: MessageProps) {
   const share = Math.min(1, Math.max(0, ((lostAt ?? nowMs) - sentAt) / (arrivesAt - sentAt)));
   // With reduced motion, each message is shown at a fixed point on its way.
   const { x, y } = between(a, b, isStill.matches ? 0.6 : eased(share));
-  const name = lostAt === undefined ? saying.kind : `${saying.kind} lost`;
-  if ("values" in saying && saying.values.length > 0) {
+  const name = lostAt === undefined ? summary.kind : `${summary.kind} lost`;
+  if ("values" in summary && summary.values.length > 0) {
     return (
       <g class={name}>
-        {saying.values.map((value, i) => (
+        {summary.values.map((value, i) => (
           <Token key={value} value={value} x={x + i * SIZE * 2.2} y={y} size={SIZE} />
         ))}
       </g>
@@ -52,7 +52,7 @@ function Message({ flight, geometry, nowMs }: MessageProps) {
     <g class={name}>
       <circle cx={x} cy={y} r={SIZE} />
       <text x={x} y={y} font-size={SIZE * 1.3}>
-        {SIGNS[saying.kind]}
+        {SIGNS[summary.kind]}
       </text>
     </g>
   );
@@ -66,9 +66,9 @@ function placeOf(name: string, { clients, nodes }: Geometry): Point {
 }
 
 /** The radius of a node or client. */
-function reachOf(name: string, { hasFreeSpace, radius }: Geometry): number {
+function reachOf(name: string, { isWide, radius }: Geometry): number {
   if (!name.startsWith("c")) return radius + 2;
-  return hasFreeSpace ? CLIENT_REACH : 0;
+  return isWide ? CLIENT_REACH : 0;
 }
 
 /** Smoothstep easing. */

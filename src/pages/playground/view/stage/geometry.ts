@@ -11,11 +11,11 @@ export interface Geometry {
   readonly nodes: readonly Point[];
   readonly clients: readonly Point[];
   /** Whether the clients' buttons fit beside their nodes. */
-  readonly hasFreeSpace: boolean;
+  readonly isWide: boolean;
 }
 
-const ROOMY_WIDTH = 640;
-const ROOMY_HEIGHT = 500;
+const WIDE_WIDTH = 640;
+const WIDE_HEIGHT = 500;
 const NARROW_HEIGHT = 300;
 /** Half the size of a client, including a margin: as buttons, or as a dot. */
 const BUTTONS: Point = { x: 80, y: 38 };
@@ -28,10 +28,10 @@ const WIDTH_MAX = 880;
 
 /** Arranges the nodes in a circle with the first at the top, and each client outside its node. */
 export function geometryOf(count: number, width: number): Geometry {
-  const hasFreeSpace = width >= ROOMY_WIDTH;
-  const height = hasFreeSpace ? ROOMY_HEIGHT : NARROW_HEIGHT;
-  const radius = radiusOf(count, hasFreeSpace);
-  const margin = hasFreeSpace ? BUTTONS : DOT;
+  const isWide = width >= WIDE_WIDTH;
+  const height = isWide ? WIDE_HEIGHT : NARROW_HEIGHT;
+  const radius = radiusOf(count, isWide);
+  const margin = isWide ? BUTTONS : DOT;
   const rays = Array.from({ length: count }, (_, i) => {
     const angle = (2 * Math.PI * i) / count - Math.PI / 2;
     return { x: Math.cos(angle), y: Math.sin(angle) };
@@ -43,17 +43,17 @@ export function geometryOf(count: number, width: number): Geometry {
     x: (Math.min(width, WIDTH_MAX) / 2 - margin.x) / widest,
     y: (height - 2 * margin.y) / (1 + lowest),
   };
-  const inner = hasFreeSpace
+  const inner = isWide
     ? { x: outer.x * (1 - OUTSIDE.x), y: outer.y * (1 - OUTSIDE.y) }
     : { x: outer.x - radius - DOT_GAP, y: outer.y - radius - DOT_GAP };
   const middle = { x: width / 2, y: margin.y + outer.y };
   const around = (reach: Point): readonly Point[] =>
     rays.map(({ x, y }) => ({ x: middle.x + reach.x * x, y: middle.y + reach.y * y }));
-  return { width, height, radius, nodes: around(inner), clients: around(outer), hasFreeSpace };
+  return { width, height, radius, nodes: around(inner), clients: around(outer), isWide };
 }
 
-function radiusOf(count: number, hasFreeSpace: boolean): number {
-  if (hasFreeSpace) return count > 5 ? 34 : 42;
+function radiusOf(count: number, isWide: boolean): number {
+  if (isWide) return count > 5 ? 34 : 42;
   return count > 5 ? 25 : 34;
 }
 

@@ -19,7 +19,7 @@ export function Stage({ picture, session }: { picture: Picture; session: Session
   const width = useWidth(stage);
   const [open, setOpen] = useState<number>();
   const geometry = geometryOf(picture.nodes.length, width);
-  const { clients, height, hasFreeSpace, nodes: places, radius } = geometry;
+  const { clients, height, isWide, nodes: places, radius } = geometry;
   const { mode, n } = session.settings.value;
   const opened = picture.nodes.find(({ number }) => number === open);
   const leave = ({ target }: Event): void => {
@@ -33,7 +33,7 @@ export function Stage({ picture, session }: { picture: Picture; session: Session
     stage.current?.querySelector<HTMLElement>(`[data-node="${open}"]`)?.focus();
   };
   return (
-    <div class={hasFreeSpace ? "stage roomy" : "stage"} onPointerDown={leave} onFocusIn={leave}>
+    <div class={isWide ? "stage roomy" : "stage"} onPointerDown={leave} onFocusIn={leave}>
       <p class="caption">
         {mode} · N = {n}, R = {picture.r}, W = {picture.w}
       </p>
@@ -49,7 +49,7 @@ export function Stage({ picture, session }: { picture: Picture; session: Session
           {picture.nodes.map((node, i) => (
             <Node key={node.id} node={node} at={places[i] ?? ORIGIN} radius={radius} />
           ))}
-          {!hasFreeSpace &&
+          {!isWide &&
             clients.map(({ x, y }, i) => <circle key={i} class="post" cx={x} cy={y} r="5" />)}
           <Flights geometry={geometry} session={session} />
         </svg>
@@ -65,7 +65,7 @@ export function Stage({ picture, session }: { picture: Picture; session: Session
             onClick={() => setOpen(node.number === open ? undefined : node.number)}
           />
         ))}
-        {hasFreeSpace &&
+        {isWide &&
           picture.nodes.map((node, i) => (
             <div key={node.id} class="placed" style={placed(clients[i])}>
               <Client node={node} picture={picture} session={session} />
@@ -77,7 +77,7 @@ export function Stage({ picture, session }: { picture: Picture; session: Session
           </div>
         )}
       </div>
-      {!hasFreeSpace && (
+      {!isWide && (
         <ul class="clients">
           {picture.nodes.map((node) => (
             <li key={node.id}>

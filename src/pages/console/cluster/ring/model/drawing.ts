@@ -1,6 +1,6 @@
 import { PARTITION_TURN, sectorPath, shorterWay, swirlPath } from "./geometry.ts";
 import type { Sector } from "./geometry.ts";
-import type { Holder, Ring, Slot } from "./holders.ts";
+import type { Owner, Ring, Slot } from "./owners.ts";
 
 /** Radii, in a view box of 1000 by 1000. */
 export const RADIUS = {
@@ -72,7 +72,7 @@ export const isFirst: Linked = ({ now }, id) => now[0] === id;
 export const gains: Linked = ({ gaining }, id) => gaining.includes(id);
 
 /** Curves from a member to its partitions. They fan out in the order of the partitions, so that they do not cross. */
-export function linksPath({ slots }: Ring, { from, id, to }: Holder, isLinked: Linked): string {
+export function linksPath({ slots }: Ring, { from, id, to }: Owner, isLinked: Linked): string {
   const centre = (from + to) / 2;
   const turnsOf = (partition: number): number =>
     shorterWay(centre, (partition + 0.5) * PARTITION_TURN);

@@ -1,4 +1,4 @@
-import { byName } from "../../words.ts";
+import { byName } from "../../format.ts";
 
 /** A member on the inner circle. The length of its arc is proportional to the partitions that it owns. */
 export interface MemberArc {
@@ -8,7 +8,7 @@ export interface MemberArc {
   readonly to: number;
 }
 
-interface Holder {
+interface Owner {
   readonly id: string;
   readonly zone: string | undefined;
   /** The number of partitions that the member owns or will own. */
@@ -22,13 +22,13 @@ const ZONE_GAP = 0.014;
 const SHARE_LEAST = 0.4;
 
 /** Lays out the members around the circle, grouped by zone. */
-export function arcsOf(members: readonly Holder[]): readonly MemberArc[] {
+export function arcsOf(members: readonly Owner[]): readonly MemberArc[] {
   const sorted = members.toSorted((a, b) => byName(a.zone, b.zone) || byName(a.id, b.id));
   const zones = new Set(members.map(({ zone }) => zone)).size;
   const zoneGap = zones > 1 ? ZONE_GAP : 0;
   const gap = members.length > 1 ? GAP : 0;
   const equal = members.reduce((sum, { held }) => sum + held, 0) / members.length;
-  const sizeOf = ({ held }: Holder): number => Math.max(held, equal * SHARE_LEAST, 1);
+  const sizeOf = ({ held }: Owner): number => Math.max(held, equal * SHARE_LEAST, 1);
   const unit =
     (1 - gap * members.length - zoneGap * zones) /
     sorted.reduce((sum, member) => sum + sizeOf(member), 0);

@@ -1,4 +1,4 @@
-import { byName } from "../../words.ts";
+import { byName } from "../../format.ts";
 
 /** A hue and a lightness offset. The light or dark theme supplies the rest of the colour. */
 export interface Tint {

@@ -1,15 +1,14 @@
-import "./content.css";
-import { useEffect, useMemo, useState } from "preact/hooks";
 import type { ComponentChildren } from "preact";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { Choice } from "../choice.tsx";
+import { sizeText } from "../format.ts";
+import { decompressed } from "./decompress.ts";
 import { hexLines } from "./hex-lines.ts";
-import { Image } from "./image.tsx";
 import { formattedJson, jsonParts } from "./json-parts.ts";
 import type { JsonPart } from "./json-parts.ts";
 import { seen } from "./kind.ts";
 import type { Seen } from "./kind.ts";
-import { decompressed } from "./decompress.ts";
-import { sizeText } from "../words.ts";
+import "./content.css";
 
 /** Longer values are truncated until the user expands them. */
 const TEXT_LENGTH = 32 * 1024;
@@ -53,7 +52,7 @@ export function Content({ value, contentType, contentEncoding }: ContentProps) {
 
 function noteOf(encoding: string, found: Awaited<ReturnType<typeof decompressed>>): string {
   if (found === undefined) return `Content encoding: ${encoding}. Showing the stored bytes.`;
-  const part = found.isCut ? "the start of the" : "the";
+  const part = found.isTruncated ? "the start of the" : "the";
   return `Content encoding: ${encoding}. Showing ${part} decompressed value.`;
 }
 
@@ -152,4 +151,25 @@ function firstOf(parts: readonly JsonPart[]): readonly JsonPart[] {
   // Truncate within the last token too, since one string can be very long.
   const rest = Math.max(0, last.text.length - (length - TEXT_LENGTH));
   return [...parts.slice(0, end), { ...last, text: last.text.slice(0, rest) }];
+}
+
+/** Shows a value in an `img` element, in which an SVG can neither run scripts nor load resources. */
+function Image({ value, type }: { value: Uint8Array; type: string }) {
+  const [url, setUrl] = useState<string>();
+  const [isBroken, setBroken] = useState(false);
+  useEffect(() => {
+    const made = URL.createObjectURL(new Blob([new Uint8Array(value)], { type }));
+    setUrl(made);
+    setBroken(false);
+    return () => URL.revokeObjectURL(made);
+  }, [value, type]);
+  if (isBroken)
+    return <p class="soft">The value looks like {type}, but the browser cannot display it.</p>;
+  return (
+    <div class="image">
+      {url !== undefined && (
+        <img src={url} alt="The value as an image" onError={() => setBroken(true)} />
+      )}
+    </div>
+  );
 }

@@ -1,10 +1,10 @@
 /** A limit against decompression bombs: a small value can expand to gigabytes. */
-const UNPACKED_BYTES_MAX = 4 * 1024 * 1024;
+const DECOMPRESSED_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface Decompressed {
   readonly value: Uint8Array;
   /** Whether decompression stopped at the limit. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 /** @returns undefined if the encoding is unsupported or the value is not valid in it */
@@ -30,7 +30,7 @@ export async function decompressed(
       if (done) break;
       parts.push(part);
       bytes += part.length;
-      if (bytes < UNPACKED_BYTES_MAX) continue;
+      if (bytes < DECOMPRESSED_BYTES_MAX) continue;
       await reader.cancel();
       break;
     }
@@ -39,6 +39,6 @@ export async function decompressed(
   }
   return {
     value: new Uint8Array(await new Blob(parts).arrayBuffer()),
-    isCut: bytes >= UNPACKED_BYTES_MAX,
+    isTruncated: bytes >= DECOMPRESSED_BYTES_MAX,
   };
 }

@@ -31,7 +31,12 @@ export function ExpiryDialog({ bucket, keyName, seen, onDone, onClose }: ExpiryD
   };
   return (
     <Dialog title="Change expiry" action="Save" onAct={act} onClose={onClose}>
-      <ExpiryFields bucket={bucket} presently={undefined} expiry={expiry} onChange={setExpiry} />
+      <ExpiryFields
+        bucket={bucket}
+        currentExpiry={undefined}
+        expiry={expiry}
+        onChange={setExpiry}
+      />
       <p class="soft small">This rewrites the same value with the new expiry.</p>
     </Dialog>
   );

@@ -1,24 +1,24 @@
 import type { Bucket } from "../../../../../client/calls/bucket-calls.ts";
 import { useNow } from "../../use-now.ts";
-import { spanText, whenText } from "../../value/words.ts";
+import { spanText, whenText } from "../../value/format.ts";
 import { UNITS } from "./expiry.ts";
 import type { Expiry } from "./expiry.ts";
 
 interface ExpiryFieldsProps {
   readonly bucket: Bucket;
   /** The expiry that can be kept; undefined: there is none. */
-  readonly presently: string | undefined;
+  readonly currentExpiry: string | undefined;
   readonly expiry: Expiry;
   readonly onChange: (expiry: Expiry) => void;
 }
 
-export function ExpiryFields({ bucket, presently, expiry, onChange }: ExpiryFieldsProps) {
+export function ExpiryFields({ bucket, currentExpiry, expiry, onChange }: ExpiryFieldsProps) {
   const now = useNow();
   const { ttlSeconds } = bucket;
   const byBucket =
     ttlSeconds === null ? "Never" : `After ${spanText(ttlSeconds * 1_000)} (bucket default)`;
   const choose = (kind: string): void => {
-    if (kind === "keep" && presently !== undefined) onChange({ kind, at: presently });
+    if (kind === "keep" && currentExpiry !== undefined) onChange({ kind, at: currentExpiry });
     else if (kind === "after") onChange({ kind, count: 1, unit: "hours" });
     else onChange({ kind: "bucket" });
   };
@@ -27,8 +27,8 @@ export function ExpiryFields({ bucket, presently, expiry, onChange }: ExpiryFiel
       <label>
         <span>Expires</span>
         <select value={expiry.kind} onChange={({ currentTarget }) => choose(currentTarget.value)}>
-          {presently !== undefined && (
-            <option value="keep">Unchanged: {whenText(presently, now)}</option>
+          {currentExpiry !== undefined && (
+            <option value="keep">Unchanged: {whenText(currentExpiry, now)}</option>
           )}
           <option value="bucket">{byBucket}</option>
           <option value="after">After…</option>

@@ -3,7 +3,7 @@ import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { behind, fold } from "./folding.ts";
 import type { KeyRow } from "./folding.ts";
-import type { Gathering } from "./listing.ts";
+import type { RowCollector } from "./listing.ts";
 import { separatorOf } from "./separator.ts";
 import type { Separator } from "./separator.ts";
 
@@ -18,10 +18,10 @@ const SKIP_LENGTH_MAX = 1_200;
  *
  * @param separator undefined detects the separator from the first keys
  */
-export function inFolder(prefix: ByteText, separator: Separator | undefined): Gathering {
+export function inFolder(prefix: ByteText, separator: Separator | undefined): RowCollector {
   let chosen = separator;
   return {
-    gather: (rows, keys) => {
+    collect: (rows, keys) => {
       if (keys.length === 0) return rows;
       chosen ??= separatorOf(prefix, keys);
       return fold(rows, keys, { prefix, separator: chosen });
@@ -42,17 +42,17 @@ export function inFolder(prefix: ByteText, separator: Separator | undefined): Ga
 const rowOf = (key: ByteText): KeyRow => ({ kind: "key", key });
 
 /** Collects all keys as a flat list. */
-export const each: Gathering = {
-  gather: (rows, keys) => [...rows, ...keys.map(rowOf)],
+export const each: RowCollector = {
+  collect: (rows, keys) => [...rows, ...keys.map(rowOf)],
 };
 
 /**
  * Collects the keys whose name within the folder contains the text, ignoring case, except for those that start with it.
  */
-export function having(text: string, { in: folder }: { readonly in: ByteText }): Gathering {
+export function containing(text: string, { in: folder }: { readonly in: ByteText }): RowCollector {
   const wanted = text.toLowerCase();
   return {
-    gather: (rows, keys) => [
+    collect: (rows, keys) => [
       ...rows,
       ...keys
         .filter((key) => {

@@ -2,7 +2,7 @@ import { Notice } from "../../parts/notice.tsx";
 import { nodes } from "../node/nodes.ts";
 
 /** Shown when the node that served this page stops responding. It points to the console on other nodes. */
-export function ServingNodeAway() {
+export function ServingNodeDown() {
   const known = nodes.value;
   const others = known?.dev?.filter(
     ({ node, state }) => node !== known.node && state === "running",

@@ -1,2 +1,2 @@
 /** The request timeout. It is long because a user would rather wait than see an error. */
-export const PATIENCE_MS = 10_000;
+export const REQUEST_TIMEOUT_MS = 10_000;

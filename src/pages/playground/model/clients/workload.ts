@@ -6,47 +6,47 @@ const PAUSE_MS = 40;
 const PAUSE_MORE_MS = 80;
 const WRITE_SHARE = 0.4;
 
-interface CrowdModules {
+interface WorkloadModules {
   readonly rng: SeededRng;
   readonly time: VirtualTime;
   /** Returns false once the run has reached its limit of operations. */
-  readonly mayGoOn: () => boolean;
+  readonly mayContinue: () => boolean;
 }
 
 /** The random workload: every client reads and writes in a loop. */
-export class Crowd {
+export class Workload {
   readonly #clients: readonly Client[];
-  readonly #modules: CrowdModules;
+  readonly #modules: WorkloadModules;
   /** Incremented on each start and stop, which ends the loops of the previous start. */
-  #turn = 0;
+  #generation = 0;
   #isRunning = false;
 
-  constructor(clients: readonly Client[], modules: CrowdModules) {
+  constructor(clients: readonly Client[], modules: WorkloadModules) {
     this.#clients = clients;
     this.#modules = modules;
   }
 
   get isRunning(): boolean {
-    return this.#isRunning && this.#modules.mayGoOn();
+    return this.#isRunning && this.#modules.mayContinue();
   }
 
   run(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#turn += 1;
-    for (const client of this.#clients) void this.#work(client, this.#turn);
+    this.#generation += 1;
+    for (const client of this.#clients) void this.#work(client, this.#generation);
   }
 
-  rest(): void {
+  stop(): void {
     this.#isRunning = false;
-    this.#turn += 1;
+    this.#generation += 1;
   }
 
-  async #work(client: Client, turn: number): Promise<void> {
-    const rng = this.#modules.rng.fork(`${client.name} ${turn}`);
+  async #work(client: Client, generation: number): Promise<void> {
+    const rng = this.#modules.rng.fork(`${client.name} ${generation}`);
     for (;;) {
       await this.#pause(PAUSE_MS + rng.below(PAUSE_MORE_MS));
-      if (this.#turn !== turn || !this.#modules.mayGoOn()) return;
+      if (this.#generation !== generation || !this.#modules.mayContinue()) return;
       await client.do(rng.fraction() < WRITE_SHARE ? "write" : "read");
     }
   }

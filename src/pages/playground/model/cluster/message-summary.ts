@@ -15,7 +15,7 @@ import type { Message } from "../../../../testing/in-process-network.ts";
 import { ADDRESS, valuesOf } from "./held.ts";
 
 /** A summary of a message about the key. It is part of the checksum in shared links, so its strings must not change. */
-export type Saying =
+export type MessageSummary =
   | { readonly kind: "asks" }
   /** A request to store these values. */
   | { readonly kind: "brings"; readonly values: readonly string[] }
@@ -32,19 +32,19 @@ const PARTITION = partitionOfRecordKey(ADDRESS);
  * @param heldBy returns the values that the sender of a response stores
  * @returns undefined if the message is not about the key, such as a heartbeat
  */
-export function sayingOf(
-  { leg, payload, request: asked }: Pick<Message, "leg" | "payload" | "request">,
+export function summaryOf(
+  { leg, payload, request: encoded }: Pick<Message, "leg" | "payload" | "request">,
   heldBy: () => readonly string[],
-): Saying | undefined {
+): MessageSummary | undefined {
   if (leg !== "request" && leg !== "answer") return undefined;
-  const { request } = decodeRequest(asked);
-  const question = questionOf(request);
-  if (question === undefined || leg === "request") return question;
+  const { request } = decodeRequest(encoded);
+  const summary = requestSummaryOf(request);
+  if (summary === undefined || leg === "request") return summary;
   if (!isGranted(request, payload)) return { kind: "refuses" };
-  return question.kind === "asks" ? { kind: "tells", values: heldBy() } : { kind: "agrees" };
+  return summary.kind === "asks" ? { kind: "tells", values: heldBy() } : { kind: "agrees" };
 }
 
-function questionOf(request: PeerRequest): Saying | undefined {
+function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
   switch (request.kind) {
     case "read":
     case "digest":
@@ -79,9 +79,9 @@ function questionOf(request: PeerRequest): Saying | undefined {
 }
 
 function isGranted({ kind }: PeerRequest, payload: Uint8Array): boolean {
-  const answer = responseOf(kind, payload);
-  if (answer?.kind !== "ok") return answer === undefined;
-  const { value } = answer;
+  const response = responseOf(kind, payload);
+  if (response?.kind !== "ok") return response === undefined;
+  const { value } = response;
   if (typeof value !== "object" || value === null || !("kind" in value)) return true;
   return value.kind === "granted" || value.kind === "written";
 }

@@ -16,7 +16,7 @@ export interface Slot {
   readonly losing: readonly string[];
 }
 
-export interface Holder extends MemberArc {
+export interface Owner extends MemberArc {
   /** The member's name, shortened to the part that differs from the other names. */
   readonly label: string;
   readonly tint: Tint;
@@ -30,7 +30,7 @@ export interface Holder extends MemberArc {
 
 export interface Ring {
   /** In their order on the circle. */
-  readonly holders: readonly Holder[];
+  readonly owners: readonly Owner[];
   readonly slots: readonly Slot[];
 }
 
@@ -66,11 +66,11 @@ export function ringOf(layout: Layout, bucket: Pick<Bucket, "n" | "next">): Ring
   });
   const [tints, labels] = [tintsOf(members), labelsOf(members.map(({ id }) => id))];
   const known = new Map(members.map((member) => [member.id as string, member]));
-  const holders = arcsOf(members).flatMap((arc): Holder[] => {
+  const owners = arcsOf(members).flatMap((arc): Owner[] => {
     const [member, tint] = [known.get(arc.id), tints.get(arc.id)];
     if (member === undefined || tint === undefined) return [];
     const { fate, next, now, weight } = member;
     return [{ ...arc, label: labels.get(arc.id) ?? arc.id, tint, weight, fate, now, next }];
   });
-  return { holders, slots };
+  return { owners, slots };
 }

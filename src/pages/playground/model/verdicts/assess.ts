@@ -1,37 +1,36 @@
-import type { Deed } from "../clients/history.ts";
+import type { ClientOp } from "../clients/history.ts";
 import { newestIn } from "../clients/names.ts";
 import { faultOf, lostWrite } from "./faults.ts";
 import type { Fault } from "./faults.ts";
 import { missedBy } from "./missed.ts";
 import { refusalOf } from "./refusals.ts";
-import { diskWith, holdersOf } from "./scene.ts";
+import { diskWith, replicasWith } from "./scene.ts";
 import type { Scene } from "./scene.ts";
 import { TONES } from "./verdict.ts";
 import type { Verdict } from "./verdict.ts";
 import { listed } from "../../../../health/names.ts";
-import { named } from "./words.ts";
+import { named } from "./format.ts";
 
 /** Returns the verdict on a client operation that has just completed. */
-export function judge(deed: Deed, deeds: readonly Deed[], scene: Scene): Verdict {
-  const found = findingOf(deed, deeds, scene);
-  return { ...found, tone: TONES[found.kind], client: deed.client, deed: deed.kind };
+export function assess(op: ClientOp, ops: readonly ClientOp[], scene: Scene): Verdict {
+  const found = findingOf(op, ops, scene);
+  return { ...found, tone: TONES[found.kind], client: op.client, op: op.kind };
 }
 
-function findingOf(deed: Deed, deeds: readonly Deed[], scene: Scene): Fault {
-  const { error, kind } = deed;
-  if (error === undefined)
-    return kind === "read" ? ofRead(deed, deeds, scene) : ofWrite(deed, scene);
-  const last = deeds.findLast((it) => it.kind === "write" && it.error === undefined);
+function findingOf(op: ClientOp, ops: readonly ClientOp[], scene: Scene): Fault {
+  const { error, kind } = op;
+  if (error === undefined) return kind === "read" ? ofRead(op, ops, scene) : ofWrite(op, scene);
+  const last = ops.findLast((it) => it.kind === "write" && it.error === undefined);
   const name = last && newestIn(last.values[0] ?? "");
   const disk = name !== undefined && diskWith(name, scene);
   // A node that has lost the only replica rejects requests, because it cannot know whether the key had a value.
-  return disk ? lostWrite(name, disk.node, scene) : refusalOf(deed, error, scene);
+  return disk ? lostWrite(name, disk.node, scene) : refusalOf(op, error, scene);
 }
 
-function ofRead(read: Deed, deeds: readonly Deed[], scene: Scene): Fault {
-  const all = missedBy(read, deeds, scene.settings.mode);
+function ofRead(read: ClientOp, ops: readonly ClientOp[], scene: Scene): Fault {
+  const all = missedBy(read, ops, scene.settings.mode);
   // A lost write is missing from every later read, so prefer one that has not been reported yet.
-  const missed = all.find(({ name }) => !scene.told.has(name)) ?? all.at(-1);
+  const missed = all.find(({ name }) => !scene.reported.has(name)) ?? all.at(-1);
   if (missed !== undefined) return { ...faultOf(read, missed, scene), missed: missed.name };
   const { node, values } = read;
   if (values.length > 1) return siblings(values);
@@ -40,7 +39,7 @@ function ofRead(read: Deed, deeds: readonly Deed[], scene: Scene): Fault {
     const sentence = `${node} found no value: no write has been acknowledged yet.`;
     return { kind: "fresh", title: "Not found", sentence };
   }
-  const merge = deeds.find(
+  const merge = ops.find(
     (it) => it.kind === "write" && it.seen.length > 1 && it.values[0] === value,
   );
   if (scene.settings.mode === "siblings" && merge !== undefined) return merged(merge);
@@ -55,7 +54,7 @@ function siblings(values: readonly string[]): Fault {
   };
 }
 
-function survived({ sizes }: Deed, value: string, { lostDisks }: Scene): Fault | undefined {
+function survived({ sizes }: ClientOp, value: string, { lostDisks }: Scene): Fault | undefined {
   const lost = lostDisks.find(({ values }) => values.includes(value));
   if (lost === undefined) return undefined;
   return {
@@ -65,7 +64,11 @@ function survived({ sizes }: Deed, value: string, { lostDisks }: Scene): Fault |
   };
 }
 
-function fresh({ before, node, sizes, values }: Deed, value: string, { settings }: Scene): Fault {
+function fresh(
+  { before, node, sizes, values }: ClientOp,
+  value: string,
+  { settings }: Scene,
+): Fault {
   const title = "Up to date";
   const answered = `${node} returned ${named(values)}, the newest write`;
   const behind = [...before].filter(([, held]) => !held.includes(value)).map(([id]) => id);
@@ -81,7 +84,7 @@ function fresh({ before, node, sizes, values }: Deed, value: string, { settings 
   return { kind: "fresh", title, sentence: `${answered}, although ${who} had missed it: ${why}.` };
 }
 
-function merged({ node, seen, values }: Deed): Fault {
+function merged({ node, seen, values }: ClientOp): Fault {
   return {
     kind: "merged",
     title: "Merged",
@@ -89,12 +92,12 @@ function merged({ node, seen, values }: Deed): Fault {
   };
 }
 
-function ofWrite(write: Deed, scene: Scene): Fault {
+function ofWrite(write: ClientOp, scene: Scene): Fault {
   const { mode, n } = scene.settings;
   const [value = ""] = write.values;
   if (mode === "siblings" && write.seen.length > 1) return merged(write);
   const name = newestIn(value);
-  const count = holdersOf(name, scene).length;
+  const count = replicasWith(name, scene).length;
   const sentence =
     count > 0
       ? `${name} is acknowledged, and ${count} of ${n} replicas ${count === 1 ? "has" : "have"} it.`

@@ -8,7 +8,7 @@ import { isOperator } from "./plan/current.ts";
 import { RingCard } from "./ring/ring-card.tsx";
 
 /** The Members tab: the partition map, the member table and the rebalance editor. */
-export function Places() {
+export function MembersTab() {
   if (newest.value === undefined) {
     return <Empty>No cluster member responded. See the Health page for details.</Empty>;
   }

@@ -4,13 +4,13 @@ import { requestJson, Refusal } from "../../../parts/request.ts";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { refreshBuckets } from "../buckets/buckets.ts";
-import { spanText } from "../value/words.ts";
+import { spanText } from "../value/format.ts";
 
 /** Offers to enable the change feed, which is optional because it makes writes more expensive. */
-export function TurnOn({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucket }) {
+export function EnableChangeFeed({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucket }) {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
-  const turnOn = async (): Promise<void> => {
+  const enable = async (): Promise<void> => {
     setBusy(true);
     setError(undefined);
     try {
@@ -44,7 +44,7 @@ export function TurnOn({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucke
             type="button"
             class="primary"
             disabled={isBusy || isForbidden}
-            onClick={() => void turnOn()}
+            onClick={() => void enable()}
           >
             Enable change feed
           </button>
