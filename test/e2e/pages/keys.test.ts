@@ -142,7 +142,9 @@ describe.skipIf(!needs("chromium"))("the keys in the console (N=3)", () => {
       const leaving = page.evaluate(leave);
       await (await question).dismiss();
       await leaving;
-      await page.waitForFunction("location.hash.endsWith('/draft')");
+      // `waitForFunction` polls with `eval`, which the page's content security policy forbids.
+      const hash = (): Promise<unknown> => page.evaluate("location.hash");
+      await expect.poll(hash, { timeout: PATIENCE_MS }).toMatch(/\/draft$/);
       expect(await field.inputValue()).toBe("much work");
     }
     page.once("dialog", (dialog) => void dialog.accept());
