@@ -50,11 +50,11 @@ export interface Host {
 
 /**
  * A network without sockets. Each pair of nodes has two connections, one dialled by either side. A connection
- * carries the requests of the node that dialled it, and the answers to them. There are two kinds of faults. A `cut`
+ * carries the requests of the node that dialled it, and their responses. There are two kinds of faults. A `cut`
  * is noticed, as when a connection is reset. The `fate` of single messages is silent, as when packets vanish.
  *
  * A process that is killed leaves the network, which resets its connections. When a machine loses
- * power, only its clock stops, so its peers hear nothing; it leaves the network before it joins again.
+ * power, only its clock stops, so its peers get no reset; it leaves the network before it joins again.
  */
 export class InProcessNetwork {
   /** The default fate, for pairs of nodes that have none of their own. */

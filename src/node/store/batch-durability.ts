@@ -11,7 +11,7 @@ export type BatchDurability =
   | "buffered"
   /**
    * Fsync, and the commit position stays. This is for local metadata: if storing a peer's position advanced this node's
-   * own, idle nodes would keep each other writing for ever.
+   * own, idle nodes would keep each other writing forever.
    */
   | "synced"
   /** Fsync, and the commit position advances, so peers can detect the loss of this batch. */

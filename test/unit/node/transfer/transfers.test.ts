@@ -53,7 +53,7 @@ class Seen {
       ownership: { isTransferring: false, resync: { isFullyInSync: true } },
       membership: {
         responseOf: (peer) => this.#responseOf(peer),
-        propagation: { checkInEffect: checkInEffect },
+        propagation: { checkInEffect },
       },
     });
     this.transfers = new Transfers({
