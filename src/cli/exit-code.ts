@@ -64,11 +64,11 @@ export function exitCodeOf(error: unknown): number {
   return EXIT.internal;
 }
 
-const PASSING: ReadonlySet<number> = new Set([EXIT.unavailable, EXIT.unknown, EXIT.unreachable]);
+const TRANSIENT: ReadonlySet<number> = new Set([EXIT.unavailable, EXIT.unknown, EXIT.unreachable]);
 
 /** Whether the failure is transient, although it outlasted the client's retries. */
-export function isPassing(error: unknown): boolean {
-  return PASSING.has(exitCodeOf(error));
+export function isTransient(error: unknown): boolean {
+  return TRANSIENT.has(exitCodeOf(error));
 }
 
 /** If all failures have the same exit code, that one; if they differ, the code of a failed command. */
@@ -87,7 +87,7 @@ function exitCodeOfProblem(error: KvError): number {
   if (error.code === "option-invalid" || error.code === "secret-required") return EXIT.usage;
   const { status } = error;
   if (ERRORS[error.code].status === undefined || status === 500) return EXIT.internal;
-  // This attempt was refused, but an earlier attempt of the write may have been applied.
+  // This attempt was rejected, but an earlier attempt of the write may have been applied.
   if (error.outcome === "unknown" || status === 504 || status === 502 || status === 408) {
     return EXIT.unknown;
   }

@@ -96,7 +96,7 @@ export function keyOf(text: string, encoding: KeyFlags["keyEncoding"]): Uint8Arr
 
 /**
  * The bytes of a word on the command line. Node.js replaces whatever is not UTF-8 by U+FFFD, so that
- * different keys would become one. Words with that character are therefore refused, with advice on how
+ * different keys would become one. Words with that character are therefore rejected, with advice on how
  * to give them instead.
  */
 export function wordBytes(text: string, advice: string): Uint8Array {
@@ -113,12 +113,12 @@ function quorum(text: string): QuorumChoice {
 }
 
 /** Each concurrent row costs memory, even before the first one is read. */
-const ROWS_AT_ONCE_MAX = 10_000;
+const CONCURRENCY_MAX = 10_000;
 
-export function rowsAtOnce(text: string): number {
+export function parseConcurrency(text: string): number {
   const value = wholeNumber(text);
-  if (value <= ROWS_AT_ONCE_MAX) return value;
-  throw new InvalidArgumentError(`At most ${ROWS_AT_ONCE_MAX}.`);
+  if (value <= CONCURRENCY_MAX) return value;
+  throw new InvalidArgumentError(`At most ${CONCURRENCY_MAX}.`);
 }
 
 export function wholeNumber(text: string): number {

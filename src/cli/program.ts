@@ -34,7 +34,7 @@ import { ineffectiveFlags } from "./settings/ineffective-flags.ts";
 import { SETTINGS, docOf, fileOf } from "./settings/table.ts";
 import type { Exits } from "./exits.ts";
 import type { Shell } from "./shell.ts";
-import { harmless } from "./output/terminal-text.ts";
+import { escapeControls } from "./output/terminal-text.ts";
 
 /** @returns the exit code; never throws. */
 export async function run(argv: readonly string[], shell: Shell): Promise<number> {
@@ -136,14 +136,16 @@ function describeProgram(program: KvCommand, shell: Shell): void {
     .showHelpAfterError("(--help explains the command)")
     .configureOutput({
       writeOut: (text) => shell.stdout.write(text),
-      writeErr: (text) => shell.stderr.write(shell.stderr.isTTY === true ? harmless(text) : text),
+      writeErr: (text) =>
+        shell.stderr.write(shell.stderr.isTTY === true ? escapeControls(text) : text),
       outputError: (text, print) => print(text.replace(/^error: /, "kv: ")),
     })
     .exitOverride()
     .hook("preAction", async (_program, command) => {
       await applySettings(command, shell.env);
-      const idle = ineffectiveFlags(command);
-      if (idle !== undefined) await new Output(outputOptions(program.opts()), shell).warn(idle);
+      const ineffective = ineffectiveFlags(command);
+      if (ineffective !== undefined)
+        await new Output(outputOptions(program.opts()), shell).warn(ineffective);
     })
     .examples(
       "kv dev                           # a cluster of three nodes on this machine",

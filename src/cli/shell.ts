@@ -7,7 +7,7 @@ export interface Shell {
   readonly stdout: Writable & { readonly isTTY?: boolean };
   readonly stderr: Writable & { readonly isTTY?: boolean };
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Aborts with `Interrupted` at the first signal that ends the process; a second one ends it at once. */
+  /** Aborts with `Interrupted` at the first signal that ends the process; a second one ends it immediately. */
   readonly signal: AbortSignal;
   /** For commands that wait: aborts when the reader of stdout has exited. The caller disposes of it. */
   readonly openReadEnd: () => AbortSignal & Disposable;

@@ -5,19 +5,19 @@ type Access = NonNullable<ClusterStatus["access"]>;
 
 /** One way in which a node can authenticate its clients. */
 interface Guard {
-  readonly isUp: (access: Access) => boolean;
+  readonly isEnabled: (access: Access) => boolean;
   readonly lacking: string;
   readonly option: string;
 }
 
 const GUARDS: readonly Guard[] = [
   {
-    isUp: ({ users }) => users !== null,
+    isEnabled: ({ users }) => users !== null,
     lacking: "does not authenticate users and allows every operation",
     option: "the same --users file",
   },
   {
-    isUp: ({ clients }) => clients === "verified",
+    isEnabled: ({ clients }) => clients === "verified",
     lacking: "accepts clients without a certificate",
     option: "--tls-clients verified",
   },
@@ -26,14 +26,14 @@ const GUARDS: readonly Guard[] = [
 /** Finds nodes that skip an authentication that others require: any one of them exposes all keys. */
 export function accessProblems(statuses: readonly ClusterStatus[]): Problem[] {
   // Older releases do not report their access settings.
-  const told = statuses.flatMap(({ access, node }) =>
+  const reported = statuses.flatMap(({ access, node }) =>
     access === undefined ? [] : { node, access },
   );
-  return GUARDS.flatMap(({ isUp, lacking, option }) => {
-    const guarded = told.filter(({ access }) => isUp(access)).map(({ node }) => node);
+  return GUARDS.flatMap(({ isEnabled, lacking, option }) => {
+    const guarded = reported.filter(({ access }) => isEnabled(access)).map(({ node }) => node);
     if (guarded.length === 0) return [];
-    return told
-      .filter(({ access }) => !isUp(access))
+    return reported
+      .filter(({ access }) => !isEnabled(access))
       .map(({ node }) => ({
         node,
         what: `${node} ${lacking}, unlike ${guarded.join(", ")}`,

@@ -5,7 +5,7 @@ import { absentOf, effectsOf } from "./effects.ts";
 import { endpointProblems } from "./endpoint-problems.ts";
 import { about } from "./report.ts";
 import type { EndpointReport, Health, Problem } from "./report.ts";
-import { memberProblems, sightsOf } from "./member-problems.ts";
+import { memberProblems, peerViewsOf } from "./member-problems.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems } from "./lost-data.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";
@@ -15,27 +15,31 @@ import { isShutOut, upgradeNotes } from "./upgrade.ts";
 
 /** Assesses the health of the cluster from the reports of all endpoints. Pure. */
 export function assessHealth(reports: readonly EndpointReport[]): Health {
-  const answers = reports.flatMap(({ status }) => status ?? []);
+  const responses = reports.flatMap(({ status }) => status ?? []);
   // A node that has left, or whose release is too old, receives no configuration changes, so its view is stale.
-  const shutOut = answers.filter((status) => isShutOut(status, answers));
-  const told = answers.filter((status) => status.state !== "left" && !shutOut.includes(status));
-  const strangers = told.filter((status) => isUnrecognised(status, told));
-  const statuses = told.filter((status) => !strangers.includes(status));
+  const shutOut = responses.filter((status) => isShutOut(status, responses));
+  const current = responses.filter(
+    (status) => status.state !== "left" && !shutOut.includes(status),
+  );
+  const unrecognised = current.filter((status) => isUnrecognised(status, current));
+  const statuses = current.filter((status) => !unrecognised.includes(status));
   const newest = newestOf(statuses);
   const absent = absentOf(statuses);
   const effects = newest === undefined ? [] : effectsOf(newest, absent);
   const suspected = suspectedPeerProblems(statuses);
   // A cluster that is still starting has no clients, so unavailable buckets are not reported.
-  const isYoung = statuses.every(({ state }) => state === "starting");
+  const isStarting = statuses.every(({ state }) => state === "starting");
   // For a node that was queried through another, the members' "cannot reach" finding is more precise.
-  const unreached = new Set(sightsOf(statuses, "unreachable").map(([{ to }]) => to));
+  const unreached = new Set(peerViewsOf(statuses, "unreachable").map(([{ to }]) => to));
   const problems = [
-    ...(isYoung ? [] : effectProblems(effects, absent)),
+    ...(isStarting ? [] : effectProblems(effects, absent)),
     ...reports
-      .filter(({ status }) => status === null || ![...strangers, ...shutOut].includes(status))
+      .filter(({ status }) => status === null || ![...unrecognised, ...shutOut].includes(status))
       .filter(({ endpoint, state }) => state !== "silent" || !unreached.has(endpoint))
       .flatMap(endpointProblems),
-    ...strangers.flatMap((status) => about(status.node, [unrecognisedNodeProblem(status, newest)])),
+    ...unrecognised.flatMap((status) =>
+      about(status.node, [unrecognisedNodeProblem(status, newest)]),
+    ),
     ...accessProblems(statuses),
     ...memberProblems(statuses),
     ...suspected.problems,
@@ -50,26 +54,26 @@ export function assessHealth(reports: readonly EndpointReport[]): Health {
     problems,
     notes: [
       ...suspected.notes,
-      ...(isYoung ? [] : upgradeNotes(statuses)),
+      ...(isStarting ? [] : upgradeNotes(statuses)),
       ...(newest === undefined ? [] : lowReplicationNotes(newest)),
     ],
     transfer,
     effects,
   };
   if (newest === undefined) {
-    return answers.length > 0
+    return responses.length > 0
       ? { verdict: "unhealthy", summary: "no member of the cluster responded", ...found }
       : { verdict: "unreachable", summary: "no node responded", ...found };
   }
   const ready = reports.filter(({ state }) => state === "ready").length;
-  const asked = new Set(
+  const queried = new Set(
     statuses.filter(({ role }) => role !== "coordinator").map(({ node }) => node),
   );
   const coordinators = new Set(statuses.flatMap((status) => status.coordinators ?? [])).size;
   const summary = [
     `cluster ${newest.clusterId}`,
     `${ready} of ${reports.length} endpoints ready`,
-    `${asked.size} of ${newest.members.length} members queried`,
+    `${queried.size} of ${newest.members.length} members queried`,
     ...(coordinators === 0
       ? []
       : [`${coordinators} coordinator-only ${coordinators === 1 ? "node" : "nodes"}`]),
@@ -79,20 +83,20 @@ export function assessHealth(reports: readonly EndpointReport[]): Health {
 
 /** Reports clock skew. Skips nodes that know that their own clock is wrong: their readiness reports that. */
 function clockProblems(statuses: readonly ClusterStatus[]): Problem[] {
-  const confessed = new Set(
+  const selfReported = new Set(
     statuses.filter(({ clockProblem }) => typeof clockProblem === "string").map(({ node }) => node),
   );
   return statuses
-    .filter(({ node }) => !confessed.has(node))
-    .flatMap((status) => differingClocks(status, confessed));
+    .filter(({ node }) => !selfReported.has(node))
+    .flatMap((status) => differingClocks(status, selfReported));
 }
 
 function differingClocks(
   { node, members, clockOffsetMaxMs }: ClusterStatus,
-  confessed: ReadonlySet<string>,
+  selfReported: ReadonlySet<string>,
 ): Problem[] {
   return members.flatMap(({ id, clockOffsetMs }) => {
-    if (typeof clockOffsetMs !== "number" || confessed.has(id)) return [];
+    if (typeof clockOffsetMs !== "number" || selfReported.has(id)) return [];
     if (Math.abs(clockOffsetMs) <= clockOffsetMaxMs) return [];
     const side = clockOffsetMs > 0 ? "ahead of" : "behind";
     return {
@@ -137,7 +141,7 @@ const EPOCHS: Shared = {
   of: ({ epoch, epochHash }) => `${epoch}/${epochHash}`,
   advice: "Members with different peer lists reject each other: give all nodes the same --peers.",
 };
-const DOCUMENTS: Shared = {
+const CONFIG_VERSIONS: Shared = {
   name: "cluster configurations",
   of: ({ documentVersion }) => `version ${documentVersion}`,
   advice:
@@ -153,13 +157,13 @@ const USERS: Shared = {
 
 function disagreements(statuses: readonly ClusterStatus[]): Problem[] {
   // Different epoch numbers are not a conflict: they come from before and after a change, which the configuration versions show.
-  const rivals = statuses.filter(({ epoch, epochHash }) =>
+  const conflicting = statuses.filter(({ epoch, epochHash }) =>
     statuses.some((other) => other.epoch === epoch && other.epochHash !== epochHash),
   );
   return [
     ...disagreement(statuses, CLUSTER_IDS),
-    ...disagreement(rivals, EPOCHS),
-    ...disagreement(statuses, DOCUMENTS),
+    ...disagreement(conflicting, EPOCHS),
+    ...disagreement(statuses, CONFIG_VERSIONS),
     ...disagreement(
       statuses.filter((status) => USERS.of(status) !== ""),
       USERS,

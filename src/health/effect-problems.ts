@@ -4,33 +4,33 @@ import { namesText } from "./names.ts";
 
 /** Reports unavailable buckets, one problem per group with the same symptoms. The causes are reported separately. */
 export function effectProblems(effects: readonly BucketEffect[], absent: Absent): Problem[] {
-  const alike = new Map<string, readonly BucketEffect[]>();
+  const groups = new Map<string, readonly BucketEffect[]>();
   for (const effect of effects) {
-    const trouble = `${troubleOf(effect)} ${isReadByOne(effect)}`;
-    alike.set(trouble, [...(alike.get(trouble) ?? []), effect]);
+    const symptoms = `${symptomsOf(effect)} ${isReadByOne(effect)}`;
+    groups.set(symptoms, [...(groups.get(symptoms) ?? []), effect]);
   }
-  return [...alike.values()].flatMap((buckets) => {
+  return [...groups.values()].flatMap((buckets) => {
     const [first] = buckets;
     if (first === undefined || first.unreadable + first.unwritable === 0) return [];
     const names = namesText(buckets.map(({ bucket }) => `'${bucket}'`));
     const isOne = buckets.length === 1;
     return [
       {
-        what: `${isOne ? "bucket" : "buckets"} ${names} ${troubleOf(first)}`,
+        what: `${isOne ? "bucket" : "buckets"} ${names} ${symptomsOf(first)}`,
         advice: adviceOn({ ...first, bucket: isOne ? first.bucket : "BUCKET" }, absent),
       },
     ];
   });
 }
 
-function troubleOf({ n, r, w, partitions, unreadable, unwritable }: BucketEffect): string {
+function symptomsOf({ n, r, w, partitions, unreadable, unwritable }: BucketEffect): string {
   const share = (count: number) =>
     count === partitions ? "any partition" : `${count} of ${partitions} partitions`;
-  const lacks = [
+  const failures = [
     ...(unreadable > 0 ? [`not readable in ${share(unreadable)}`] : []),
     ...(unwritable > 0 ? [`not writable in ${share(unwritable)}`] : []),
   ];
-  return `(N=${n} R=${r} W=${w}): ${lacks.join(", ")}`;
+  return `(N=${n} R=${r} W=${w}): ${failures.join(", ")}`;
 }
 
 /** Whether a smaller r could read more partitions. */

@@ -71,11 +71,11 @@ export function effectsOf(status: ClusterStatus, absent: Absent): readonly Bucke
   if (layout === undefined) return [];
   const situation = { status, layout, absent };
   /** Even thousands of buckets have only a few combinations of mode and quorum sizes. */
-  const known = new Map<string, Counts>();
+  const cache = new Map<string, Counts>();
   return status.buckets.map(({ mode, n, name, next, r, w }) => {
-    const alike = JSON.stringify([mode, n, r, w, next]);
-    const counts = known.get(alike) ?? countsOf({ mode, n, r, w, next }, situation);
-    known.set(alike, counts);
+    const cacheKey = JSON.stringify([mode, n, r, w, next]);
+    const counts = cache.get(cacheKey) ?? countsOf({ mode, n, r, w, next }, situation);
+    cache.set(cacheKey, counts);
     return { bucket: name, n, r, w, partitions: layout.partitionCount, ...counts };
   });
 }
@@ -113,7 +113,7 @@ export function standingsOf(
   { absent, layout, status }: Situation,
 ): readonly Standing[] {
   const { down, full, unread } = absent;
-  const isDecided = !isOutvoted(status, layout, absent);
+  const hasMajority = !isInMinority(status, layout, absent);
   const properties: Bucket = { ...newBucket({}, n), n, r, w, next };
   return Array.from({ length: layout.partitionCount }, (_, partition) => {
     // While a partition moves it has more than N replicas, and each quorum is larger by the same number.
@@ -122,18 +122,18 @@ export function standingsOf(
     const up = list.filter((id) => !down.has(id));
     const reading = up.filter((id) => !unread.has(id)).length - extra;
     const writing = up.filter((id) => !full.has(id)).length - extra;
-    const mayAsk = (size: number): boolean => isDecided || !dependsOnConfig(size, least);
-    const isReadBy = (size: number): boolean => reading >= size && mayAsk(size);
+    const isQuorumUsable = (size: number): boolean => hasMajority || !dependsOnConfig(size, least);
+    const isReadBy = (size: number): boolean => reading >= size && isQuorumUsable(size);
     return {
       isReadable: isReadBy(least.r),
-      isWritable: writing >= least.w && reading >= queryQuorumMin(least) && mayAsk(least.w),
+      isWritable: writing >= least.w && reading >= queryQuorumMin(least) && isQuorumUsable(least.w),
       isLost: !isReadBy(readersLeast),
     };
   });
 }
 
 /** Whether too few members are up to confirm the newest cluster configuration. A cluster of two needs no confirmation. */
-function isOutvoted(status: ClusterStatus, { fullMembers }: Layout, { down }: Absent): boolean {
+function isInMinority(status: ClusterStatus, { fullMembers }: Layout, { down }: Absent): boolean {
   const up = fullMembers.filter(({ id }) => !down.has(id));
   return (
     supportsPlans(status) && fullMembers.length > 2 && up.length < majority(fullMembers.length)

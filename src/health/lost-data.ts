@@ -12,7 +12,7 @@ const CAUSES: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Reasons for waiting which mean that the source node may have lost its data. All other reasons are transient. */
-const MAY_BE_GONE = /: (unreachable|not-sent|resynchronising|damaged-record)$/;
+const MAY_BE_LOST = /: (unreachable|not-sent|resynchronising|damaged-record)$/;
 
 /** Reports a resync in progress. Older releases do not report their resync state. */
 export function resyncProblems(
@@ -48,30 +48,30 @@ function adviceFor(
     const names = awaited.map((one) => one.node).join(", ");
     return `Start ${names}, and it recovers automatically. To replace a node that is permanently lost, start another one under its id, with an empty data directory.`;
   }
-  const gone = awaited.filter((one) => mayBeGone(one, statuses)).map((one) => one.node);
-  if (gone.length === 0) return "It recovers automatically once it can copy from them.";
+  const lostSources = awaited.filter((one) => mayBeLost(one, statuses)).map((one) => one.node);
+  if (lostSources.length === 0) return "It recovers automatically once it can copy from them.";
   // Two nodes that wait for each other: only the first is to accept the loss of its data. If both did, reads would
   // miss what the other one still has.
   const first = statuses.find(
     (one) =>
       one.node < node &&
       (one.resync?.awaited ?? []).some((other) => other.node === node) &&
-      gone.includes(one.node),
+      lostSources.includes(one.node),
   );
   if (first !== undefined) {
     return `${node} and ${first.node} wait for each other: follow the advice for ${first.node}, on that node alone, and ${node} recovers automatically.`;
   }
-  const names = gone.join(", ");
+  const names = lostSources.join(", ");
   return `Start or repair ${names}, and ${node} recovers automatically. Only if the data of ${names} is permanently lost, stop ${node}, then start it once with --accept-data-loss true: this gives up acknowledged writes that only they and its lost data directory held.`;
 }
 
 /** A node that is running and has lost no data will eventually serve as a resync source. */
-function mayBeGone(
+function mayBeLost(
   { node, what }: Resync["awaited"][number],
   statuses: readonly ClusterStatus[],
 ): boolean {
   const status = statuses.find((one) => one.node === node);
-  if (status === undefined) return MAY_BE_GONE.test(what);
+  if (status === undefined) return MAY_BE_LOST.test(what);
   return status.resync?.cause === "lost" || status.damaged === true;
 }
 

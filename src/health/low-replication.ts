@@ -19,30 +19,27 @@ export function lowReplicationNotes(status: ClusterStatus): readonly string[] {
     ];
   }
   const single = buckets.filter(({ n }) => n === 1).map(({ name }) => name);
-  return [
-    ...(single.length === 0 ? [] : [singleCopies(single, status)]),
-    ...fewerThanUsual(status),
-  ];
+  return [...(single.length === 0 ? [] : [singleCopies(single, status)]), ...belowDefaultN(status)];
 }
 
 function singleCopies(names: readonly string[], status: ClusterStatus): string {
   const all = namesText(names.map((name) => `'${name}'`));
   const [first = "BUCKET"] = names;
   const which = names.length === 1 ? `bucket ${all} keeps` : `buckets ${all} keep`;
-  return `${which} one copy of each key (N=1): while a node is down, its keys cannot be read or written, and if its disk is lost, they are lost. ${wayOut(first, status)}`;
+  return `${which} one copy of each key (N=1): while a node is down, its keys cannot be read or written, and if its disk is lost, they are lost. ${resizeAdvice(first, status)}`;
 }
 
 /** Checks only the default bucket, whose N no operator chose. N=1 is reported by `singleCopies`. */
-function fewerThanUsual(status: ClusterStatus): readonly string[] {
+function belowDefaultN(status: ClusterStatus): readonly string[] {
   const n = status.buckets.find(({ name }) => name === DEFAULT_BUCKET)?.n;
-  const usual = defaultBucketProperties(status.members.length).n;
-  if (n === undefined || n === 1 || n >= usual) return [];
+  const defaultN = defaultBucketProperties(status.members.length).n;
+  if (n === undefined || n === 1 || n >= defaultN) return [];
   return [
-    `bucket '${DEFAULT_BUCKET}' keeps ${n} copies of each key; the default for this cluster size is ${usual}. ${wayOut(DEFAULT_BUCKET, status)}`,
+    `bucket '${DEFAULT_BUCKET}' keeps ${n} copies of each key; the default for this cluster size is ${defaultN}. ${resizeAdvice(DEFAULT_BUCKET, status)}`,
   ];
 }
 
-function wayOut(bucket: string, status: ClusterStatus): string {
+function resizeAdvice(bucket: string, status: ClusterStatus): string {
   const { n } = defaultBucketProperties(status.members.length);
   if (!supportsPlans(status)) {
     return "That can be changed once all nodes run release 0.3.0 or a later one, and the upgrade is final.";

@@ -4,10 +4,10 @@ import type { Problem } from "./report.ts";
 import { namesText } from "./names.ts";
 import { newestOf } from "./progress.ts";
 import { refusalOf } from "./refusals.ts";
-import { cancelJoinAdvice, canChange, goneAdvice } from "./removal-advice.ts";
+import { cancelJoinAdvice, canChange, lostMemberAdvice } from "./removal-advice.ts";
 
 /** One member's view of another. */
-interface Sight {
+interface PeerView {
   readonly from: string;
   readonly to: string;
   readonly peerAddress: string;
@@ -20,26 +20,29 @@ interface Sight {
 /** One problem for each member, even if several others do not reach it. */
 export function memberProblems(statuses: readonly ClusterStatus[]): Problem[] {
   const problems = new Map<string, Problem>();
-  for (const sights of sightsOf(statuses, "unreachable")) {
-    const [refusal] = sights.flatMap(({ reason }) => partsOfRefusal(reason ?? "") ?? []);
+  for (const views of peerViewsOf(statuses, "unreachable")) {
+    const [refusal] = views.flatMap(({ reason }) => partsOfRefusal(reason ?? "") ?? []);
     // Both sides of a rejected connection report the same text.
-    const subject = refusal?.what ?? sights[0].to;
+    const subject = refusal?.what ?? views[0].to;
     if (problems.has(subject)) continue;
     problems.set(
       subject,
       refusal === undefined
-        ? (moved(sights, statuses) ?? unreachable(sights, statuses))
-        : refused(sights, refusal),
+        ? (moved(views, statuses) ?? unreachable(views, statuses))
+        : refused(views, refusal),
     );
   }
   return [...problems.values()];
 }
 
-export type Sights = readonly [Sight, ...Sight[]];
+export type PeerViews = readonly [PeerView, ...PeerView[]];
 
 /** The views in which a member has this state, grouped by that member. */
-export function sightsOf(statuses: readonly ClusterStatus[], state: string): readonly Sights[] {
-  const sights = new Map<string, Sights>();
+export function peerViewsOf(
+  statuses: readonly ClusterStatus[],
+  state: string,
+): readonly PeerViews[] {
+  const views = new Map<string, PeerViews>();
   for (const { cutOff, node, members, transfer } of statuses) {
     // An isolated node cannot reach the others; its own finding covers that.
     if (typeof cutOff === "string") continue;
@@ -49,52 +52,52 @@ export function sightsOf(statuses: readonly ClusterStatus[], state: string): rea
       if (member.state !== state || transfer?.dead?.includes(id) === true) continue;
       const isJoining = transfer?.from.includes(id) === false;
       const refusal = refusalOf(member);
-      const sight = { from: node, to: id, peerAddress, reason, refusal, suspectMs, isJoining };
-      const earlier = sights.get(id);
-      sights.set(id, earlier === undefined ? [sight] : [...earlier, sight]);
+      const view = { from: node, to: id, peerAddress, reason, refusal, suspectMs, isJoining };
+      const earlier = views.get(id);
+      views.set(id, earlier === undefined ? [view] : [...earlier, view]);
     }
   }
-  return [...sights.values()];
+  return [...views.values()];
 }
 
 /** The network works, but one node rejects the other's handshake. */
-function refused(sights: Sights, { what, advice }: Problem): Problem {
+function refused(views: PeerViews, { what, advice }: Problem): Problem {
   return {
-    what: `${cannotReach(sights)}: ${what}`,
+    what: `${cannotReach(views)}: ${what}`,
     advice: `${advice.charAt(0).toUpperCase()}${advice.slice(1)}.`,
   };
 }
 
 /** @returns undefined unless the member runs at a different address from the one that the others dial. */
-function moved(sights: Sights, statuses: readonly ClusterStatus[]): Problem | undefined {
-  const [{ to, peerAddress }] = sights;
+function moved(views: PeerViews, statuses: readonly ClusterStatus[]): Problem | undefined {
+  const [{ to, peerAddress }] = views;
   const own = statuses
     .find(({ node }) => node === to)
     ?.members.find(({ id }) => id === to)?.peerAddress;
   if (own === undefined || own === peerAddress) return undefined;
-  const from = sources(sights);
+  const from = sources(views);
   return {
     node: to,
-    what: `${cannotReach(sights)}${reasons(sights)}; by its own --peers it is at ${own}`,
+    what: `${cannotReach(views)}${reasons(views)}; by its own --peers it is at ${own}`,
     advice: `If ${to} has moved there, restart ${from}, one after the other, with that address in --peers. If not, correct the --peers of ${to}.`,
   };
 }
 
-function unreachable(sights: Sights, statuses: readonly ClusterStatus[]): Problem {
-  const [{ to, isJoining }] = sights;
+function unreachable(views: PeerViews, statuses: readonly ClusterStatus[]): Problem {
+  const [{ to, isJoining }] = views;
   const isRunning =
-    sights.some(({ refusal }) => refusal === "secret" || refusal === "peer-list") ||
+    views.some(({ refusal }) => refusal === "secret" || refusal === "peer-list") ||
     statuses.some(({ members }) =>
       members.some(({ id, state }) => id === to && state !== "unreachable"),
     );
-  const check = `that its peer port can be reached from ${sources(sights)} and that all of them have the same secret, cluster id and peer list.`;
+  const check = `that its peer port can be reached from ${sources(views)} and that all of them have the same secret, cluster id and peer list.`;
   const advice = [
     isRunning ? `${to} is running: check ${check}` : `If ${to} is running, check ${check}`,
   ];
   const view = bestView(statuses);
   if (view !== undefined && isJoining) advice.push(cancelJoinAdvice(to, view));
-  else if (view !== undefined && !isRunning) advice.push(goneAdvice(to, view));
-  return { node: to, what: `${cannotReach(sights)}${reasons(sights)}`, advice: advice.join(" ") };
+  else if (view !== undefined && !isRunning) advice.push(lostMemberAdvice(to, view));
+  return { node: to, what: `${cannotReach(views)}${reasons(views)}`, advice: advice.join(" ") };
 }
 
 /** Of the nodes with the newest cluster configuration, one that can change it, if there is one. */
@@ -102,15 +105,15 @@ function bestView(statuses: readonly ClusterStatus[]): ClusterStatus | undefined
   return newestOf(statuses.toSorted((a, b) => Number(canChange(b)) - Number(canChange(a))));
 }
 
-function cannotReach(sights: Sights): string {
-  return `${sources(sights)} cannot reach ${sights[0].to} at ${sights[0].peerAddress}`;
+function cannotReach(views: PeerViews): string {
+  return `${sources(views)} cannot reach ${views[0].to} at ${views[0].peerAddress}`;
 }
 
-export function sources(sights: Sights): string {
-  return namesText(sights.map(({ from }) => from));
+export function sources(views: PeerViews): string {
+  return namesText(views.map(({ from }) => from));
 }
 
-export function reasons(sights: Sights): string {
-  const all = new Set(sights.flatMap(({ reason }) => (reason === null ? [] : [reason])));
+export function reasons(views: PeerViews): string {
+  const all = new Set(views.flatMap(({ reason }) => (reason === null ? [] : [reason])));
   return all.size === 0 ? "" : `: ${[...all].join("; ")}`;
 }

@@ -8,7 +8,7 @@ import { epochHashText, Layout } from "../core/layout/layout.ts";
 import type { Member, Transfer } from "../core/layout/layout.ts";
 
 /** Caches the last layout: callers poll the cluster, and computing the placement is expensive. */
-let worked: { readonly from: string; readonly layout: Layout | undefined } | undefined;
+let cached: { readonly from: string; readonly layout: Layout | undefined } | undefined;
 
 /**
  * Computes the layout from the members. The epoch hash shows whether the nodes compute the same one.
@@ -25,11 +25,11 @@ export function layoutOf(status: ClusterStatus): Layout | undefined {
   ]);
   const { awaited: _, ...moves } = transfer ?? {};
   const from = JSON.stringify([epoch, epochHash, kept, places, moves]);
-  if (worked?.from !== from) worked = { from, layout: workedOut(status) };
-  return worked.layout;
+  if (cached?.from !== from) cached = { from, layout: computeLayout(status) };
+  return cached.layout;
 }
 
-function workedOut(status: ClusterStatus): Layout | undefined {
+function computeLayout(status: ClusterStatus): Layout | undefined {
   const { epoch: number, epochHash, transfer } = status;
   try {
     const members = status.members.map(memberOf);

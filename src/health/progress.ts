@@ -20,7 +20,7 @@ export function progressOf(statuses: readonly ClusterStatus[]): Progress | undef
   const newest = newestOf(statuses);
   const transfer = newest?.transfer ?? undefined;
   if (newest === undefined || transfer === undefined) return undefined;
-  return { wanted: wantedOf(newest, transfer), standing: standingOf(statuses, newest, transfer) };
+  return { wanted: goalOf(newest, transfer), standing: stateOf(statuses, newest, transfer) };
 }
 
 /** `progressOf` on one line. */
@@ -29,7 +29,7 @@ export function progressText(statuses: readonly ClusterStatus[]): string | undef
   return progress && `${progress.wanted}: ${progress.standing}`;
 }
 
-function standingOf(
+function stateOf(
   statuses: readonly ClusterStatus[],
   newest: ClusterStatus,
   { stage }: TransferStatus,
@@ -43,7 +43,7 @@ function standingOf(
   return `${step}${waiting}`;
 }
 
-function wantedOf({ buckets, members }: ClusterStatus, transfer: TransferStatus): string {
+function goalOf({ buckets, members }: ClusterStatus, transfer: TransferStatus): string {
   const { adjust = [], dead = [], from, to } = transfer;
   return requestedText({
     join: to.filter((id) => !from.includes(id)),
@@ -97,8 +97,8 @@ function unreachableReason(node: string, statuses: readonly ClusterStatus[]): st
 
 function leftOf(statuses: readonly ClusterStatus[], { members, transfer }: ClusterStatus): string {
   const left = statuses.reduce((sum, { arriving = 0 }) => sum + arriving, 0);
-  const asked = new Set(statuses.map(({ node }) => node));
-  const areAllQueried = members.every(({ id }) => asked.has(id) || transfer?.dead?.includes(id));
+  const queried = new Set(statuses.map(({ node }) => node));
+  const areAllQueried = members.every(({ id }) => queried.has(id) || transfer?.dead?.includes(id));
   // At the start and at the end the count is 0, while some member has yet to receive the change or to report completion.
   if (left === 0) return "partitions are being copied";
   const copies = left === 1 ? "1 partition is" : `${left} partitions are`;

@@ -26,14 +26,14 @@ export function canChange(status: ClusterStatus): boolean {
 }
 
 /** Advice for a permanently lost member. It suggests only a command that the cluster accepts in its current state. */
-export function goneAdvice(id: string, status: ClusterStatus): string {
+export function lostMemberAdvice(id: string, status: ClusterStatus): string {
   const replace =
     "If it is permanently lost, start another node under its id with an empty data directory";
   if (!supportsPlans(status)) return `${replace}.`;
   if (!canChange(status)) return `${replace}; no member can be removed while a majority is down.`;
-  const document = clusterConfigOf(status);
-  if (document === undefined || movesWithoutSource(document)) return `${replace}.`;
-  const isLossy = dataAtRisk(document, [parseNodeId(id)]).length > 0;
+  const config = clusterConfigOf(status);
+  if (config === undefined || movesWithoutSource(config)) return `${replace}.`;
+  const isLossy = dataAtRisk(config, [parseNodeId(id)]).length > 0;
   const flags = isLossy ? "--accept-data-loss --yes" : "--yes";
   const loss = isLossy ? ", which loses the writes that only dead members acknowledged" : "";
   const { left, tooLarge } = without(id, status);
@@ -50,9 +50,9 @@ export function goneAdvice(id: string, status: ClusterStatus): string {
 export function cancelJoinAdvice(id: string, status: ClusterStatus): string {
   const unwanted = "If it should not join, or not at this address,";
   if (!canChange(status)) return `${unwanted} the change can be cancelled once the members are up.`;
-  const document = clusterConfigOf(status);
-  const isLocked = (holds: (document: ClusterConfig) => boolean): boolean =>
-    document !== undefined && holds(document);
+  const config = clusterConfigOf(status);
+  const isLocked = (holds: (config: ClusterConfig) => boolean): boolean =>
+    config !== undefined && holds(config);
   if (without(id, status).tooLarge.length === 0 && !isLocked(movesWithoutSource)) {
     return `${unwanted} \`kv member rm ${id} --yes\` cancels its join.`;
   }

@@ -9,7 +9,7 @@ export interface Adjusted extends Place {
 }
 
 /** The changes of a rebalance, as the nodes report them. */
-interface WantedWords {
+interface RequestedChangeSet {
   readonly join: readonly string[];
   readonly leave: readonly string[];
   readonly dead: readonly string[];
@@ -22,7 +22,7 @@ interface WantedWords {
 const NAMED_MAX = 8;
 
 /** Describes the changes in one sentence, without a full stop. */
-export function requestedText({ adjust, dead, join, leave, sizes }: WantedWords): string {
+export function requestedText({ adjust, dead, join, leave, sizes }: RequestedChangeSet): string {
   return [
     ...named(join, (id) => `${id} joins`),
     ...named(leave, (id) => `${id} leaves`),
@@ -33,11 +33,11 @@ export function requestedText({ adjust, dead, join, leave, sizes }: WantedWords)
 }
 
 function placeText({ before, id, weight = 1, zone }: Adjusted): string {
-  const news = [
+  const changes = [
     ...(before?.zone === zone ? [] : [zone === null ? "no zone" : `zone ${zone}`]),
     ...((before?.weight ?? 1) === weight ? [] : [`weight ${weight}`]),
   ];
-  return `${id} gets ${news.join(" and ")}`;
+  return `${id} gets ${changes.join(" and ")}`;
 }
 
 /** Pairs each member with its previous zone and weight. */

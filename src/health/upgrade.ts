@@ -24,10 +24,14 @@ export function upgradeOf(statuses: readonly ClusterStatus[]): Upgrade {
   const listed = newestOf(statuses)?.members ?? [];
   const members = listed.map(({ id }) => {
     const own = statuses.find(({ node }) => node === id)?.version;
-    const told = statuses.flatMap((status) => status.members.filter((member) => member.id === id));
-    const release = own ?? told.map((member) => member.release).find(isRelease) ?? null;
-    const since = told.map((member) => member.releaseSince).find((it) => typeof it === "string");
-    const reached = release !== null || told.some(({ state }) => state !== "unreachable");
+    const reported = statuses.flatMap((status) =>
+      status.members.filter((member) => member.id === id),
+    );
+    const release = own ?? reported.map((member) => member.release).find(isRelease) ?? null;
+    const since = reported
+      .map((member) => member.releaseSince)
+      .find((it) => typeof it === "string");
+    const reached = release !== null || reported.some(({ state }) => state !== "unreachable");
     return { id, release, reached, since: since ?? null };
   });
   // The first member finalises the upgrade, at the time that its own options set.
@@ -61,8 +65,8 @@ export function upgradeNotes(statuses: readonly ClusterStatus[]): readonly strin
   const releases = [...new Set(members.flatMap(({ release }) => release ?? []))];
   const [newest, ...earlier] = releases.toSorted((a, b) => (isEarlier(a, b) ? 1 : -1));
   if (newest === undefined) return [];
-  const standing = status === undefined ? [] : waiting(status);
-  if (earlier.length === 0) return standing;
+  const finalisation = status === undefined ? [] : waiting(status);
+  if (earlier.length === 0) return finalisation;
   const sides = [newest, ...earlier].map((release) => {
     const ids = members.filter((member) => member.release === release).map(({ id }) => id);
     return `${listed(ids)} ${ids.length === 1 ? "runs" : "run"} ${release}`;
@@ -71,15 +75,15 @@ export function upgradeNotes(statuses: readonly ClusterStatus[]): readonly strin
     ({ release }) => release !== null && isEarlier(release, withoutPatch(newest)),
   );
   return next === undefined
-    ? [`${sides.join(", ")}: patch versions of one release can run side by side.`, ...standing]
+    ? [`${sides.join(", ")}: patch versions of one release can run side by side.`, ...finalisation]
     : [`An upgrade is in progress. ${sides.join(", ")}: ${advice(members, next)}.`];
 }
 
 function advice(members: readonly MemberRelease[], next: MemberRelease): string {
-  const away = members.filter(({ reached }) => !reached).map(({ id }) => id);
-  return away.length === 0
+  const unreachable = members.filter(({ reached }) => !reached).map(({ id }) => id);
+  return unreachable.length === 0
     ? `upgrade ${next.id} next`
-    : `start ${listed(away)} before you upgrade ${next.id}`;
+    : `start ${listed(unreachable)} before you upgrade ${next.id}`;
 }
 
 function waiting(status: UpgradeStatus): readonly string[] {
@@ -97,17 +101,17 @@ function isOver({ release, final, finalAt }: UpgradeStatus): boolean {
 }
 
 /** The release to which members can roll back. It is unknown in a cluster that was never finalised. */
-export function formerOf({ final }: UpgradeStatus): string {
+export function rollbackTargetOf({ final }: UpgradeStatus): string {
   return final ?? "the previous release";
 }
 
 /** Until when members can roll back, and to which release. */
 export function rollbackAdvice(status: UpgradeStatus): string {
   const { finalAt } = status;
-  const former = formerOf(status);
+  const previous = rollbackTargetOf(status);
   return finalAt === null
-    ? `Any of them can roll back to ${former} until \`kv upgrade finalise --yes\` makes the upgrade final.`
-    : `Any of them can roll back to ${former} until ${timeText(finalAt)}, when the upgrade becomes final automatically; \`kv upgrade finalise --yes\` makes it final now.`;
+    ? `Any of them can roll back to ${previous} until \`kv upgrade finalise --yes\` makes the upgrade final.`
+    : `Any of them can roll back to ${previous} until ${timeText(finalAt)}, when the upgrade becomes final automatically; \`kv upgrade finalise --yes\` makes it final now.`;
 }
 
 /** Formats an ISO time to the minute. */

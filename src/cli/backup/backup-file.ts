@@ -60,8 +60,8 @@ export class BackupFile implements AsyncDisposable {
 
   /** The rows of a block. @throws Damaged */
   async rowsOf(block: Block): Promise<readonly string[]> {
-    const packed = await this.check(block);
-    const text = await decompress(packed, BLOCK_BYTES_MAX).catch((error: unknown) => {
+    const compressed = await this.check(block);
+    const text = await decompress(compressed, BLOCK_BYTES_MAX).catch((error: unknown) => {
       throw new Damaged(`'${this.path}' cannot be decompressed: ${String(error)}`);
     });
     return text.toString().trimEnd().split("\n");
@@ -69,8 +69,8 @@ export class BackupFile implements AsyncDisposable {
 
   /** @returns the compressed bytes. @throws Damaged if they do not match their checksum */
   async check(block: Block): Promise<Buffer> {
-    const packed = await read(this.path, this.#handle, block);
-    if (sha256Of(packed) === block.sha256) return packed;
+    const compressed = await read(this.path, this.#handle, block);
+    if (sha256Of(compressed) === block.sha256) return compressed;
     const what = `${block.rows} rows of bucket '${block.bucket}'`;
     throw new Damaged(
       `'${this.path}' is damaged: ${what}, starting at byte ${block.at}, do not match their checksum`,
@@ -117,8 +117,9 @@ async function manifestIn(path: string, { handle, bytes }: OpenFile): Promise<Ma
   if (place.at + place.bytes !== endAt) {
     throw new Damaged(`'${path}' is damaged: bytes are missing in its middle`);
   }
-  const packed = await read(path, handle, place);
-  const text = sha256Of(packed) === place.sha256 && (await decompress(packed, MANIFEST_BYTES_MAX));
+  const compressed = await read(path, handle, place);
+  const text =
+    sha256Of(compressed) === place.sha256 && (await decompress(compressed, MANIFEST_BYTES_MAX));
   const manifest = text === false ? undefined : manifestOf(JSON.parse(text.toString()));
   if (manifest === undefined) throw new Damaged(`'${path}' is damaged: its manifest is unreadable`);
   if (manifest.format <= FORMAT) return manifest;

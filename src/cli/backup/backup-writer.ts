@@ -20,11 +20,11 @@ export class BackupWriter {
   #lines: string[] = [];
   #length = 0;
   /** The write of the previous block, which runs while the next one is buffered. */
-  #before: Promise<void>;
+  #previousWrite: Promise<void>;
 
   constructor(sink: Pick<Sink, "append">) {
     this.#sink = sink;
-    this.#before = handled(this.#append(BEGIN));
+    this.#previousWrite = handled(this.#append(BEGIN));
   }
 
   async begin(kind: Kind): Promise<void> {
@@ -35,7 +35,7 @@ export class BackupWriter {
   /** Drops the bucket's blocks so far from the manifest. Their bytes stay in the file. */
   async forget(bucket: string): Promise<void> {
     await this.#end();
-    await this.#before;
+    await this.#previousWrite;
     this.#blocks = this.#blocks.filter((block) => block.bucket !== bucket);
   }
 
@@ -49,7 +49,7 @@ export class BackupWriter {
   /** @returns the size of the backup in bytes. */
   async finish(about: Omit<Manifest, "blocks">): Promise<number> {
     await this.#end();
-    await this.#before;
+    await this.#previousWrite;
     const manifest = await compress(`${JSON.stringify({ ...about, blocks: this.#blocks })}\n`);
     await this.#append(endOf(await this.#place(manifest)));
     return this.#at;
@@ -60,19 +60,19 @@ export class BackupWriter {
     if (lines.length === 0) return;
     this.#lines = [];
     this.#length = 0;
-    await this.#before;
-    this.#before = handled(this.#write(lines, this.#kind));
+    await this.#previousWrite;
+    this.#previousWrite = handled(this.#write(lines, this.#kind));
   }
 
   async #write(lines: readonly string[], kind: Kind): Promise<void> {
-    const packed = await compress(lines.join(""));
-    const place = await this.#place(packed);
+    const compressed = await compress(lines.join(""));
+    const place = await this.#place(compressed);
     this.#blocks.push({ ...place, ...kind, rows: lines.length });
   }
 
-  async #place(packed: Buffer): Promise<Place> {
-    const place = { at: this.#at, bytes: packed.length, sha256: sha256Of(packed) };
-    await this.#append(packed);
+  async #place(compressed: Buffer): Promise<Place> {
+    const place = { at: this.#at, bytes: compressed.length, sha256: sha256Of(compressed) };
+    await this.#append(compressed);
     return place;
   }
 

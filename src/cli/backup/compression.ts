@@ -20,12 +20,12 @@ export function sha256Of(bytes: Uint8Array): string {
 }
 
 export const compress = promisify(gzip) as (text: string | Uint8Array) => Promise<Buffer>;
-const unpackTo = promisify(gunzip) as (
-  packed: Uint8Array,
+const gunzipAsync = promisify(gunzip) as (
+  compressed: Uint8Array,
   options: { readonly maxOutputLength: number },
 ) => Promise<Buffer>;
 
 /** @throws Error when it is damaged, or longer than `bytesMax` */
-export function decompress(packed: Uint8Array, bytesMax: number): Promise<Buffer> {
-  return unpackTo(packed, { maxOutputLength: bytesMax });
+export function decompress(compressed: Uint8Array, bytesMax: number): Promise<Buffer> {
+  return gunzipAsync(compressed, { maxOutputLength: bytesMax });
 }

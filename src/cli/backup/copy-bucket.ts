@@ -9,7 +9,7 @@ import type { BucketCopy } from "./manifest.ts";
 import type { NodeTime } from "./node-time.ts";
 
 /** How long to try to catch up with a change feed before giving up. */
-const FOLLOW_MS_MAX = 15 * 60_000;
+const CATCH_UP_MS_MAX = 15 * 60_000;
 
 export interface CopyModules {
   readonly client: Pick<KvClient, "list" | "changesPage">;
@@ -67,8 +67,8 @@ export class BucketCopier {
     // A bucket that was removed during its listing may have been created again.
     if (this.#cursor === undefined && !this.#isFullCopy) await this.#list();
     const since = this.#cursor;
-    const followed = since === undefined ? { fromMs: this.#listedMs } : await this.#follow(since);
-    return { isWhole: this.#isFullCopy, rows: this.#rows, ...followed };
+    const caughtUp = since === undefined ? { fromMs: this.#listedMs } : await this.#catchUp(since);
+    return { isWhole: this.#isFullCopy, rows: this.#rows, ...caughtUp };
   }
 
   async #list(): Promise<void> {
@@ -105,10 +105,10 @@ export class BucketCopier {
   }
 
   /** Adds changes until the feed has caught up with the time of the last request. */
-  async #follow(since: string): Promise<Pick<Copied, "fromMs" | "cursor">> {
+  async #catchUp(since: string): Promise<Pick<Copied, "fromMs" | "cursor">> {
     const { client, time, writer } = this.#modules;
     const { name } = this.#bucket;
-    const deadline = performance.now() + FOLLOW_MS_MAX;
+    const deadline = performance.now() + CATCH_UP_MS_MAX;
     await writer.begin({ bucket: name, isNews: true });
     for (let cursor = since; ;) {
       const fromMs = await time.before();

@@ -59,7 +59,7 @@ function timeOf({ manifest }: Listed): string {
 /** The newest backup of this cluster in a directory, or the file itself. */
 export async function newestOf(clusterId: string, path: string): Promise<string> {
   if (!(await isFolder(path))) return path;
-  const newest = wholeIn(await backupsIn(path)).findLast(
+  const newest = usableIn(await backupsIn(path)).findLast(
     ({ manifest }) => manifest.clusterId === clusterId,
   );
   if (newest !== undefined) return newest.path;
@@ -76,10 +76,10 @@ export async function newestAt(path: string): Promise<string> {
       throw new CliError(manifest.exitCode, manifest.message, advice);
     }
   }
-  const whole = wholeIn(backups);
-  const newest = whole.at(-1);
+  const usable = usableIn(backups);
+  const newest = usable.at(-1);
   if (newest === undefined) throw new CliError(EXIT.usage, `there is no backup in '${path}'`);
-  const clusters = new Set(whole.map(({ manifest }) => manifest.clusterId));
+  const clusters = new Set(usable.map(({ manifest }) => manifest.clusterId));
   if (clusters.size === 1) return newest.path;
   const names = [...clusters].map((id) => `'${id}'`).join(", ");
   throw new CliError(EXIT.usage, `'${path}' has backups of several clusters: ${names}`, advice);
@@ -87,14 +87,14 @@ export async function newestAt(path: string): Promise<string> {
 
 /** The row count of the cluster's last full backup in this file's directory; undefined if there is none. */
 export async function rowsBefore(clusterId: string, file: string): Promise<number | undefined> {
-  const before = wholeIn(await backupsIn(dirname(file)).catch(() => [])).findLast(
+  const before = usableIn(await backupsIn(dirname(file)).catch(() => [])).findLast(
     ({ manifest }) =>
       manifest.clusterId === clusterId && manifest.buckets.every(({ isWhole }) => isWhole),
   );
   return before?.manifest.buckets.reduce((sum, { rows }) => sum + rows, 0);
 }
 
-function wholeIn(backups: readonly Listed[]): readonly (Listed & { manifest: Manifest })[] {
+function usableIn(backups: readonly Listed[]): readonly (Listed & { manifest: Manifest })[] {
   return backups.flatMap(({ path, bytes, manifest }) =>
     manifest instanceof CliError ? [] : [{ path, bytes, manifest }],
   );

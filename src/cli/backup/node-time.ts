@@ -30,9 +30,9 @@ export class NodeTime {
   async #now(): Promise<number> {
     for (const endpoint of this.#endpoints) {
       const options = { timeoutMs: 1_000, signal: this.#signal };
-      const answer = await this.#client.ready(endpoint, options).catch(() => undefined);
+      const response = await this.#client.ready(endpoint, options).catch(() => undefined);
       this.#signal.throwIfAborted();
-      if (answer?.date !== undefined) return new NodeClock(answer.date).now();
+      if (response?.date !== undefined) return new NodeClock(response.date).now();
     }
     return Date.now();
   }

@@ -59,7 +59,7 @@ export function isOfUnknownMode({ operations }: History): boolean {
   );
 }
 
-/** Only the findings of a checker tell its name, so it checks an empty history. */
+/** A checker reveals its name only in its findings, so this runs it on an empty history. */
 function named(checker: Checker): readonly [string, Checker] {
   return [checker(NOTHING).checker, checker];
 }

@@ -7,7 +7,7 @@ import type { WriteFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Exits } from "../exits.ts";
 import type { Shell } from "../shell.ts";
-import { reportWritten, underWriteId } from "../output/written.ts";
+import { reportWritten, withWriteId } from "../output/written.ts";
 
 export function addDel(program: KvCommand, shell: Shell, exits: Exits): void {
   const command = program
@@ -30,7 +30,7 @@ export function addDel(program: KvCommand, shell: Shell, exits: Exits): void {
       await using client = await openClient(flags);
       const limits = { timeoutMs: timeout, signal: shell.signal };
       const options = { bucket, w, durability, context, ifMatch, ...limits };
-      const written = await underWriteId(flags, (identity) =>
+      const written = await withWriteId(flags, (identity) =>
         client.delete(key, { ...options, ...identity }),
       );
       await reportWritten(output, { bucket, key, written, note: `deleted ${keyName(key)}` });

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
 import { exitCodeOf, exitCodeOfAll } from "../exit-code.ts";
-import { addBucketOptions, addReadQuorum, rowsAtOnce } from "../key-options.ts";
+import { addBucketOptions, addReadQuorum, parseConcurrency } from "../key-options.ts";
 import type { KeyFlags } from "../key-options.ts";
 import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
@@ -36,7 +36,7 @@ export function addExport(program: KvCommand, shell: Shell, exits: Exits): void 
     .description(DESCRIPTION)
     .requiredOption("--keys <FILE>", "file of the keys to export, - for stdin");
   addReadQuorum(addBucketOptions(addReadingOptions(command)))
-    .option("--concurrency <COUNT>", "keys read concurrently", rowsAtOnce, 64)
+    .option("--concurrency <COUNT>", "keys read concurrently", parseConcurrency, 64)
     .examples(
       "kv ls -o jsonl > keys.jsonl && kv export copy.jsonl --keys keys.jsonl",
       "kv export copy.jsonl --keys cities.jsonl",
@@ -95,7 +95,7 @@ async function exportTo(
       concurrency,
       signal,
       onRow: (row) => sink.write(`${rowText(row)}\n`),
-      onFailed: (entry, error) => errors.tell(entry, error),
+      onFailed: (entry, error) => errors.report(entry, error),
       onDone: (entry) => progress.row(entry),
     });
     const { stopped, failed } = tally;

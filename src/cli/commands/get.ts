@@ -15,7 +15,7 @@ import type { KvCommand } from "../kv-command.ts";
 import { readingJson } from "../output/reading-json.ts";
 import type { Exits } from "../exits.ts";
 import type { Shell } from "../shell.ts";
-import { harmless } from "../output/terminal-text.ts";
+import { escapeControls } from "../output/terminal-text.ts";
 
 const LINE_FEED = 10;
 
@@ -108,7 +108,7 @@ function checkChoice(key: string | undefined, { prefix, limit, sibling }: GetFla
 
 function isPlain(value: Uint8Array): boolean {
   const text = utf8Text(value);
-  return text !== undefined && harmless(text) === text;
+  return text !== undefined && escapeControls(text) === text;
 }
 
 async function printRaw(found: Found, output: Output, { stdout }: Shell): Promise<void> {

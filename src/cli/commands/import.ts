@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { CliError } from "../exit-code.ts";
-import { addBucketOptions, addWriteOptions, rowsAtOnce } from "../key-options.ts";
+import { addBucketOptions, addWriteOptions, parseConcurrency } from "../key-options.ts";
 import type { WriteFlags } from "../key-options.ts";
 import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
@@ -39,7 +39,7 @@ export function addImport(program: KvCommand, shell: Shell, exits: Exits): void 
     "column, or field of JSON objects, that is the value (default: value)",
   );
   addWriteOptions(addBucketOptions(command))
-    .option("--concurrency <COUNT>", "rows written concurrently", rowsAtOnce, 64)
+    .option("--concurrency <COUNT>", "rows written concurrently", parseConcurrency, 64)
     .examples(
       "kv import cities.jsonl",
       "kv import orders.jsonl -b orders-copy     # wherever it was exported from",
@@ -117,13 +117,13 @@ async function importFrom(
     concurrency,
     signal,
     onDone: (entry) => progress.row(entry),
-    onRefused: (entry, error) => errors.tell(entry, error),
+    onRefused: (entry, error) => errors.report(entry, error),
   });
   progress.close();
   await errors.end();
   // Not even the first row could be read, so this is probably the wrong file.
   if (tally.stopped instanceof CliError && isUntouched(tally)) throw tally.stopped;
-  await tell(output, tally, { dryRun, rowsPerSecond: progress.rowsPerSecond() });
+  await report(output, tally, { dryRun, rowsPerSecond: progress.rowsPerSecond() });
   return exitCodeAfter(tally);
 }
 
@@ -132,7 +132,7 @@ function emptyWarning(file: string): string {
   return `${nameOf(file)} is empty, so there is nothing to import; if you expected rows, check the command that wrote it`;
 }
 
-async function tell(
+async function report(
   output: Output,
   tally: ImportTally,
   { dryRun, rowsPerSecond }: { readonly dryRun: boolean; readonly rowsPerSecond: number },

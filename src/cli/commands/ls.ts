@@ -81,7 +81,7 @@ or deleted meanwhile, nothing is guaranteed. After an error, the list is incompl
         if (left === 0) break;
       }
       await printer.end();
-      await names.tell(output);
+      await names.report(output);
       return EXIT.ok;
     }),
   );

@@ -6,10 +6,10 @@ import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { nodeIds, peers, replicaCounts, weights, zones } from "../member/arguments.ts";
 import type { Pairs } from "../member/arguments.ts";
-import { look } from "../status/wait-for-rebalance.ts";
+import { queryStatuses } from "../status/wait-for-rebalance.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
-import { makePlan, planned } from "../plan/make.ts";
+import { makePlan, requirePlanSupport } from "../plan/make.ts";
 import type { PlanFlags } from "../plan/make.ts";
 import { addPlanOptions, planFlags } from "../plan/options.ts";
 import { showPlan } from "../plan/show.ts";
@@ -114,8 +114,8 @@ function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
       const flags = planFlags<PlanFlags>(self);
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout, signal: shell.signal };
-      const status = await planned(() => client.plan(options));
-      const statuses = await look(client, endpointsOf(flags), shell.signal);
+      const status = await requirePlanSupport(() => client.plan(options));
+      const statuses = await queryStatuses(client, endpointsOf(flags), shell.signal);
       const progress = status.plan === null ? null : (progressOf(statuses)?.standing ?? null);
       await showPlan(output, status, { progress });
       if (status.plan === null) await output.note("no rebalance is in progress");
@@ -142,7 +142,7 @@ function addCancel(group: KvCommand, shell: Shell, exits: Exits): void {
       const flags = planFlags<PlanFlags>(self);
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
-      const { plan } = await planned(() => client.plan(options));
+      const { plan } = await requirePlanSupport(() => client.plan(options));
       const status = await sentChange(client.cancelPlan(options), "kv plan show");
       await showPlan(output, status);
       await output.note(

@@ -14,7 +14,7 @@ import type { WriteFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Exits } from "../exits.ts";
 import type { Shell } from "../shell.ts";
-import { reportWritten, underWriteId } from "../output/written.ts";
+import { reportWritten, withWriteId } from "../output/written.ts";
 
 interface PutFlags extends WriteFlags {
   readonly contentType?: string;
@@ -66,7 +66,7 @@ export function addPut(program: KvCommand, shell: Shell, exits: Exits): void {
         const content = { contentType, ttlSeconds: ttl };
         const options = { bucket, w, durability, context, ifMatch, ifAbsent, ...content };
         const limits = { timeoutMs: flags.timeout, signal: shell.signal };
-        const written = await underWriteId(flags, (identity) =>
+        const written = await withWriteId(flags, (identity) =>
           client.put(key, value, { ...options, ...limits, ...identity }),
         );
         await reportWritten(output, { bucket, key, written, note: `stored ${keyName(key)}` });

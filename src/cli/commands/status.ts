@@ -13,7 +13,6 @@ import { servesAll } from "../../health/effects.ts";
 import { examine } from "../status/examine.ts";
 import type { EndpointReport, Health } from "../../health/report.ts";
 import { assessHealth } from "../../health/assess.ts";
-import { statusLines } from "../status/status-lines.ts";
 
 interface StatusFlags extends GlobalFlags {
   readonly timeout: number;
@@ -32,7 +31,7 @@ export function addStatus(program: KvCommand, shell: Shell, exits: Exits): void 
     .option("--timeout <MS>", "timeout for each endpoint", wholeNumber, 2_000)
     .examples(
       "kv status",
-      "kv status || echo wake somebody",
+      "kv status || echo cluster is unhealthy",
       "kv status -e 127.0.0.1:7080,127.0.0.1:7081,127.0.0.1:7082",
       "kv status -o json",
     )
@@ -83,4 +82,22 @@ async function printTable(
   if (transfer !== null) await output.data(`\n${transfer}\n`);
   const paint = verdict === "healthy" ? green : red;
   await output.data(`\n${paint(verdict)}: ${summary}\n`);
+}
+
+/**
+ * `-o jsonl`: one line for each endpoint, problem, note, rebalance and bucket, then one for the verdict. `kind`
+ * identifies each line.
+ */
+function statusLines(
+  reports: readonly EndpointReport[],
+  { verdict, summary, problems, notes, transfer, effects }: Health,
+): readonly object[] {
+  return [
+    ...reports.map((report) => ({ kind: "endpoint", ...report })),
+    ...problems.map((problem) => ({ kind: "problem", ...problem })),
+    ...notes.map((what) => ({ kind: "note", what })),
+    ...(transfer === null ? [] : [{ kind: "transfer", what: transfer }]),
+    ...effects.map((effect) => ({ kind: "bucket", ...effect })),
+    { kind: "verdict", verdict, summary },
+  ];
 }

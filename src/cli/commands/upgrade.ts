@@ -8,12 +8,12 @@ import { endpointsOf } from "../settings/global-flags.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import { addTimeout } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
-import { look } from "../status/wait-for-rebalance.ts";
+import { queryStatuses } from "../status/wait-for-rebalance.ts";
 import type { Output } from "../output/output.ts";
 import type { Exits } from "../exits.ts";
 import { givenTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
-import { formerOf, timeText, upgradeOf, rollbackAdvice } from "../../health/upgrade.ts";
+import { rollbackTargetOf, timeText, upgradeOf, rollbackAdvice } from "../../health/upgrade.ts";
 import type { Upgrade } from "../../health/upgrade.ts";
 
 interface FinaliseFlags extends GlobalFlags {
@@ -73,7 +73,7 @@ function addFinalise(group: KvCommand, shell: Shell, exits: Exits): void {
       const { release, awaited, final } = status;
       if (awaited !== null) throw new KvError("upgrade-incomplete", awaited);
       if (flags.yes !== true && final !== release) {
-        const what = `this makes the upgrade to ${release} final: no node can roll back to ${formerOf(status)}, nor can its data be used with it`;
+        const what = `this makes the upgrade to ${release} final: no node can roll back to ${rollbackTargetOf(status)}, nor can its data be used with it`;
         throw new CliError(EXIT.usage, what, "To confirm, add --yes.");
       }
       // The other endpoints may run a release that does not have this route.
@@ -94,8 +94,8 @@ interface Found extends Upgrade {
 async function find(flags: GlobalFlags, shell: Shell): Promise<Found> {
   await using client = await openClient(flags);
   const endpoints = endpointsOf(flags);
-  const looks = endpoints.map((endpoint) => look(client, [endpoint], shell.signal));
-  const found = (await Promise.all(looks)).map(([status]) => status);
+  const requests = endpoints.map((endpoint) => queryStatuses(client, [endpoint], shell.signal));
+  const found = (await Promise.all(requests)).map(([status]) => status);
   const statuses = found.flatMap((status) => status ?? []);
   if (statuses.length === 0) {
     throw new CliError(EXIT.unreachable, "no node responded", "`kv status` shows why.");
@@ -113,11 +113,11 @@ async function show(output: Output, { members, status }: Upgrade): Promise<void>
       since === null ? "-" : timeText(since),
     ]);
     await output.table(["MEMBER", "RELEASE", "SINCE"], rows);
-    await output.data(`\n${standing(status)}\n`);
+    await output.data(`\n${stateText(status)}\n`);
   });
 }
 
-function standing(status: Upgrade["status"]): string {
+function stateText(status: Upgrade["status"]): string {
   if (status === undefined) {
     return `The nodes that responded run ${SILENT_RELEASE} and report no upgrade.`;
   }

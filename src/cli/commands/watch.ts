@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
 import type { Reading } from "../../client/responses/reading.ts";
-import { CliError, EXIT, isPassing } from "../exit-code.ts";
+import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { hasSiblings } from "../output/has-siblings.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
@@ -71,12 +71,13 @@ function checkChoice(key: string | undefined, { r, prefix, since, values }: Watc
     if (r === undefined) return;
     throw new CliError(EXIT.usage, "-r requires a single KEY");
   }
-  const idle = [
+  const ineffective = [
     ...(prefix === undefined ? [] : ["--prefix"]),
     ...(since === undefined ? [] : ["--since"]),
     ...(values ? [] : ["--no-values"]),
   ];
-  if (idle.length > 0) throw new CliError(EXIT.usage, `${idle.join(", ")}: not with a single KEY`);
+  if (ineffective.length > 0)
+    throw new CliError(EXIT.usage, `${ineffective.join(", ")}: not with a single KEY`);
 }
 
 async function watchKey(
@@ -86,7 +87,7 @@ async function watchKey(
 ): Promise<void> {
   const key = keyOf(text, keyEncoding);
   const watch = () => client.watch(key, { bucket, r, timeoutMs, signal });
-  for await (const reading of lasting(watch, { output, signal })) {
+  for await (const reading of withRetries(watch, { output, signal })) {
     if (output.forPrograms) {
       const state = { bucket, ...keyFields(key), ...readingJson(reading) };
       await output.piece(`${JSON.stringify(state)}\n`);
@@ -95,7 +96,7 @@ async function watchKey(
 }
 
 /** Restarts the watch after a transient failure. A failure before the first reading, or a permanent one, is thrown. */
-async function* lasting(
+async function* withRetries(
   watch: () => AsyncIterable<Reading>,
   { output, signal }: { readonly output: Output; readonly signal: AbortSignal },
 ): AsyncGenerator<Reading, void> {
@@ -109,7 +110,7 @@ async function* lasting(
       }
       return;
     } catch (error) {
-      if (last === undefined || signal.aborted || !isPassing(error)) throw error;
+      if (last === undefined || signal.aborted || !isTransient(error)) throw error;
       await output.note(`${errorLine(error)}; retrying the watch`);
     }
     await sleep(PAUSE_MS, undefined, { signal });

@@ -55,8 +55,8 @@ export class DevCluster {
    * Serves the consoles' control requests (kill, pause, resume, start) and reports node events.
    * Resolves when no node is left.
    */
-  watch(tell: (event: DevEvent) => Promise<void>): Promise<void> {
-    this.#control = new DevControl(this.nodes, tell);
+  watch(report: (event: DevEvent) => Promise<void>): Promise<void> {
+    this.#control = new DevControl(this.nodes, report);
     return this.#control.run();
   }
 

@@ -5,13 +5,12 @@ import { startedByHand } from "./dev-node.ts";
 import { START_NOTICED_MS } from "./messages.ts";
 import type { DevRequest, FromNode } from "./messages.ts";
 import type { Ending, NodeProcess } from "./node-process.ts";
-import { unmetPrecondition } from "./precondition.ts";
 import { occupiedOf } from "./occupied.ts";
 import { notifyAll } from "./supervised-node.ts";
 import type { SupervisedNode } from "./supervised-node.ts";
 
 /** How long a node that requests its own kill or pause may take to respond to its client. */
-const ANSWER_TIMEOUT_MS = 1_000;
+const RESPONSE_TIMEOUT_MS = 1_000;
 
 /** The prefix of the log line that says why a node did not start. Other lines follow it. */
 const ERROR = "kv: ";
@@ -33,20 +32,20 @@ export type DevEvent =
 /** Carries out the consoles' control requests, and sends every node the state of all nodes. */
 export class DevControl {
   readonly #nodes: readonly SupervisedNode[];
-  readonly #tell: (event: DevEvent) => Promise<void>;
+  readonly #report: (event: DevEvent) => Promise<void>;
   readonly #killed = new WeakSet<NodeProcess>();
   /** Processes whose exit has been reported. */
   readonly #over = new WeakSet<NodeProcess>();
   /** Serialises the actions, so that no node is started twice. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
-  #answered: (by: NodeProcess, id: number) => void = () => {};
+  #onResponded: (by: NodeProcess, id: number) => void = () => {};
   #noneLeft: () => void = () => {};
   #fail: (error: unknown) => void = () => {};
 
-  constructor(nodes: readonly SupervisedNode[], tell: (event: DevEvent) => Promise<void>) {
+  constructor(nodes: readonly SupervisedNode[], report: (event: DevEvent) => Promise<void>) {
     this.#nodes = nodes;
-    this.#tell = tell;
+    this.#report = report;
   }
 
   /** Resolves when no node is left. */
@@ -55,23 +54,23 @@ export class DevControl {
       this.#noneLeft = resolve;
       this.#fail = reject;
     });
-    for (const node of this.#nodes) this.#follow(node);
+    for (const node of this.#nodes) this.#watch(node);
     return noneLeft;
   }
 
   /** Rejects further actions, and resolves when those in progress have finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#turn;
+    await this.#queue;
   }
 
-  #follow(node: SupervisedNode): void {
+  #watch(node: SupervisedNode): void {
     const { process } = node;
-    process.onMessage((message) => this.#heard(node, message));
+    process.onMessage((message) => this.#onMessage(node, message));
     const ended = async (): Promise<void> => {
       const ending = await process.ended;
       notifyAll(this.#nodes);
-      await this.#tell(
+      await this.#report(
         this.#killed.has(process) ? { kind: "kill", node } : { kind: "ended", node, ending },
       );
       this.#over.add(process);
@@ -80,22 +79,22 @@ export class DevControl {
     ended().catch(this.#fail);
   }
 
-  #heard(node: SupervisedNode, message: FromNode): void {
-    if (message.kind === "answered") this.#answered(node.process, message.id);
+  #onMessage(node: SupervisedNode, message: FromNode): void {
+    if (message.kind === "answered") this.#onResponded(node.process, message.id);
     else if (message.kind === "ask") void this.#serve(node, message);
   }
 
-  async #serve(from: SupervisedNode, ask: DevRequest): Promise<void> {
+  async #serve(from: SupervisedNode, request: DevRequest): Promise<void> {
     const { process } = from;
-    const { id, action } = ask;
+    const { id, action } = request;
     try {
-      const done = this.#turn.then(() => this.#act(from, ask));
-      this.#turn = done.catch(() => undefined);
+      const done = this.#queue.then(() => this.#act(from, request));
+      this.#queue = done.catch(() => undefined);
       const node = await done;
-      if (action === "start") await begun(node.process);
-      process.tell({ kind: "done", id });
+      if (action === "start") await waitUntilServing(node.process);
+      process.send({ kind: "done", id });
     } catch (error) {
-      process.tell({ kind: "failed", id, why: messageOf(error) });
+      process.send({ kind: "failed", id, why: messageOf(error) });
     }
   }
 
@@ -109,30 +108,31 @@ export class DevControl {
     const target = this.#nodes.find(({ about }) => about.id === node);
     if (target === undefined) throw new Error(`there is no '${node}'`);
     const views = this.#nodes.map(({ view }) => view);
-    const objection = (await strangerIn(target)) ?? unmetPrecondition(action, target.view, views);
-    if (objection !== undefined) throw new Error(objection);
+    const reason =
+      (await unsupervisedReason(target)) ?? unmetPrecondition(action, target.view, views);
+    if (reason !== undefined) throw new Error(reason);
     if (target.state === GOALS[action]) {
       // It may have been paused from a terminal.
       if (action === "resume") target.resume();
       return target;
     }
-    if (target === from) await this.#agree(from.process, id);
+    if (target === from) await this.#letRespond(from.process, id);
     await this.#change(target, action);
     notifyAll(this.#nodes);
     // A kill is reported when the process exits.
-    if (action !== "kill") this.#tell({ kind: action, node: target }).catch(this.#fail);
+    if (action !== "kill") this.#report({ kind: action, node: target }).catch(this.#fail);
     return target;
   }
 
   /** Lets a node that requests its own kill or pause respond to its client first. */
-  async #agree(process: NodeProcess, id: number): Promise<void> {
-    const answered = new Promise<void>((resolve) => {
-      this.#answered = (by, answeredId) => {
-        if (by === process && answeredId === id) resolve();
+  async #letRespond(process: NodeProcess, id: number): Promise<void> {
+    const responded = new Promise<void>((resolve) => {
+      this.#onResponded = (by, respondedId) => {
+        if (by === process && respondedId === id) resolve();
       };
     });
-    process.tell({ kind: "done", id });
-    await Promise.race([answered, sleep(ANSWER_TIMEOUT_MS, undefined, { ref: false })]);
+    process.send({ kind: "done", id });
+    await Promise.race([responded, sleep(RESPONSE_TIMEOUT_MS, undefined, { ref: false })]);
   }
 
   async #change(node: SupervisedNode, action: DevAction): Promise<void> {
@@ -143,20 +143,20 @@ export class DevControl {
       const occupied = await occupiedOf([node.about]);
       if (occupied !== undefined) throw new Error(occupied);
       await node.startAgain();
-      this.#follow(node);
+      this.#watch(node);
     } else node[action]();
   }
 }
 
 /** Why `kv dev` cannot control a node: it was started from a terminal after its supervised process had exited. */
-async function strangerIn({ about, state }: SupervisedNode): Promise<string | undefined> {
+async function unsupervisedReason({ about, state }: SupervisedNode): Promise<string | undefined> {
   const pid = state === "ended" ? await startedByHand(about) : undefined;
   if (pid === undefined) return undefined;
   return `${about.id} was started from a terminal, as process ${pid}: stop it there`;
 }
 
 /** Waits until the node serves, at most START_NOTICED_MS. @throws Error if it exits first */
-async function begun(process: NodeProcess): Promise<void> {
+async function waitUntilServing(process: NodeProcess): Promise<void> {
   const ended = process.ended.then(async (ending) => {
     const lines = await process.lastLines();
     const why = lines.findLast((line) => line.startsWith(ERROR)) ?? "";
@@ -164,4 +164,25 @@ async function begun(process: NodeProcess): Promise<void> {
   });
   const noticed = sleep(START_NOTICED_MS, undefined, { ref: false });
   await Promise.race([process.serving, ended, noticed]);
+}
+
+/** Why the action is not possible on this node; undefined if it is possible or has no effect. */
+function unmetPrecondition(
+  action: DevAction,
+  { node, state }: DevNodeView,
+  nodes: readonly DevNodeView[],
+): string | undefined {
+  switch (action) {
+    case "kill":
+    case "pause": {
+      if (state === "ended" && action === "pause") return `${node} has exited`;
+      const isLast = nodes.every((other) => other.node === node || other.state !== "running");
+      if (state !== "running" || !isLast) return undefined;
+      return `${node} is the last running node: start or resume another one first, or stop all with Ctrl-C in the terminal of kv dev`;
+    }
+    case "resume":
+      return state === "ended" ? `${node} has exited: start it instead` : undefined;
+    case "start":
+      return state === "paused" ? `${node} is paused: resume it instead` : undefined;
+  }
 }

@@ -37,14 +37,14 @@ export class DevDirectory {
     }
   }
 
-  /** The node count of the existing or new cluster. `asked` is the value of `--nodes`, if given. */
-  async nodeCount(asked: number | undefined): Promise<number> {
+  /** The node count of the existing or new cluster. `requested` is the value of `--nodes`, if given. */
+  async nodeCount(requested: number | undefined): Promise<number> {
     const known = await this.#known();
-    if (known === undefined) return asked ?? NODES_DEFAULT;
-    if (asked !== undefined && asked !== known.nodes) {
+    if (known === undefined) return requested ?? NODES_DEFAULT;
+    if (requested !== undefined && requested !== known.nodes) {
       throw new CliError(
         EXIT.usage,
-        `the cluster in ${this.path} has ${known.nodes} nodes, not ${asked}`,
+        `the cluster in ${this.path} has ${known.nodes} nodes, not ${requested}`,
         "The number of nodes is fixed when the cluster is created. Use another --data, or remove that directory and all its data.",
       );
     }
@@ -53,7 +53,7 @@ export class DevDirectory {
 
   /** Reads the identity, or creates it, which fixes the number of nodes. */
   async identity(nodes: number): Promise<DevIdentity> {
-    return (await this.#known()) ?? this.#found(nodes);
+    return (await this.#known()) ?? this.#createIdentity(nodes);
   }
 
   async #known(): Promise<DevIdentity | undefined> {
@@ -71,7 +71,7 @@ export class DevDirectory {
     throw new CliError(EXIT.usage, `${this.#identityFile} is damaged: it is not what kv dev wrote`);
   }
 
-  async #found(nodes: number): Promise<DevIdentity> {
+  async #createIdentity(nodes: number): Promise<DevIdentity> {
     const identity = { clusterId: `dev-${randomBytes(4).toString("hex")}`, nodes };
     // The identity is written last: where it exists, the secret exists too.
     const secret = randomBytes(32).toString("base64url");

@@ -98,7 +98,7 @@ export class NodeProcess {
     this.#child.on("message", (message) => listener(message as FromNode));
   }
 
-  tell(message: ToNode): void {
+  send(message: ToNode): void {
     // The child may be exiting, so send errors are ignored.
     this.#child.send(message, () => undefined);
   }

@@ -4,7 +4,7 @@ import type { DevAction, DevNodes, DevNodeView } from "../../ports/dev-nodes.ts"
 import { isToNode, START_NOTICED_MS } from "./messages.ts";
 import type { FromNode, ToNode } from "./messages.ts";
 
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 
 type Channel = Pick<NodeJS.Process, "on" | "once" | "send">;
 
@@ -21,11 +21,11 @@ export class DevParent implements DevNodes {
   constructor(channel: Channel = process) {
     this.#channel = channel;
     channel.on("message", (message) => {
-      if (isToNode(message)) this.#heard(message);
+      if (isToNode(message)) this.#onMessage(message);
     });
     channel.once("disconnect", () => {
       this.#all = undefined;
-      for (const end of this.#waiting.values()) end(inDoubt("kv dev has exited"));
+      for (const end of this.#waiting.values()) end(outcomeUnknown("kv dev has exited"));
     });
   }
 
@@ -34,46 +34,46 @@ export class DevParent implements DevNodes {
   }
 
   async act(node: string, action: DevAction): Promise<() => void> {
-    const patienceMs = PATIENCE_MS + (action === "start" ? START_NOTICED_MS : 0);
+    const timeoutMs = TIMEOUT_MS + (action === "start" ? START_NOTICED_MS : 0);
     this.#count += 1;
     const id = this.#count;
     const failure = await new Promise<KvError | undefined>((resolve) => {
       const silence = "kv dev does not respond: if Ctrl-Z has stopped it, type fg in its terminal";
-      const timer = setTimeout(() => resolve(inDoubt(silence)), patienceMs);
-      this.#waiting.set(id, (answer) => {
+      const timer = setTimeout(() => resolve(outcomeUnknown(silence)), timeoutMs);
+      this.#waiting.set(id, (result) => {
         clearTimeout(timer);
-        resolve(answer);
+        resolve(result);
       });
-      this.#tell({ kind: "ask", id, node, action, expiresAt: Date.now() + patienceMs });
+      this.#send({ kind: "ask", id, node, action, expiresAt: Date.now() + timeoutMs });
     });
     this.#waiting.delete(id);
     if (failure !== undefined) throw failure;
-    return () => this.#tell({ kind: "answered", id });
+    return () => this.#send({ kind: "answered", id });
   }
 
   /** Marks the node as serving. `kv dev` is notified once the node list has arrived too, which the console needs. */
   serving(): void {
     this.#isServing = true;
-    if (this.#all !== undefined) this.#tell({ kind: "serving" });
+    if (this.#all !== undefined) this.#send({ kind: "serving" });
   }
 
-  #heard(message: ToNode): void {
+  #onMessage(message: ToNode): void {
     if (message.kind === "nodes") {
       const isFirst = this.#all === undefined;
       this.#all = message.nodes;
-      if (isFirst && this.#isServing) this.#tell({ kind: "serving" });
+      if (isFirst && this.#isServing) this.#send({ kind: "serving" });
       return;
     }
     const failure = message.kind === "failed" ? new KvError("dev-failed", message.why) : undefined;
     this.#waiting.get(message.id)?.(failure);
   }
 
-  #tell(message: FromNode): void {
+  #send(message: FromNode): void {
     // Send errors are ignored: if the channel has closed, `disconnect` fails the pending requests.
     this.#channel.send?.(message, undefined, undefined, () => undefined);
   }
 }
 
-function inDoubt(why: string): KvError {
+function outcomeUnknown(why: string): KvError {
   return new KvError("dev-failed", why, { outcome: "unknown" });
 }

@@ -61,6 +61,6 @@ export class SupervisedNode {
 export function notifyAll(nodes: readonly SupervisedNode[]): void {
   const views = nodes.map(({ view }) => view);
   for (const { process, state } of nodes) {
-    if (state === "running") process.tell({ kind: "nodes", nodes: views });
+    if (state === "running") process.send({ kind: "nodes", nodes: views });
   }
 }

@@ -56,9 +56,9 @@ export async function report(
   switch (event.kind) {
     case "ended": {
       const lines = await own.lastLines();
-      const said = lines.length === 0 ? [] : ["its log ends with:", ...lines];
-      const told = [`${id} ${event.ending}`, ...said, `start it again ${again}`];
-      return output.warn(told.join("\n  "));
+      const logTail = lines.length === 0 ? [] : ["its log ends with:", ...lines];
+      const message = [`${id} ${event.ending}`, ...logTail, `start it again ${again}`];
+      return output.warn(message.join("\n  "));
     }
     case "kill":
       return output.warn(`${id} was killed in the console\n  start it again there, or ${again}`);

@@ -13,7 +13,7 @@ import type { Exits } from "../exits.ts";
 import type { Shell } from "../shell.ts";
 
 /** The default timeout of an inspection. If a replica hangs, the inspection takes this long. */
-const LOOK_TIMEOUT_MS = 3_000;
+const INSPECT_TIMEOUT_MS = 3_000;
 
 /** A key to inspect, and the client with which to query it. */
 export interface Inspection {
@@ -32,15 +32,15 @@ export interface Inspection {
 export function inspectKey(
   command: KvCommand,
   { shell, exits }: { readonly shell: Shell; readonly exits: Exits },
-  look: (output: Output, look: Inspection) => Promise<number>,
+  inspect: (output: Output, inspect: Inspection) => Promise<number>,
 ): void {
   addKey(command).action(
     exits(async (output, text: string, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<KeyFlags>();
-      const { bucket, keyEncoding, timeout: timeoutMs = LOOK_TIMEOUT_MS } = flags;
+      const { bucket, keyEncoding, timeout: timeoutMs = INSPECT_TIMEOUT_MS } = flags;
       const key = keyOf(text, keyEncoding);
       await using client = await openClient(flags);
-      return await look(output, {
+      return await inspect(output, {
         client,
         key,
         options: { bucket, timeoutMs, signal: shell.signal },

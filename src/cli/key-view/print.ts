@@ -1,7 +1,7 @@
 import type { KeyExplanation, KeyPlacement } from "../../client/responses/key-explanation.ts";
 import { hasProperty } from "../../core/buckets/bucket-properties.ts";
 import type { Output } from "../output/output.ts";
-import { harmlessWord } from "../output/terminal-text.ts";
+import { escapeInline } from "../output/terminal-text.ts";
 import { READ_HEAD, readRows } from "./read-rows.ts";
 import { PLACEMENT_HEAD, placementRows, REPLICA_HEAD, replicaRows } from "./replica-rows.ts";
 import { VersionLabels } from "../../health/key/version-labels.ts";
@@ -13,7 +13,7 @@ export function printTitle(output: Output, name: string, placement: KeyPlacement
   const { bold } = output.colors;
   const quorums = hasProperty(mode, "r") ? `N=${n} R=${r} W=${w}` : `N=${n}`;
   return output.data(
-    `${bold(harmlessWord(name))}: partition ${partition}, epoch ${epoch}, ${mode}, ${quorums}, as seen by ${node}\n\n`,
+    `${bold(escapeInline(name))}: partition ${partition}, epoch ${epoch}, ${mode}, ${quorums}, as seen by ${node}\n\n`,
   );
 }
 

@@ -2,9 +2,9 @@ import { KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
 /** Awaits a node's response. If the endpoint does not support the request, the error says which endpoint to use. */
-export async function queryNode<T>(question: Promise<T>): Promise<T> {
+export async function queryNode<T>(request: Promise<T>): Promise<T> {
   try {
-    return await question;
+    return await request;
   } catch (error) {
     if (!(error instanceof KvError)) throw error;
     if (error.code !== "route-not-found" && error.code !== "parameter-invalid") throw error;

@@ -8,12 +8,12 @@ export function readRows(
   { n, reads, replicas }: KeyExplanation,
   labels: VersionLabels,
 ): readonly (readonly string[])[] {
-  const allAnswer = replicas.every(({ answer }) => answer === "ok");
+  const allRespond = replicas.every(({ answer }) => answer === "ok");
   return (reads ?? []).flatMap(({ r, results }) =>
     results.map((result, index) => [
       index === 0 ? `R=${r}` : "",
       returnsText(result, labels),
-      allAnswer && results.length === 1 ? `${r === n ? "all" : "any"} ${r}` : fromText(result),
+      allRespond && results.length === 1 ? `${r === n ? "all" : "any"} ${r}` : fromText(result),
       result.repairs ? "writes back" : "",
     ]),
   );

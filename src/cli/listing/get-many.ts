@@ -48,7 +48,7 @@ export async function getMany(
     if (left === 0) break;
   }
   await printer.end();
-  await names.tell(output);
-  await values.tell(output);
+  await names.report(output);
+  await values.report(output);
   return EXIT.ok;
 }

@@ -12,7 +12,7 @@ export class PlainNames {
     return base64url(typeof key === "string" ? utf8(key) : key);
   }
 
-  async tell(output: Output): Promise<void> {
+  async report(output: Output): Promise<void> {
     if (this.#encoded === 0) return;
     await output.note(
       `keys printed as base64url because they are not plain text: ${this.#encoded}`,

@@ -20,7 +20,7 @@ export class PlainValues {
     return text === undefined ? base64(held.value) : JSON.stringify(text);
   }
 
-  async tell(output: Output): Promise<void> {
+  async report(output: Output): Promise<void> {
     if (this.#encoded > 0) {
       await output.note(
         `values printed as JSON or base64 because they are not one line of text: ${this.#encoded}`,

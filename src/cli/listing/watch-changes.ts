@@ -5,7 +5,7 @@ import { subscribe } from "../../client/updating/subscribe.ts";
 import type { Followed } from "../../client/updating/subscribe.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
-import { isPassing } from "../exit-code.ts";
+import { isTransient } from "../exit-code.ts";
 import { keyOf } from "../key-options.ts";
 import type { KeyFlags } from "../key-options.ts";
 import { keyFields } from "../output/json-bytes.ts";
@@ -41,9 +41,11 @@ export async function watchChanges(
   const [names, values] = [new PlainNames(), new PlainValues()];
   let cursor = since;
   let isPrinted = false;
-  const ask = lasting(flags, modules);
-  const pageOf = async (asked: ChangesPageOptions): Promise<ChangesPage<Change | ChangedValue>> => {
-    const page = await ask(asked);
+  const fetchPage = withRetries(flags, modules);
+  const pageOf = async (
+    request: ChangesPageOptions,
+  ): Promise<ChangesPage<Change | ChangedValue>> => {
+    const page = await fetchPage(request);
     if (page.changes.length === 0) ({ cursor } = page);
     return page;
   };
@@ -58,12 +60,12 @@ export async function watchChanges(
     }
     throw new Error("changes have no end");
   } catch (error) {
-    // The nodes would refuse this cursor again, so it is not offered.
+    // The nodes would reject this cursor again, so it is not offered.
     if (hasCode(error, "cursor-too-old", "cursor-invalid", "changes-off")) cursor = undefined;
     throw error;
   } finally {
-    await names.tell(output);
-    await values.tell(output);
+    await names.report(output);
+    await values.report(output);
     if (!isPrinted && cursor !== undefined && cursor !== since) {
       await output.note(`to resume from here, add --since ${cursor}`);
     }
@@ -71,19 +73,19 @@ export async function watchChanges(
 }
 
 /** Fetches pages, retrying transient failures. A failure of the first request, or a permanent one, is thrown. */
-function lasting(
+function withRetries(
   { bucket, timeout: timeoutMs, values }: WatchChangesFlags,
   { client, output, signal }: WatchChangesModules,
-): (asked: ChangesPageOptions) => Promise<ChangesPage<Change | ChangedValue>> {
+): (request: ChangesPageOptions) => Promise<ChangesPage<Change | ChangedValue>> {
   let hasBegun = false;
   let isDown = false;
-  return async (asked) => {
+  return async (request) => {
     for (;;) {
       try {
         // The client retries a long poll for as long as it may wait, which would hide that no node is running.
         const options = {
-          ...asked,
-          waitMs: hasBegun ? asked.waitMs : undefined,
+          ...request,
+          waitMs: hasBegun ? request.waitMs : undefined,
           timeoutMs,
           signal,
         };
@@ -94,7 +96,7 @@ function lasting(
         isDown = false;
         return page;
       } catch (error) {
-        if (!hasBegun || signal.aborted || !isPassing(error)) throw error;
+        if (!hasBegun || signal.aborted || !isTransient(error)) throw error;
         if (!isDown) await output.note(`${errorLine(error)}; retrying the watch`);
         isDown = true;
       }

@@ -9,7 +9,7 @@ import type { Member } from "../../core/layout/layout.ts";
 /** Parsers for member ids, zones, weights and N. A list is comma-separated, or given by repeating the option. */
 
 export function peer(text: string): Member {
-  const [first, ...others] = sound(() => parsePeers(text));
+  const [first, ...others] = asArgument(() => parsePeers(text));
   if (first === undefined || others.length > 0)
     throw new InvalidArgumentError("It must be exactly one node.");
   return first;
@@ -23,7 +23,7 @@ interface GivenMember {
 }
 
 export function peers(text: string, before: readonly GivenMember[] = []): readonly GivenMember[] {
-  return [...before, ...sound(() => parsePeers(text)).map(givenMember)];
+  return [...before, ...asArgument(() => parsePeers(text)).map(givenMember)];
 }
 
 export function givenMember({ address, id, weight: share, zone: place }: Member): GivenMember {
@@ -32,7 +32,7 @@ export function givenMember({ address, id, weight: share, zone: place }: Member)
 }
 
 export function nodeId(text: string): NodeId {
-  return sound(() => parseNodeId(text));
+  return asArgument(() => parseNodeId(text));
 }
 
 export function nodeIds(text: string, before: readonly NodeId[] = []): readonly NodeId[] {
@@ -47,7 +47,7 @@ export function weight(text: string): number {
 
 /** `none` removes the zone. */
 export function zone(text: string): string | null {
-  return text === "none" ? null : sound(() => parseZone(text));
+  return text === "none" ? null : asArgument(() => parseZone(text));
 }
 
 export type Pairs<T> = ReadonlyMap<string, T>;
@@ -61,7 +61,7 @@ export function weights(text: string, before?: Pairs<number>): Pairs<number> {
 }
 
 export function replicaCounts(text: string, before?: Pairs<number>): Pairs<number> {
-  const name = (given: string): string => sound(() => parseBucketName(given));
+  const name = (given: string): string => asArgument(() => parseBucketName(given));
   return pairs(text, before, { name, value: replicas, looks: "BUCKET=N" });
 }
 
@@ -92,7 +92,7 @@ function pairs<T>(
   return all;
 }
 
-function sound<T>(parse: () => T): T {
+function asArgument<T>(parse: () => T): T {
   try {
     return parse();
   } catch (error) {

@@ -12,7 +12,7 @@ import type { GlobalFlags } from "../settings/global-flags.ts";
 import type { Output } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
 import { newestOf } from "../../health/progress.ts";
-import { waitForRebalance, look } from "../status/wait-for-rebalance.ts";
+import { waitForRebalance, queryStatuses } from "../status/wait-for-rebalance.ts";
 import { printPlan } from "../plan/show.ts";
 import { supportsPlans } from "../../health/plan-support.ts";
 import { givenMember } from "./arguments.ts";
@@ -26,9 +26,9 @@ export interface ChangeFlags extends GlobalFlags {
 }
 
 /** A membership change that an operator can request. */
-type Asked = Exclude<MemberChange, { readonly kind: "advance" }>;
+type RequestedChange = Exclude<MemberChange, { readonly kind: "advance" }>;
 
-interface ChangeMeans {
+interface ChangeContext {
   readonly flags: ChangeFlags;
   readonly output: Output;
   readonly shell: Shell;
@@ -36,26 +36,26 @@ interface ChangeMeans {
 
 /** @returns the exit code */
 export async function changeMembers(
-  asked: Asked,
-  { flags, output, shell }: ChangeMeans,
+  requested: RequestedChange,
+  { flags, output, shell }: ChangeContext,
 ): Promise<number> {
   const { signal } = shell;
   const endpoints = endpointsOf(flags);
   await using client = await openClient(flags);
   if (flags.dryRun === true) {
-    const newest = newestOf(await look(client, endpoints, signal));
+    const newest = newestOf(await queryStatuses(client, endpoints, signal));
     if (newest === undefined) {
       throw new CliError(EXIT.unreachable, "no node responded", "`kv status` shows why.");
     }
-    const ask = () => client.makePlan({ ...planOf(asked), dryRun: true }, { signal });
-    await showMoves(output, asked, newest, supportsPlans(newest) ? await ask() : undefined);
+    const preview = () => client.makePlan({ ...planOf(requested), dryRun: true }, { signal });
+    await showMoves(output, requested, newest, supportsPlans(newest) ? await preview() : undefined);
     return EXIT.ok;
   }
   const deadline = performance.now() + (flags.timeout ?? Infinity);
   const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal };
-  const begun = await sentChange(make(client, asked, options), "kv member ls");
-  const id = asked.kind === "add-member" ? asked.member.id : asked.id;
-  await output.note(`the cluster has accepted the change: ${standing(begun, id)}`);
+  const begun = await sentChange(make(client, requested, options), "kv member ls");
+  const id = requested.kind === "add-member" ? requested.member.id : requested.id;
+  await output.note(`the cluster has accepted the change: ${stateText(begun, id)}`);
   if (begun.transfer === null || flags.wait !== true) {
     if (begun.transfer !== null) await output.note("`kv status` shows the progress");
     await showMembers(output, begun);
@@ -64,17 +64,21 @@ export async function changeMembers(
   const about = { endpoints, since: begun.documentVersion, deadline, signal };
   const ended = steady(await waitForRebalance(client, output, about));
   const isMember = ended.members.some((member) => member.id === id);
-  if (isMember !== (asked.kind === "add-member")) {
-    throw new CliError(EXIT.conflict, `${standing(ended, id)}: the change was cancelled`);
+  if (isMember !== (requested.kind === "add-member")) {
+    throw new CliError(EXIT.conflict, `${stateText(ended, id)}: the change was cancelled`);
   }
-  await output.note(standing(ended, id));
+  await output.note(stateText(ended, id));
   await showMembers(output, ended);
   return EXIT.ok;
 }
 
-function make(client: KvClient, asked: Asked, options: RequestOptions): Promise<MemberList> {
-  if (asked.kind === "remove-member") return client.removeMember(asked.id, options);
-  const { address, id, weight, zone } = asked.member;
+function make(
+  client: KvClient,
+  requested: RequestedChange,
+  options: RequestOptions,
+): Promise<MemberList> {
+  if (requested.kind === "remove-member") return client.removeMember(requested.id, options);
+  const { address, id, weight, zone } = requested.member;
   return client.addMember(id, { address: addressText(address), zone, weight }, options);
 }
 
@@ -89,26 +93,26 @@ function steady({ documentVersion, epoch, members }: ClusterStatus): MemberList 
   };
 }
 
-function standing({ members }: MemberList, id: string): string {
+function stateText({ members }: MemberList, id: string): string {
   const state = members.find((member) => member.id === id)?.state;
   if (state === undefined) return `${id} is not a member, and can be stopped`;
   return state === "member" ? `${id} is a member` : `${id} is ${state}`;
 }
 
-function planOf(asked: Asked): PlanGiven {
-  return asked.kind === "remove-member"
-    ? { leave: [asked.id] }
-    : { join: [givenMember(asked.member)] };
+function planOf(requested: RequestedChange): PlanGiven {
+  return requested.kind === "remove-member"
+    ? { leave: [requested.id] }
+    : { join: [givenMember(requested.member)] };
 }
 
 /** @param preview the nodes' dry run of the plan; undefined if their release does not support plans */
 async function showMoves(
   output: Output,
-  asked: Asked,
+  requested: RequestedChange,
   status: ClusterStatus,
   preview: PlanStatus | undefined,
 ): Promise<void> {
-  const moves = preview === undefined ? movesOf(status, asked) : movesIn(preview);
+  const moves = preview === undefined ? movesOf(status, requested) : movesIn(preview);
   await output.list({ moves }, moves, async () => {
     if (preview !== undefined) return printPlan(output, preview.plan);
     if (moves.length === 0) return;

@@ -26,7 +26,7 @@ export function movesIn({ plan }: PlanStatus): readonly Move[] {
 
 /**
  * What members would have to copy if the change were made. Pure, because placement is a function of the members.
- * @throws KvError that says why the nodes would refuse the change
+ * @throws KvError that says why the nodes would reject the change
  */
 export function movesOf(status: ClusterStatus, change: MemberChange): readonly Move[] {
   const layout = layoutOf(status);
@@ -35,7 +35,7 @@ export function movesOf(status: ClusterStatus, change: MemberChange): readonly M
     throw new CliError(EXIT.internal, why, "Use the kv of that version.");
   }
   const { buckets, documentVersion: version } = status;
-  const document = {
+  const config = {
     version,
     layout,
     // Only N affects placement.
@@ -44,8 +44,8 @@ export function movesOf(status: ClusterStatus, change: MemberChange): readonly M
     ),
     removed: new Set<never>(),
   };
-  const changed = changedMembers(document, change);
-  if (changed === document || changed.layout.transfer === undefined) return [];
+  const changed = changedMembers(config, change);
+  if (changed === config || changed.layout.transfer === undefined) return [];
   const { members, partitionCount } = changed.layout;
   const sizes = [...new Set(buckets.map(({ n }) => n))].toSorted((a, b) => a - b);
   return sizes.flatMap((n) => {

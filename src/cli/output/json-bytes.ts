@@ -1,6 +1,6 @@
 import { base64, base64url, utf8Text } from "../../core/encoding/bytes.ts";
 
-/** `value` as text where it is UTF-8, else as base64; `encoding` tells which. */
+/** `value` as text where it is UTF-8, else as base64; `encoding` says which. */
 export function valueFields(value: Uint8Array): { value: string; encoding: "utf8" | "base64" } {
   const text = utf8Text(value);
   return text !== undefined

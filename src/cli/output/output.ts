@@ -6,7 +6,7 @@ import { CliError, Interrupted } from "../exit-code.ts";
 import type { Format } from "./formats.ts";
 import { report, write } from "../shell.ts";
 import type { Shell } from "../shell.ts";
-import { harmless, harmlessPainted, harmlessWord } from "./terminal-text.ts";
+import { escapeControls, escapeKeepingColors, escapeInline } from "./terminal-text.ts";
 
 export interface OutputOptions {
   readonly format: Format;
@@ -53,14 +53,14 @@ export class Output {
 
   /** Escapes untrusted text, including colour codes, before it is combined with coloured output. */
   plain(text: string): string {
-    return this.#shell.stdout.isTTY === true ? harmless(text) : text;
+    return this.#shell.stdout.isTTY === true ? escapeControls(text) : text;
   }
 
   #shown(data: string | Uint8Array): string | Uint8Array {
     if (this.#shell.stdout.isTTY !== true) return data;
     return typeof data === "string"
-      ? harmlessPainted(data)
-      : harmless(Buffer.from(data).toString());
+      ? escapeKeepingColors(data)
+      : escapeControls(Buffer.from(data).toString());
   }
 
   /** `-o json` or `jsonl`: a program reads it. */
@@ -87,7 +87,7 @@ export class Output {
     paint: (line: string, row: number) => string = (line) => line,
   ): Promise<void> {
     const isTerminal = this.#shell.stdout.isTTY === true;
-    const shown = isTerminal ? rows.map((row) => row.map(harmlessWord)) : rows;
+    const shown = isTerminal ? rows.map((row) => row.map(escapeInline)) : rows;
     const widths = head.map((title, column) =>
       Math.max(title.length, ...shown.map((row) => row[column]?.length ?? 0)),
     );
@@ -105,24 +105,24 @@ export class Output {
 
   /** Prints an informational message; `-q` silences it. */
   async note(text: string): Promise<void> {
-    if (!this.#quiet) await report(this.#shell.stderr, `kv: ${this.#told(text)}\n`);
+    if (!this.#quiet) await report(this.#shell.stderr, `kv: ${this.#escaped(text)}\n`);
   }
 
   /** Prints a warning; `-q` does not silence it. */
   warn(text: string): Promise<void> {
-    return report(this.#shell.stderr, `kv: ${this.#errorColors.yellow(this.#told(text))}\n`);
+    return report(this.#shell.stderr, `kv: ${this.#errorColors.yellow(this.#escaped(text))}\n`);
   }
 
-  #told(text: string): string {
-    return this.#shell.stderr.isTTY === true ? harmless(text) : text;
+  #escaped(text: string): string {
+    return this.#shell.stderr.isTTY === true ? escapeControls(text) : text;
   }
 
   async error(error: unknown): Promise<void> {
     const { line, again = [], advice } = describe(error);
-    const red = this.#errorColors.red(this.#told(line));
+    const red = this.#errorColors.red(this.#escaped(line));
     const others = [...again, ...(this.#quiet ? [] : advice)];
-    const told = [`kv: ${red}`, ...others.map((one) => this.#told(one))];
-    await report(this.#shell.stderr, `${told.join("\n  ")}\n`);
+    const lines = [`kv: ${red}`, ...others.map((one) => this.#escaped(one))];
+    await report(this.#shell.stderr, `${lines.join("\n  ")}\n`);
   }
 }
 
@@ -162,7 +162,7 @@ function describe(error: unknown): Described {
   // These are normal results and need no advice. Their docs describe fields that only the HTTP response has.
   const isResponse = error.code === "key-not-found" || error.code === "condition-unmet";
   if (isResponse && error.outcome === "not-applied") return { line, advice: [] };
-  // The doc describes only the attempt that was refused, for example that nothing was sent. That would mislead
+  // The doc describes only the attempt that was rejected, for example that nothing was sent. That would mislead
   // where an earlier attempt may have been applied.
   return { line, again, advice: inDoubt && outcome === "not-applied" ? [] : [doc] };
 }

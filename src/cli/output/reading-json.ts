@@ -2,14 +2,16 @@ import type { Absent, Conflict, Found, Sibling } from "../../client/responses/re
 import { valueFields } from "./json-bytes.ts";
 
 /** A reading whose `quorum` and `context` are optional, because a change feed entry has neither. */
-type Told<Read> = Omit<Read, "quorum" | "context"> & {
+type Reported<Read> = Omit<Read, "quorum" | "context"> & {
   readonly quorum?: unknown;
   readonly context?: string | undefined;
 };
-type ToldAbsent = Told<Pick<Absent, "kind" | "deleted">>;
+type ReportedAbsent = Reported<Pick<Absent, "kind" | "deleted">>;
 
 /** What a read found, as `-o json` prints it beside the key. */
-export function readingJson(reading: Told<Found> | Told<Conflict> | ToldAbsent): object {
+export function readingJson(
+  reading: Reported<Found> | Reported<Conflict> | ReportedAbsent,
+): object {
   switch (reading.kind) {
     case "absent":
       return absentJson(reading);
@@ -20,7 +22,7 @@ export function readingJson(reading: Told<Found> | Told<Conflict> | ToldAbsent):
   }
 }
 
-function foundJson(found: Told<Found>) {
+function foundJson(found: Reported<Found>) {
   const { value, contentType, contentEncoding, writeId, quorum } = found;
   return {
     ...valueFields(value),
@@ -36,11 +38,11 @@ function foundJson(found: Told<Found>) {
 }
 
 /** Includes the context, because a bucket that rejects blind writes requires it even for a key's first value. */
-function absentJson({ deleted, context }: ToldAbsent) {
+function absentJson({ deleted, context }: ReportedAbsent) {
   return { value: null, encoding: null, deleted, context };
 }
 
-function siblingsJson({ siblings, context, quorum }: Told<Conflict>) {
+function siblingsJson({ siblings, context, quorum }: Reported<Conflict>) {
   return { siblings: siblings.map(siblingJson), context: context ?? null, quorum };
 }
 

@@ -8,20 +8,20 @@ const BREAKING = /[\r\n\t]/g;
 const PAINT = new RegExp(String.raw`(\u001B\[(?:1|22|31|32|33|39)m)`);
 
 /** Escapes control characters for a terminal. In JSON the escapes mean the same as the characters. */
-export function harmless(text: string): string {
+export function escapeControls(text: string): string {
   return text.replace(ACTING, escaped);
 }
 
 /** Also escapes line endings and tabs, for use in a table cell or a sentence. */
-export function harmlessWord(text: string): string {
-  return harmless(text).replace(BREAKING, escaped);
+export function escapeInline(text: string): string {
+  return escapeControls(text).replace(BREAKING, escaped);
 }
 
-/** Like `harmless`, but keeps kv's own colour codes. */
-export function harmlessPainted(text: string): string {
+/** Like `escapeControls`, but keeps kv's own colour codes. */
+export function escapeKeepingColors(text: string): string {
   return text
     .split(PAINT)
-    .map((part, at) => (at % 2 === 1 ? part : harmless(part)))
+    .map((part, at) => (at % 2 === 1 ? part : escapeControls(part)))
     .join("");
 }
 

@@ -3,8 +3,8 @@ import { Interrupted } from "../exit-code.ts";
 import { keyFields } from "./json-bytes.ts";
 import type { Output } from "./output.ts";
 
-/** Chooses the write id before the write is sent, so that a user who interrupts it is told how to repeat it. */
-export async function underWriteId(
+/** Chooses the write id before the write is sent, so that a user who interrupts it can be shown how to retry it. */
+export async function withWriteId(
   { writeId: given }: { readonly writeId?: string },
   write: (identity: { writeId: string; repeats: boolean }) => Promise<Written>,
 ): Promise<Written> {

@@ -20,7 +20,7 @@ export interface PlanFlags extends GlobalFlags {
   readonly yes?: boolean;
 }
 
-export interface PlanMeans {
+export interface PlanContext {
   readonly flags: PlanFlags;
   readonly output: Output;
   readonly shell: Shell;
@@ -29,12 +29,14 @@ export interface PlanMeans {
 /** Previews a plan, checks that it is confirmed, and applies it. @returns the exit code */
 export async function makePlan(
   given: PlanGiven,
-  { flags, output, shell }: PlanMeans,
+  { flags, output, shell }: PlanContext,
 ): Promise<number> {
   const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
   const deadline = performance.now() + (flags.timeout ?? Infinity);
   await using client = await openClient(flags);
-  const preview = await planned(() => client.makePlan({ ...given, dryRun: true }, options));
+  const preview = await requirePlanSupport(() =>
+    client.makePlan({ ...given, dryRun: true }, options),
+  );
   const isDry = flags.dryRun === true;
   // JSON output has only one document: the preview or the applied plan.
   if (isDry || !output.forPrograms) await showPlan(output, preview);
@@ -57,7 +59,7 @@ export async function makePlan(
 export async function waitForPlan(
   client: KvClient,
   begun: PlanStatus,
-  { flags, output, shell }: PlanMeans,
+  { flags, output, shell }: PlanContext,
   deadline: number,
 ): Promise<number> {
   await output.note(
@@ -93,9 +95,9 @@ function checkConfirmed(given: PlanGiven, { yes = false }: PlanFlags): void {
 }
 
 /** Explains the error from nodes before release 0.3.0, which do not support plans. */
-export async function planned<T>(ask: () => Promise<T>): Promise<T> {
+export async function requirePlanSupport<T>(request: () => Promise<T>): Promise<T> {
   try {
-    return await ask();
+    return await request();
   } catch (error) {
     if (!hasCode(error, "route-not-found")) throw error;
     const advice =

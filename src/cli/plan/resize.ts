@@ -3,7 +3,7 @@ import type { RequestOptions } from "../../client/calls/call-options.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { Output } from "../output/output.ts";
 import { makePlan } from "./make.ts";
-import type { PlanMeans } from "./make.ts";
+import type { PlanContext } from "./make.ts";
 import { printPlan } from "./show.ts";
 
 interface Resized {
@@ -12,8 +12,8 @@ interface Resized {
 }
 
 /** Shows what another N of a bucket would move, and changes nothing. @returns the exit code */
-export function dryResize({ name, given }: Resized, means: PlanMeans): Promise<number> {
-  return makePlan({ sizes: sizesOf(name, given) }, means);
+export function dryResize({ name, given }: Resized, context: PlanContext): Promise<number> {
+  return makePlan({ sizes: sizesOf(name, given) }, context);
 }
 
 /** Shows what a change of N will move. Nodes that cannot preview it reject the change itself, so their error is ignored here. */

@@ -1,5 +1,5 @@
 import { NodeClock } from "./node-clock.ts";
-import { livingOf } from "./row-writer.ts";
+import { unexpiredOf } from "./row-writer.ts";
 import type { BucketRow, RowResult } from "./row-writer.ts";
 import { rowText } from "./row.ts";
 
@@ -18,7 +18,7 @@ export class DryWriter {
   }
 
   async write(row: BucketRow): Promise<RowResult> {
-    const expired = livingOf(row, this.#clock.now()).length === 0;
+    const expired = unexpiredOf(row, this.#clock.now()).length === 0;
     this.#shown += 1;
     if (this.#shown <= SHOWN_MAX) await this.#show(rowText(row));
     return { retried: false, expired };

@@ -53,7 +53,7 @@ export async function importRows<E extends Entry>(
       const row = parseRow(entry.fields());
       const { key } = row;
       const bucket = options.buckets.of(row.bucket);
-      const { retried, expired } = await inTurn(lastOfKey, `${bucket}/${latin1Text(key)}`, () =>
+      const { retried, expired } = await serialised(lastOfKey, `${bucket}/${latin1Text(key)}`, () =>
         writer.write({ ...row, bucket }),
       );
       outage.done();
@@ -98,7 +98,7 @@ async function nextOf<E>(entries: AsyncIterator<E>, tally: ImportTally): Promise
 }
 
 /** Runs the write after any earlier write of the same key has finished. */
-async function inTurn<T>(
+async function serialised<T>(
   lastOfKey: Map<string, Promise<unknown>>,
   id: string,
   write: () => Promise<T>,

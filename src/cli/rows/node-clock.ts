@@ -10,8 +10,9 @@ export class NodeClock {
 
   /** @param date the Date header of a response that has just arrived; undefined: use the local clock */
   constructor(date: string | undefined) {
-    const told = Date.parse(date ?? "");
-    this.#aheadMs = (Number.isNaN(told) ? Date.now() : told + DATE_STEP_MS) - performance.now();
+    const reported = Date.parse(date ?? "");
+    this.#aheadMs =
+      (Number.isNaN(reported) ? Date.now() : reported + DATE_STEP_MS) - performance.now();
   }
 
   /** In milliseconds since 1970. Up to a second ahead, so that no expired value is revived. */

@@ -21,8 +21,8 @@ export class Outage {
   /** Records a failed row. @returns whether to give up on the remaining rows */
   failed(error: unknown): boolean {
     if (hasCode(error, "unreachable") || error instanceof MixedBuckets) return true;
-    const isAway = hasCode(error, "read-unavailable", "read-timeout", "write-unavailable");
-    this.#rows = isAway ? this.#rows + 1 : 0;
+    const isUnavailable = hasCode(error, "read-unavailable", "read-timeout", "write-unavailable");
+    this.#rows = isUnavailable ? this.#rows + 1 : 0;
     return this.#rows >= this.#rowsMax;
   }
 }

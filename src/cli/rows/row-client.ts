@@ -12,8 +12,8 @@ import { NodeClock } from "./node-clock.ts";
 
 /** Long enough to outlast the restart of a node. */
 export const ROW_TIMEOUT_MS = 30_000;
-/** Only a row's timeout ends its attempts. The number of rows at once bounds the load, not a retry budget. */
-export const PATIENCE = { attemptsMax: 1_000, retryBurst: Infinity, attemptTimeoutMs: 5_000 };
+/** Only a row's timeout ends its attempts. The concurrency limits the load, not a retry budget. */
+export const RETRY_OPTIONS = { attemptsMax: 1_000, retryBurst: Infinity, attemptTimeoutMs: 5_000 };
 const REACH_TIMEOUT_MS = 2_000;
 /** Operations of one batch: as many as a node works on at a time. */
 const BATCH_ITEMS = 16;
@@ -66,17 +66,17 @@ export class RowClient implements AsyncDisposable {
     flags: EndpointFlags,
     { concurrency, signal }: { concurrency: number; signal: AbortSignal },
   ): Promise<RowClient> {
-    // The caller chooses how many calls are made at once, not the client.
-    const client = await openClient(flags, { ...PATIENCE, connectionsMax: concurrency });
+    // The caller chooses the concurrency, not the client.
+    const client = await openClient(flags, { ...RETRY_OPTIONS, connectionsMax: concurrency });
     const options = { signal, timeoutMs: REACH_TIMEOUT_MS };
     try {
-      const asked = endpointsOf(flags).map((endpoint) => client.ready(endpoint, options));
-      const ready = asked.map(async (answer) => {
-        if ((await answer).ready) return answer;
+      const requests = endpointsOf(flags).map((endpoint) => client.ready(endpoint, options));
+      const ready = requests.map(async (response) => {
+        if ((await response).ready) return response;
         throw new Error("not ready");
       });
       // Prefer a ready node, because a node whose clock is wrong is not ready. If none is, the rows' errors will say why.
-      const first = await Promise.any(ready).catch(() => Promise.any(asked));
+      const first = await Promise.any(ready).catch(() => Promise.any(requests));
       return new RowClient(client, { clock: new NodeClock(first.date), signal });
     } catch (error) {
       await client.close();

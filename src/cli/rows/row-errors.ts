@@ -4,7 +4,7 @@ import type { Progress } from "./progress.ts";
 import type { Entry } from "./reading/entry.ts";
 
 /** Errors beyond this many usually repeat the same cause. */
-const TOLD_MAX = 10;
+const REPORTED_MAX = 10;
 
 /** Prints the first row errors, and a count of the rest. */
 export class RowErrors {
@@ -17,14 +17,14 @@ export class RowErrors {
     this.#progress = progress;
   }
 
-  async tell({ where }: Pick<Entry, "where">, error: unknown): Promise<void> {
+  async report({ where }: Pick<Entry, "where">, error: unknown): Promise<void> {
     this.#count += 1;
-    if (this.#count > TOLD_MAX) return;
+    if (this.#count > REPORTED_MAX) return;
     await this.#progress.print(() => this.#output.warn(`${where}: ${errorLine(error)}`));
   }
 
   async end(): Promise<void> {
-    const left = this.#count - TOLD_MAX;
+    const left = this.#count - REPORTED_MAX;
     if (left > 0) await this.#output.warn(`and ${left} more like these`);
   }
 }

@@ -43,8 +43,8 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
   const source = await openSource(file, shell);
   try {
     let peeked = new Peeked(source.chunks);
-    const packing = await compressionOf(peeked);
-    if (packing !== undefined) peeked = new Peeked(decompressed(peeked, packing));
+    const compression = await compressionOf(peeked);
+    if (compression !== undefined) peeked = new Peeked(decompressed(peeked, compression));
     await refuseForeign(peeked, file);
     const encoding = choice.encoding ?? (await markedEncoding(peeked)) ?? "";
     if (encoding !== "") peeked = new Peeked(inUtf8(peeked, encoding));
@@ -66,12 +66,13 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
       throw new CliError(EXIT.usage, "the keys of etcd have no columns to choose from");
     }
     const name = nameOfFormat(format, choice);
-    const parts = [name, packing?.name, isUtf8(encoding) ? undefined : encoding];
-    const told = parts.filter((part) => part !== undefined && part !== "");
+    const parts = [name, compression?.name, isUtf8(encoding) ? undefined : encoding];
+    const detected = parts.filter((part) => part !== undefined && part !== "");
     return {
       bytes: source.bytes,
       entries: entriesOf(format, reading, { ...choice, keysOnly }),
-      readAs: told.length === 0 ? undefined : `${nameOf(file)} was read as ${told.join(", ")}`,
+      readAs:
+        detected.length === 0 ? undefined : `${nameOf(file)} was read as ${detected.join(", ")}`,
       isEmpty: format.kind === "empty",
       [Symbol.asyncDispose]: () => source[Symbol.asyncDispose](),
     };

@@ -23,7 +23,7 @@ export interface RowResult {
 }
 
 /** The unexpired contents of a row. */
-export function livingOf({ contents }: Row, nowMs: number): readonly Content[] {
+export function unexpiredOf({ contents }: Row, nowMs: number): readonly Content[] {
   const living = contents.filter(
     ({ expiresAt }) => expiresAt === undefined || Date.parse(expiresAt) > nowMs,
   );
@@ -59,7 +59,7 @@ export class RowWriter {
 
   async #write(row: BucketRow, given: Guard | undefined): Promise<RowResult> {
     const { bucket } = row;
-    const contents = livingOf(row, this.#client.now());
+    const contents = unexpiredOf(row, this.#client.now());
     if (contents.length === 0) return { retried: false, expired: true };
     const deadline = performance.now() + this.#options.timeoutMs;
     const leftMs = () => Math.max(1, deadline - performance.now());

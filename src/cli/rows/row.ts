@@ -66,7 +66,7 @@ export function parseKeyRow(fields: Fields): KeyRow {
 
 /**
  * The line that {@link parseRow} reads back. It names its bucket even if that is `default`, because the
- * import may be told to use another one.
+ * import may have a different default bucket.
  */
 export function rowText({ bucket, key, contents }: Row): string {
   const text = utf8Text(key);

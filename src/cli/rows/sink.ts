@@ -7,7 +7,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import { write } from "../shell.ts";
 import type { Shell } from "../shell.ts";
-import { harmless } from "../output/terminal-text.ts";
+import { escapeControls } from "../output/terminal-text.ts";
 
 /** Where rows go. */
 export interface Sink {
@@ -27,7 +27,7 @@ export interface Sink {
 /** The suffix of a file that is being written. */
 export const PART_SUFFIX = ".part";
 /** In characters. */
-const GATHERED_MAX = 64 * 1024;
+const BUFFER_MAX = 64 * 1024;
 
 interface SinkOptions {
   /** Refuses a file that exists or that another process is writing. The new file is readable only by its owner. */
@@ -43,8 +43,11 @@ export async function openSink(
   if (file === "-") {
     // On a terminal, show each row immediately.
     const isTerminal = stdout.isTTY === true;
-    const gatheredMax = isTerminal ? 0 : GATHERED_MAX;
-    const rows = gather((text) => write(stdout, isTerminal ? harmless(text) : text), gatheredMax);
+    const bufferMax = isTerminal ? 0 : BUFFER_MAX;
+    const rows = buffered(
+      (text) => write(stdout, isTerminal ? escapeControls(text) : text),
+      bufferMax,
+    );
     const discard = () => Promise.resolve();
     const append = (bytes: Uint8Array) => write(stdout, bytes);
     const { add, flush } = rows;
@@ -68,7 +71,7 @@ export async function openSink(
         throw fileError("write", file, error);
       }
     };
-    const rows = gather(append, GATHERED_MAX);
+    const rows = buffered(append, BUFFER_MAX);
     return {
       write: rows.add,
       append,
@@ -129,16 +132,16 @@ async function openNew(file: string, part: string): Promise<FileHandle> {
   throw takenError(file);
 }
 
-function gather(write: (text: string) => Promise<void>, gatheredMax: number) {
-  let gathered = "";
+function buffered(write: (text: string) => Promise<void>, bufferMax: number) {
+  let buffer = "";
   const flush = async (): Promise<void> => {
-    const text = gathered;
-    gathered = "";
+    const text = buffer;
+    buffer = "";
     if (text !== "") await write(text);
   };
   const add = async (text: string): Promise<void> => {
-    gathered += text;
-    if (gathered.length >= gatheredMax) await flush();
+    buffer += text;
+    if (buffer.length >= bufferMax) await flush();
   };
   return { add, flush };
 }

@@ -28,10 +28,11 @@ export function ineffectiveFlags(command: Command): string | undefined {
       .map(flagOf)
       .join(", ");
   if (names.some((one) => WITHOUT_NODES.has(one)) || OF_FILES.includes(path)) {
-    const idle = typed(CONNECTION);
-    if (idle === "") return undefined;
+    const ineffective = typed(CONNECTION);
+    if (ineffective === "") return undefined;
     const isMistaken = name === "serve" && typed(FOR_SAFETY) !== "";
-    if (!isMistaken) return `${idle} has no effect on \`kv ${path}\`, which contacts no node`;
+    if (!isMistaken)
+      return `${ineffective} has no effect on \`kv ${path}\`, which contacts no node`;
     throw new CliError(
       EXIT.usage,
       `${typed(FOR_SAFETY)} has no effect on \`kv ${path}\``,
@@ -39,16 +40,16 @@ export function ineffectiveFlags(command: Command): string | undefined {
     );
   }
   if (group === "profile") {
-    const idle = typed(name === "save" ? ["profile"] : CONNECTION);
-    return idle === "" ? undefined : `${idle} has no effect on \`kv ${path}\``;
+    const ineffective = typed(name === "save" ? ["profile"] : CONNECTION);
+    return ineffective === "" ? undefined : `${ineffective} has no effect on \`kv ${path}\``;
   }
-  const idle = typed(FOR_TLS);
+  const ineffective = typed(FOR_TLS);
   const isPlain = endpointsOf(command.optsWithGlobals<GlobalFlags>()).every(
     (endpoint) => !endpoint.startsWith("https:"),
   );
-  return idle === "" || !isPlain
+  return ineffective === "" || !isPlain
     ? undefined
-    : `${idle} has no effect: no endpoint begins with https://, so nothing is encrypted`;
+    : `${ineffective} has no effect: no endpoint begins with https://, so nothing is encrypted`;
 }
 
 function flagOf(name: string): string {

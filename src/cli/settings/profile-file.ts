@@ -56,11 +56,11 @@ export async function chosenProfile(
   env: Env,
 ): Promise<Profile | undefined> {
   const variable = env["KV_PROFILE"] ?? "";
-  const asked = given ?? (variable === "" ? undefined : variable);
-  if (asked === NO_PROFILE) return undefined;
+  const requested = given ?? (variable === "" ? undefined : variable);
+  if (requested === NO_PROFILE) return undefined;
   const file = ProfileFile.of(env);
   const { current, profiles } = (await file?.read()) ?? { current: undefined, profiles: new Map() };
-  const name = asked ?? current;
+  const name = requested ?? current;
   if (name === undefined) return undefined;
   const texts = profileOf(profiles, name);
   return { name, file: file?.path ?? "", isGiven: given !== undefined, texts };

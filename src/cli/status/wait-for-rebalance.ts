@@ -8,12 +8,12 @@ import { examine } from "./examine.ts";
 import { supportsPlans } from "../../health/plan-support.ts";
 import { newestOf, progressOf, progressText } from "../../health/progress.ts";
 
-const LOOK_EVERY_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 /** Longest wait for one endpoint. */
-const LOOK_MS_MAX = 2_000;
+const POLL_TIMEOUT_MS = 2_000;
 const CONTINUES = "The change continues in the background; `kv status` shows the progress.";
 
-interface FollowOptions {
+interface WaitOptions {
   readonly endpoints: readonly string[];
   /** The version of the cluster configuration that contains the change. */
   readonly since: number;
@@ -28,26 +28,26 @@ interface FollowOptions {
 export async function waitForRebalance(
   client: KvClient,
   output: Output,
-  { endpoints, since, deadline, signal, isBrief = false }: FollowOptions,
+  { endpoints, since, deadline, signal, isBrief = false }: WaitOptions,
 ): Promise<ClusterStatus> {
   let noted = "";
   let hasPlans = true;
   try {
     for (;;) {
-      const statuses = await look(client, endpoints, signal);
+      const statuses = await queryStatuses(client, endpoints, signal);
       const newest = newestOf(statuses);
       if (newest !== undefined) hasPlans = supportsPlans(newest);
       const progress = isBrief ? progressOf(statuses)?.standing : progressText(statuses);
       if (newest !== undefined && newest.documentVersion >= since && progress === undefined) {
         return newest;
       }
-      const news = progress ?? "no responding endpoint has received the change";
-      if (news !== noted) await output.note(news);
-      noted = news;
-      if (performance.now() + LOOK_EVERY_MS > deadline) {
-        throw new CliError(EXIT.unknown, `--timeout has passed: ${news}`, CONTINUES);
+      const message = progress ?? "no responding endpoint has received the change";
+      if (message !== noted) await output.note(message);
+      noted = message;
+      if (performance.now() + POLL_INTERVAL_MS > deadline) {
+        throw new CliError(EXIT.unknown, `--timeout has passed: ${message}`, CONTINUES);
       }
-      await sleep(LOOK_EVERY_MS, undefined, { signal });
+      await sleep(POLL_INTERVAL_MS, undefined, { signal });
     }
   } catch (error) {
     throw withConsequence(error, hasPlans ? PLAN_CONTINUES : CONTINUES);
@@ -55,12 +55,12 @@ export async function waitForRebalance(
 }
 
 /** The statuses of the endpoints that respond. */
-export async function look(
+export async function queryStatuses(
   client: KvClient,
   endpoints: readonly string[],
   signal: AbortSignal,
 ): Promise<readonly ClusterStatus[]> {
-  const options = { timeoutMs: LOOK_MS_MAX, signal };
+  const options = { timeoutMs: POLL_TIMEOUT_MS, signal };
   const reports = await Promise.all(
     endpoints.map((endpoint) => examine(client, endpoint, options)),
   );

@@ -11,15 +11,15 @@ export function findings(
   { mode, preferenceList, replicas }: KeyExplanation,
   repair: string,
 ): readonly Problem[] {
-  const silent = replicas.flatMap(({ node, answer, reason }) => {
+  const failed = replicas.flatMap(({ node, answer, reason }) => {
     if (answer === "ok") return [];
     const detail = preferenceList.find((placed) => placed.node === node)?.reason ?? null;
     return [failureOf(node, { reason: reason ?? "did not respond", detail })];
   });
   const behind = replicas.filter(({ answer, inSync }) => answer === "ok" && !inSync);
-  if (behind.length === 0) return silent;
+  if (behind.length === 0) return failed;
   return [
-    ...silent,
+    ...failed,
     {
       what: behind.map((replica) => differenceOf(replica, mode)).join(", "),
       advice: `The next read that notices this repairs it. To repair it now: ${repair}`,

@@ -15,10 +15,10 @@ export type Repair =
   | { readonly kind: "propose" | "nothing" | "impossible" };
 
 export function repairOf({ mode, replicas }: KeyExplanation): Repair {
-  const answering = replicas.filter(({ answer }) => answer === "ok");
-  if (answering.length === 0) return { kind: "impossible" };
-  if (answering.every(({ inSync }) => inSync)) return { kind: "nothing" };
-  return mode === "strong" ? { kind: "propose" } : { kind: "read", r: answering.length };
+  const responding = replicas.filter(({ answer }) => answer === "ok");
+  if (responding.length === 0) return { kind: "impossible" };
+  if (responding.every(({ inSync }) => inSync)) return { kind: "nothing" };
+  return mode === "strong" ? { kind: "propose" } : { kind: "read", r: responding.length };
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Tracks the part at which an interrupted restore must resume. */
-export class Places {
-  readonly #underWay = new Map<number, number>();
+export class ResumePoint {
+  readonly #inFlight = new Map<number, number>();
   readonly #failed = new Set<number>();
   /** The last part from which a row was taken. */
   #last: number;
@@ -11,13 +11,13 @@ export class Places {
 
   taken(part: number): void {
     this.#last = part;
-    this.#underWay.set(part, (this.#underWay.get(part) ?? 0) + 1);
+    this.#inFlight.set(part, (this.#inFlight.get(part) ?? 0) + 1);
   }
 
   done(part: number): void {
-    const left = (this.#underWay.get(part) ?? 0) - 1;
-    if (left > 0) this.#underWay.set(part, left);
-    else this.#underWay.delete(part);
+    const left = (this.#inFlight.get(part) ?? 0) - 1;
+    if (left > 0) this.#inFlight.set(part, left);
+    else this.#inFlight.delete(part);
   }
 
   failed(part: number): void {
@@ -26,6 +26,6 @@ export class Places {
 
   /** All parts before it are restored. */
   get next(): number {
-    return Math.min(this.#last, ...this.#underWay.keys(), ...this.#failed);
+    return Math.min(this.#last, ...this.#inFlight.keys(), ...this.#failed);
   }
 }

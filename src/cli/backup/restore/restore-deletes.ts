@@ -10,7 +10,7 @@ import type { Entry } from "../../rows/reading/entry.ts";
 import { RowBuckets } from "../../rows/row-buckets.ts";
 import { ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
 import type { RowClient } from "../../rows/row-client.ts";
-import { livingOf } from "../../rows/row-writer.ts";
+import { unexpiredOf } from "../../rows/row-writer.ts";
 import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import { parseRow } from "../../rows/row.ts";
 import type { LatestRows } from "../latest-rows.ts";
@@ -68,7 +68,7 @@ async function* surplusKeys(
   for await (const entry of rows.entries({ bucket: copy.properties.name })) {
     signal.throwIfAborted();
     const row = parseRow(entry.fields());
-    if (livingOf(row, client.now()).length > 0) live.set(base64url(row.key), 0);
+    if (unexpiredOf(row, client.now()).length > 0) live.set(base64url(row.key), 0);
   }
   const options = { bucket: name, r: readQuorum, timeoutMs: ROW_TIMEOUT_MS, signal };
   for await (const { keys } of lister.list(options)) {

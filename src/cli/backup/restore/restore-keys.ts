@@ -109,7 +109,7 @@ async function deleteInAll(
   const sum: DeleteCounts = { deleted: 0, notDeleted: 0 };
   for (const plan of plans.filter(hasKeys)) {
     const errors = new RowErrors(output, progress);
-    const onRefused = errors.tell.bind(errors);
+    const onRefused = errors.report.bind(errors);
     const modules = { rows, lister, client, signal: shell.signal, onRefused };
     const { deleted, notDeleted, tally } = await applyDeletes(
       plan,

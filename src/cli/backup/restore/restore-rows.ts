@@ -8,7 +8,7 @@ import type { RowClient } from "../../rows/row-client.ts";
 import { RowErrors } from "../../rows/row-errors.ts";
 import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import type { BackupEntry, LatestRows } from "../latest-rows.ts";
-import { Places } from "./places.ts";
+import { ResumePoint } from "./places.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { RestoreWriter } from "./restore-writer.ts";
 import type { Existing } from "./restore-writer.ts";
@@ -55,11 +55,11 @@ export async function restoreRows(
     throw new CliError(EXIT.checkFailed, `the backup's manifest lists no bucket '${row.bucket}'`);
   };
   const errors = new RowErrors(output, progress);
-  const places = new Places(from);
+  const resumePoint = new ResumePoint(from);
   const skippedDeletes = new Map<string, number>();
   const onDelete = (bucket: string): void =>
     void skippedDeletes.set(bucket, (skippedDeletes.get(bucket) ?? 0) + 1);
-  const entries = taken(rows.entries({ from, onDelete }), places);
+  const entries = taken(rows.entries({ from, onDelete }), resumePoint);
   const tally = await importRows(
     entries,
     { write },
@@ -68,27 +68,27 @@ export async function restoreRows(
       concurrency,
       signal,
       onDone: (entry) => {
-        places.done(entry.part);
+        resumePoint.done(entry.part);
         progress.row(entry);
       },
       onRefused: (entry, error) => {
-        places.failed(entry.part);
-        return errors.tell(entry, error);
+        resumePoint.failed(entry.part);
+        return errors.report(entry, error);
       },
     },
   );
   progress.close();
   await errors.end();
   const kept = [...writers.values()].reduce((sum, writer) => sum + writer.kept, 0);
-  return { tally, kept, next: places.next, skippedDeletes };
+  return { tally, kept, next: resumePoint.next, skippedDeletes };
 }
 
 async function* taken(
   entries: AsyncIterable<BackupEntry>,
-  places: Places,
+  resumePoint: ResumePoint,
 ): AsyncGenerator<BackupEntry> {
   for await (const entry of entries) {
-    places.taken(entry.part);
+    resumePoint.taken(entry.part);
     yield entry;
   }
 }

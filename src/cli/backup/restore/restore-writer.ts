@@ -4,7 +4,7 @@ import { hasCode } from "../../../core/errors.ts";
 import { TTL_SECONDS_MAX } from "../../../core/version/version.ts";
 import type { RowClient } from "../../rows/row-client.ts";
 import { ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
-import { livingOf, RowWriter } from "../../rows/row-writer.ts";
+import { unexpiredOf, RowWriter } from "../../rows/row-writer.ts";
 import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 
@@ -28,7 +28,7 @@ export class RestoreWriter {
   }
 
   write(stored: BucketRow): Promise<RowResult> {
-    const row = this.#plan.expires ? lasting(stored) : stored;
+    const row = this.#plan.expires ? withMaxTtl(stored) : stored;
     if (this.#existing === "replace") return this.#writer.write(row);
     const isStrong = this.#plan.copy.properties.mode === "strong";
     return isStrong ? this.#createAtomically(row) : this.#createAfterRead(row);
@@ -57,7 +57,7 @@ export class RestoreWriter {
 
   /** Siblings are written one by one, so an interrupted restore may have left only some of them. */
   #isPartlyRestored(found: Reading, row: BucketRow): boolean {
-    const wanted = livingOf(row, this.#client.now()).filter(({ value }) => value !== null);
+    const wanted = unexpiredOf(row, this.#client.now()).filter(({ value }) => value !== null);
     return contentsOf(found).length < wanted.length && this.#plan.provenance.isRestored(found);
   }
 
@@ -68,7 +68,7 @@ export class RestoreWriter {
 }
 
 /** Gives values without an expiry the maximum TTL, so that they do not inherit the bucket's. */
-function lasting(row: BucketRow): BucketRow {
+function withMaxTtl(row: BucketRow): BucketRow {
   const contents = row.contents.map((content) =>
     content.value === null || content.expiresAt !== undefined
       ? content

@@ -14,7 +14,7 @@ import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
 import { Progress } from "../../rows/progress.ts";
-import { PATIENCE } from "../../rows/row-client.ts";
+import { RETRY_OPTIONS } from "../../rows/row-client.ts";
 import { openSink } from "../../rows/sink.ts";
 import { endpointsOf } from "../../settings/global-flags.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
@@ -83,7 +83,7 @@ async function create(
       "a backup is binary and cannot be written to a terminal: name a file",
     );
   }
-  await using client = await openClient(flags, PATIENCE);
+  await using client = await openClient(flags, RETRY_OPTIONS);
   const { clusterId, bucketsShown } = await clusterOf(client, endpoints, signal);
   if (bucketsShown === "own") {
     await output.warn("this user can access only some buckets, and the backup contains only those");
@@ -109,7 +109,7 @@ async function create(
     signal.throwIfAborted();
     await sink.commit();
     progress.close();
-    await tell(made, { file, rowsPerSecond: progress.rowsPerSecond(), output });
+    await report(made, { file, rowsPerSecond: progress.rowsPerSecond(), output });
     return EXIT.ok;
   } catch (error) {
     await sink.discard();
@@ -122,7 +122,7 @@ async function create(
   }
 }
 
-async function tell(
+async function report(
   made: Awaited<ReturnType<typeof createBackup>>,
   { file, rowsPerSecond, output }: { file: string; rowsPerSecond: number; output: Output },
 ): Promise<void> {
@@ -185,9 +185,9 @@ async function clusterOf(
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
   const options = { timeoutMs: REACH_TIMEOUT_MS, signal };
-  const asked = endpoints.map((endpoint) => client.cluster(endpoint, options));
+  const requests = endpoints.map((endpoint) => client.cluster(endpoint, options));
   try {
-    return await Promise.any(asked);
+    return await Promise.any(requests);
   } catch (error) {
     throw error instanceof AggregateError ? error.errors[0] : error;
   }

@@ -14,7 +14,7 @@ import type { BucketCopy } from "../../backup/manifest.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Exits } from "../../exits.ts";
-import { rowsAtOnce, wholeNumber } from "../../key-options.ts";
+import { parseConcurrency, wholeNumber } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
@@ -41,7 +41,7 @@ export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): 
     .option("--only <BUCKET>", "restore only this bucket")
     .option("--as <NAME>", "with --only: restore it under this name")
     .option("--from <PART>", "resume an interrupted restore at this part", wholeNumber, 1)
-    .option("--concurrency <COUNT>", "keys written concurrently", rowsAtOnce, 64)
+    .option("--concurrency <COUNT>", "keys written concurrently", parseConcurrency, 64)
     .option("--dry-run", "change nothing; show what would be restored")
     .examples(
       "kv backup restore /backups --dry-run",
@@ -81,13 +81,17 @@ the check and the write is lost, so stop its writers first.
 
 After an interruption, the message gives the --from value with which to resume.`;
 
-interface Means {
+interface CommandContext {
   readonly output: Output;
   readonly shell: Shell;
 }
 
-async function restore(path: string, flags: RestoreFlags, means: Means): Promise<number> {
-  const { output, shell } = means;
+async function restore(
+  path: string,
+  flags: RestoreFlags,
+  context: CommandContext,
+): Promise<number> {
+  const { output, shell } = context;
   const { signal } = shell;
   if (flags.as !== undefined && flags.only === undefined) {
     throw new CliError(EXIT.usage, "--as requires --only: it renames a single bucket");

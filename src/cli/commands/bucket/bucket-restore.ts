@@ -56,9 +56,9 @@ export function addBucketRestore(group: KvCommand, shell: Shell, exits: Exits): 
 }
 
 /** Adds the bucket's name to an error, because the node's message does not include it. */
-async function named<T>(bucket: string, asked: Promise<T>): Promise<T> {
+async function named<T>(bucket: string, request: Promise<T>): Promise<T> {
   try {
-    return await asked;
+    return await request;
   } catch (error) {
     if (!(error instanceof KvError)) throw error;
     const detail = `'${bucket}': ${error.message}`;

@@ -23,8 +23,8 @@ export function addKeyInspect(group: KvCommand, shell: Shell, exits: Exits): voi
       "kv key inspect greeting -e 127.0.0.1:7081   # through another node",
       "kv key inspect greeting -o json",
     );
-  inspectKey(command, { shell, exits }, async (output, look) => {
-    const { client, key, options, named, title, repair } = look;
+  inspectKey(command, { shell, exits }, async (output, inspection) => {
+    const { client, key, options, named, title, repair } = inspection;
     const explained = await queryNode(client.explain(key, options));
     if (output.forPrograms) {
       await output.json({ ...named, ...explained });

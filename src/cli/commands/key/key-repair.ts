@@ -16,8 +16,8 @@ import type { Exits } from "../../exits.ts";
 import type { Shell } from "../../shell.ts";
 
 /** How many times, and at what interval, the command polls for the end of a background repair. */
-const LOOKS_MAX = 20;
-const LOOK_EVERY_MS = 100;
+const POLLS_MAX = 20;
+const POLL_INTERVAL_MS = 100;
 
 export function addKeyRepair(group: KvCommand, shell: Shell, exits: Exits): void {
   const command = group
@@ -28,11 +28,11 @@ export function addKeyRepair(group: KvCommand, shell: Shell, exits: Exits): void
         "what changed. Exit code 9: replicas still differ, or some did not respond.",
     )
     .examples("kv key repair greeting", "kv key repair greeting -o json");
-  inspectKey(command, { shell, exits }, async (output, look) => {
-    const { client, key, options, named, title, repair } = look;
+  inspectKey(command, { shell, exits }, async (output, inspection) => {
+    const { client, key, options, named, title, repair } = inspection;
     const before = await queryNode(client.explain(key, options));
     await repairKey(client, { key, before, options });
-    const after = await lookAfterwards(client, { key, options });
+    const after = await waitForRepair(client, { key, options });
     const inSync = after.replicas.every((replica) => replica.inSync);
     if (output.forPrograms) {
       const changed = changedReplicas(before, after);
@@ -79,13 +79,13 @@ async function reproposeValue(
 }
 
 /** Waits until the repair has ended. */
-async function lookAfterwards(
+async function waitForRepair(
   client: KvClient,
   { key, options }: { key: Uint8Array; options: CallOptions },
 ): Promise<KeyExplanation> {
-  for (let looks = 1; ; looks += 1) {
+  for (let polls = 1; ; polls += 1) {
     const after = await queryNode(client.explain(key, options));
-    if (!isRepairing(after) || looks === LOOKS_MAX) return after;
-    await sleep(LOOK_EVERY_MS, undefined, { signal: options.signal });
+    if (!isRepairing(after) || polls === POLLS_MAX) return after;
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: options.signal });
   }
 }

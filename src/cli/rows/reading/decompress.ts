@@ -4,7 +4,7 @@ import * as zlib from "node:zlib";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Peeked } from "./peeked.ts";
 
-interface Packing {
+interface Compression {
   readonly name: string;
   /** The first bytes of such a file. */
   readonly magic: Buffer;
@@ -14,18 +14,18 @@ interface Packing {
 
 /** Node.js has it from 22.15 on. */
 const zstd = (zlib as { createZstdDecompress?: () => Duplex }).createZstdDecompress;
-const PACKINGS: readonly Packing[] = [
+const COMPRESSIONS: readonly Compression[] = [
   { name: "gzip", magic: Buffer.from([0x1f, 0x8b]), open: () => zlib.createGunzip() },
   { name: "zstd", magic: Buffer.from([0x28, 0xb5, 0x2f, 0xfd]), open: zstd },
 ];
 const MAGIC_BYTES_MAX = 4;
 
 /** @returns the stream's compression; undefined if it has none, or one that this version of Node.js cannot decompress */
-export async function compressionOf(peeked: Peeked): Promise<Packing | undefined> {
+export async function compressionOf(peeked: Peeked): Promise<Compression | undefined> {
   const begin = await peeked.look((head, isAll) =>
     head.length >= MAGIC_BYTES_MAX || isAll ? head : undefined,
   );
-  return PACKINGS.find(
+  return COMPRESSIONS.find(
     ({ magic, open }) =>
       open !== undefined && begin?.subarray(0, magic.length).equals(magic) === true,
   );
@@ -34,7 +34,7 @@ export async function compressionOf(peeked: Peeked): Promise<Packing | undefined
 /** @throws CliError when the data is damaged */
 export async function* decompressed(
   chunks: AsyncIterable<Uint8Array>,
-  { name, open }: Packing,
+  { name, open }: Compression,
 ): AsyncGenerator<Uint8Array> {
   if (open === undefined) throw new Error(`${name} cannot be decompressed`);
   try {

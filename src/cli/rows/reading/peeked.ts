@@ -20,8 +20,8 @@ export class Peeked implements AsyncIterable<Uint8Array> {
   async look<T>(look: (head: Buffer, isAll: boolean) => T | undefined): Promise<T | undefined> {
     for (;;) {
       const isAll = this.#hasEnded || this.#head.length >= HEAD_BYTES_MAX;
-      const answer = look(this.#head, isAll);
-      if (answer !== undefined || isAll) return answer;
+      const result = look(this.#head, isAll);
+      if (result !== undefined || isAll) return result;
       const next = await this.#chunks.next();
       if (next.done === true) this.#hasEnded = true;
       else this.#head = Buffer.concat([this.#head, next.value]);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { harmlessPainted } from "../../../../src/cli/output/terminal-text.ts";
+import { escapeKeepingColors } from "../../../../src/cli/output/terminal-text.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 import { FakeNode, found, problem } from "../../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../../support/fakes/fake-node.ts";
@@ -40,8 +40,8 @@ describe("a terminal gets no control characters, a pipe gets the exact bytes", (
 
   test("text in any language, tabs and line ends stay, a lone carriage return does not", () => {
     const text = "ü עברית 🙂\tx\r\ny\n\u001b[31mred\u001b[39m";
-    expect(harmlessPainted(text)).toBe(text);
-    expect(harmlessPainted("paid\rfree")).toBe(String.raw`paid\u000dfree`);
+    expect(escapeKeepingColors(text)).toBe(text);
+    expect(escapeKeepingColors("paid\rfree")).toBe(String.raw`paid\u000dfree`);
   });
 
   test("a server cannot add a line that looks like one of kv", async () => {

@@ -110,7 +110,10 @@ describe("kv plan make", () => {
   test("nodes of an earlier release know no plans: exit code 4, and what works there", async () => {
     await using node = await FakeNode.open(() => problem("route-not-found"));
     const ran = await kv(["plan", "make", "--rm", "n1", "-e", node.url]);
-    expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("does not support plans")]);
+    expect([ran.exitCode, ran.stderr]).toEqual([
+      4,
+      expect.stringContaining("does not support plans"),
+    ]);
   });
 });
 
