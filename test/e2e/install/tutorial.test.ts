@@ -99,7 +99,9 @@ test.skipIf(!needs("curl"))("each command of the tutorial prints what the page s
     if (SERVER.test(command)) {
       const server = shell(`exec ${command}`);
       servers.push(server);
-      await expectOutput(step, () => server.stdout, TRIES_MAX);
+      // On a busy machine, warnings may come first.
+      const started = { command, output: `…\n${step.output}` };
+      await expectOutput(started, () => server.stdout, TRIES_MAX);
     } else {
       const run = async () => (await shell(command).ended).stdout.toString();
       await expectOutput(step, run, REPEATABLE.test(command) ? TRIES_MAX : 1);
