@@ -1624,7 +1624,7 @@ components:
             type: /v1/errors/condition-unmet
             title: The write's precondition failed
             status: 412
-            detail: the key holds "107tdfeu0hs-170rg8p"
+            detail: the key's current ETag is "107tdfeu0hs-170rg8p"
             instance: n1-1f
             code: condition-unmet
             outcome: not-applied

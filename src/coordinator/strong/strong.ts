@@ -1,7 +1,22 @@
+import type { KvRecord } from "../../core/version/record.ts";
 import type { Protocol } from "../protocol.ts";
+import type { WriteBackPlan } from "../rounds/write-back.ts";
+import { confirmRegister } from "./confirm.ts";
+import type { RegisterReadModules } from "./confirm.ts";
 import { read } from "./read.ts";
-import { repair } from "./repair.ts";
 import { write } from "./write.ts";
 
 /** Each key is a linearizable register, updated by CASPaxos. */
 export const STRONG: Protocol = { read, write, repair };
+
+/** A read stops once a majority agrees, so a repair instead re-proposes the register's value to all replicas. */
+async function repair(
+  { key, preferenceList, extra, r, w, deadline }: WriteBackPlan,
+  modules: RegisterReadModules,
+): Promise<KvRecord | undefined> {
+  // Between two stages of a change of N, only the proposer knows the size of a majority.
+  const isUsualW = r <= w || extra > 0;
+  const plan = { key, preferenceList, extra, w: Math.max(r, w), isUsualW, deadline };
+  const { record } = await confirmRegister(plan, modules, "repair");
+  return record;
+}
