@@ -68,7 +68,7 @@ export interface CoordinatorOptions extends AdmissionOptions {
 }
 
 export interface CoordinatorModules
-  extends Omit<ProtocolModules, "backgroundRepairs" | "mintWriteId">, AdmissionModules {
+  extends Omit<ProtocolModules, "backgroundRepairs" | "generateWriteId">, AdmissionModules {
   readonly cursors: CursorTokens;
   readonly document: () => ClusterConfig;
   readonly news: WaitingSubscribers;
@@ -81,7 +81,7 @@ export class Coordinator implements Operations {
   readonly #modules: CoordinatorModules & ProtocolModules;
   readonly #admission: Admission;
   readonly #batches: Batches;
-  readonly #followers: ChangeFeed;
+  readonly #changeFeed: ChangeFeed;
   readonly #listings: Listings;
   readonly #watcher: Watcher;
   readonly #writeBudget: WriteBudget;
@@ -91,7 +91,7 @@ export class Coordinator implements Operations {
     this.#modules = {
       ...modules,
       backgroundRepairs: new BackgroundRepairs(options),
-      mintWriteId: () => this.#writeIds.mint(),
+      generateWriteId: () => this.#writeIds.next(),
     };
     this.#admission = new Admission(options, modules);
     this.#writeBudget = new WriteBudget(options, modules);
@@ -100,10 +100,10 @@ export class Coordinator implements Operations {
     const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
     const write = (request: WriteRequest): Promise<WriteResult> => this.#write(request, request);
     this.#batches = new Batches(options, { ...shared, operations: { read, write } });
-    this.#followers = new ChangeFeed({
+    this.#changeFeed = new ChangeFeed({
       ...shared,
       batches: this.#batches,
-      settle: (key, replicas) => this.#bringTogether(key, replicas),
+      settle: (key, replicas) => this.#readAndRepair(key, replicas),
       isEnding: () => modules.watches.isEnded,
     });
     this.#watcher = new Watcher({ ...shared, operations: this });
@@ -120,22 +120,22 @@ export class Coordinator implements Operations {
     const until = this.#admission.endOf(begun, timeoutMs);
     const refused = "not-applied";
     const wanted = { op: "read", bucket: request.bucket } as const;
-    const behind = this.#admission.caughtUp(refused, until, wanted);
-    if (behind !== undefined) await behind;
-    let aim = this.#aim(request, "r", request.r);
-    const unsure = this.#rightTo(aim, refused, until, wanted);
-    if (unsure !== undefined) {
-      await unsure;
-      aim = this.#aim(request, "r", request.r);
+    const configWait = this.#admission.caughtUp(refused, until, wanted);
+    if (configWait !== undefined) await configWait;
+    let resolved = this.#resolve(request, "r", request.r);
+    const leaseWait = this.#leaseFor(resolved, refused, until, wanted);
+    if (leaseWait !== undefined) {
+      await leaseWait;
+      resolved = this.#resolve(request, "r", request.r);
     }
-    const { target, size: r } = aim;
+    const { target, size: r } = resolved;
     const { properties, key } = target;
     const { mode } = properties;
     const facts = { op: "read", mode, key, request, timeoutMs, begun, refused } as const;
     const result = await this.#admission.run(facts, async (deadline) => {
       const found = await PROTOCOLS[mode].read({ request, target, r, deadline }, this.#modules);
-      const doubt = this.#doubt(aim, refused, deadline);
-      if (doubt !== undefined) await doubt;
+      const leaseCheck = this.#checkLease(resolved, refused, deadline);
+      if (leaseCheck !== undefined) await leaseCheck;
       return found;
     });
     this.#measure(mode, result);
@@ -147,7 +147,7 @@ export class Coordinator implements Operations {
   }
 
   write(request: WriteRequest): Promise<WriteResult> {
-    return this.#writeInTurn(request, request);
+    return this.#writeWithinBudget(request, request);
   }
 
   async put(
@@ -159,16 +159,16 @@ export class Coordinator implements Operations {
     const until = this.#admission.endOf(clock.now(), timeoutMs);
     const refused = refusedOutcome(request);
     const wanted = { op: "write", bucket: request.bucket } as const;
-    const behind = this.#admission.caughtUp(refused, until, wanted);
-    if (behind !== undefined) {
-      await behind;
+    const configWait = this.#admission.caughtUp(refused, until, wanted);
+    if (configWait !== undefined) {
+      await configWait;
       timeoutMs = Math.max(1, until - clock.now());
     }
     const { valueBytesMax: bytesMax } = bucketFor(this.#modules.document(), request);
-    return this.#writeInTurn(request, await receive({ bytesMax, timeoutMs, refused }));
+    return this.#writeWithinBudget(request, await receive({ bytesMax, timeoutMs, refused }));
   }
 
-  #writeInTurn(
+  #writeWithinBudget(
     request: Omit<WriteRequest, "content">,
     { content, timeoutMs }: Received,
   ): Promise<WriteResult> {
@@ -189,15 +189,15 @@ export class Coordinator implements Operations {
     const until = this.#admission.endOf(begun, timeoutMs);
     const op = content === undefined ? "delete" : "write";
     const wanted = { op, bucket: request.bucket } as const;
-    const behind = this.#admission.caughtUp(refused, until, wanted);
-    if (behind !== undefined) await behind;
-    let aim = this.#aim(request, "w", request.w);
-    const unsure = this.#rightTo(aim, refused, until, wanted);
-    if (unsure !== undefined) {
-      await unsure;
-      aim = this.#aim(request, "w", request.w);
+    const configWait = this.#admission.caughtUp(refused, until, wanted);
+    if (configWait !== undefined) await configWait;
+    let resolved = this.#resolve(request, "w", request.w);
+    const leaseWait = this.#leaseFor(resolved, refused, until, wanted);
+    if (leaseWait !== undefined) {
+      await leaseWait;
+      resolved = this.#resolve(request, "w", request.w);
     }
-    const { target, size: w } = aim;
+    const { target, size: w } = resolved;
     const { properties, key } = target;
     const { mode } = properties;
     checkSize(content, properties);
@@ -208,8 +208,8 @@ export class Coordinator implements Operations {
     return await this.#admission.run(facts, async (deadline) => {
       const asked = { request, content, target, w, deadline };
       const written = await PROTOCOLS[mode].write(asked, this.#modules);
-      const doubt = this.#doubt(aim, "unknown", deadline);
-      if (doubt !== undefined) await doubt;
+      const leaseCheck = this.#checkLease(resolved, "unknown", deadline);
+      if (leaseCheck !== undefined) await leaseCheck;
       return written;
     });
   }
@@ -219,19 +219,19 @@ export class Coordinator implements Operations {
    *
    * @throws KvError as {@link targetOf} and {@link quorumOf}
    */
-  #aim(
+  #resolve(
     request: Parameters<typeof targetOf>[1],
     name: "r" | "w",
     choice: QuorumChoice | undefined,
-  ): Aim {
+  ): ResolvedRequest {
     const document = this.#modules.document();
     const target = targetOf(document, request);
     return { target, size: quorumOf(name, choice, target), version: document.version };
   }
 
   /** Checks the configuration lease after an operation whose quorum depends on it. @returns as {@link checkLease} */
-  #doubt(
-    { target, size, version }: Aim,
+  #checkLease(
+    { target, size, version }: ResolvedRequest,
     outcome: Outcome,
     { endsAt }: Deadline,
   ): Promise<void> | undefined {
@@ -239,8 +239,8 @@ export class Coordinator implements Operations {
     return checkLease({ version, outcome, until: endsAt }, this.#modules);
   }
 
-  #rightTo(
-    { target, size }: Aim,
+  #leaseFor(
+    { target, size }: ResolvedRequest,
     outcome: Outcome,
     until: Instant,
     wanted: AdmissionRequest,
@@ -261,7 +261,7 @@ export class Coordinator implements Operations {
   }
 
   changes(request: ChangesRequest): Promise<ChangesResult> {
-    return this.#followers.changes(request);
+    return this.#changeFeed.changes(request);
   }
 
   batch(request: BatchRequest): Promise<readonly BatchResult[]> {
@@ -295,11 +295,11 @@ export class Coordinator implements Operations {
    * @throws KvError as a read does
    */
   async repair(key: RecordKey, replicas: number): Promise<number> {
-    const record = await this.#bringTogether(key, replicas);
+    const record = await this.#readAndRepair(key, replicas);
     return record?.bytes.length ?? 0;
   }
 
-  async #bringTogether(key: RecordKey, replicas: number): Promise<KvRecord | undefined> {
+  async #readAndRepair(key: RecordKey, replicas: number): Promise<KvRecord | undefined> {
     const { clock, document } = this.#modules;
     const bucket = propertiesOf(document(), bucketOfRecordKey(key));
     const { mode } = bucket;
@@ -337,7 +337,7 @@ export class Coordinator implements Operations {
 }
 
 /** The replicas of a request and its quorum size. */
-interface Aim {
+interface ResolvedRequest {
   readonly target: Target;
   readonly size: number;
   /** The version of the cluster configuration from which they were taken. */

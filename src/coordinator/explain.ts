@@ -24,13 +24,13 @@ export async function explainKey(
   const { key, preferenceList, extra } = target;
   const { n, r, w } = target.replicas;
   const properties = { ...target.properties, n: n + extra, r: r + extra, w: w + extra };
-  const answers = new AllResponses<ReadResponse>(preferenceList);
+  const responses = new AllResponses<ReadResponse>(preferenceList);
   const round = new Round<ReadResponse>(
     {
       name: "explain",
       replicas: preferenceList,
       first: preferenceList.length,
-      quorum: answers,
+      quorum: responses,
       deadline,
       ask: (replica, onResponse) => replica.read(key, deadline.at, onResponse),
     },
@@ -38,5 +38,5 @@ export async function explainKey(
   );
   await round.run();
   const clock = modules.timestamps.reading();
-  return { ...explain({ key, properties, clock, answers: answers.all() }), clock };
+  return { ...explain({ key, properties, clock, answers: responses.all() }), clock };
 }

@@ -17,9 +17,9 @@ export interface KeySequencer {
   /**
    * Runs one operation. The caller must hold the key's lock.
    *
-   * @param endTurn releases the lock; called exactly once, possibly after the operation has ended
+   * @param unlock releases the lock; called exactly once, possibly after the operation has ended
    */
-  mint(plan: SequencerPlan, endTurn: () => void): Promise<SequencerResponse>;
+  mint(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse>;
 }
 
 export function notSequenced(plan: ForwardPlan, why: string): KvError {

@@ -50,18 +50,18 @@ export interface WriteOperation {
 }
 
 export interface ProtocolModules extends ReadModules, WriteModules, ForwardModules {
-  readonly mintWriteId: () => WriteId;
+  readonly generateWriteId: () => WriteId;
   readonly sessions: SessionTokens;
   readonly tokens: ContextTokens;
 }
 
 export function writePlanOf(
   { request, content, target, w, deadline }: WriteOperation,
-  { mintWriteId }: Pick<ProtocolModules, "mintWriteId">,
+  { generateWriteId }: Pick<ProtocolModules, "generateWriteId">,
 ): WritePlan {
   const { ttlSeconds, attempt } = request;
   const { properties, key, preferenceList, extra, replicas } = target;
-  const writeId = request.writeId ?? mintWriteId();
+  const writeId = request.writeId ?? generateWriteId();
   return {
     key,
     content,

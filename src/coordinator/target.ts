@@ -26,12 +26,12 @@ interface BucketRequest extends ModeChoices {
 
 /** @throws KvError as {@link bucketFor} */
 export function targetOf(
-  document: ClusterConfig,
+  config: ClusterConfig,
   request: BucketRequest & { readonly key: Key },
 ): Target {
-  const properties = bucketFor(document, request);
+  const properties = bucketFor(config, request);
   const address = recordKey(request.bucket, request.key);
-  const { layout } = document;
+  const { layout } = config;
   const replicas = layout.replicaSet(partitionOfRecordKey(address), properties);
   const { list: preferenceList, extra } = replicas;
   const epoch = layout.epoch.number;
@@ -39,9 +39,9 @@ export function targetOf(
 }
 
 /** @throws KvError `bucket-not-found` */
-export function placementOf(document: ClusterConfig, bucket: BucketName, key: Key): Placement {
-  const { layout } = document;
-  const { properties, key: address, preferenceList } = targetOf(document, { bucket, key });
+export function placementOf(config: ClusterConfig, bucket: BucketName, key: Key): Placement {
+  const { layout } = config;
+  const { properties, key: address, preferenceList } = targetOf(config, { bucket, key });
   return {
     partition: partitionOfRecordKey(address),
     epoch: layout.epoch,
@@ -55,8 +55,8 @@ export function placementOf(document: ClusterConfig, bucket: BucketName, key: Ke
  *
  * @throws KvError `bucket-not-found`, `bucket-mode-unfit`, `conditional-needs-strong-bucket`
  */
-export function bucketFor(document: ClusterConfig, request: BucketRequest): Bucket {
-  const properties = propertiesOf(document, request.bucket);
+export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket {
+  const properties = propertiesOf(config, request.bucket);
   checkModeCompatibility(request.bucket, properties.mode, request);
   return properties;
 }

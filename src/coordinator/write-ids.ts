@@ -9,16 +9,16 @@ const PREFIX_BYTES = 12;
 /** Generates ids for writes that have none. They are unique across nodes and restarts. */
 export class WriteIds {
   #prefix = "";
-  #minted = 0;
+  #count = 0;
 
   /** Must be called before the first id is generated. */
   start(rng: Rng): void {
     this.#prefix = hex(rng.bytes(PREFIX_BYTES));
   }
 
-  mint(): WriteId {
+  next(): WriteId {
     assert(this.#prefix !== "", "ids are generated only after start()");
-    this.#minted += 1;
-    return parseWriteId(`${this.#prefix}-${this.#minted.toString(36)}`);
+    this.#count += 1;
+    return parseWriteId(`${this.#prefix}-${this.#count.toString(36)}`);
   }
 }

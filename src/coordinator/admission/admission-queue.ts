@@ -8,7 +8,7 @@ import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 /** Limit on queued requests, each of which stays in memory. */
 const WAITING_MAX = 4_096;
 
-interface TurnsOptions {
+interface AdmissionQueueOptions {
   /** The limit's label in metrics. */
   readonly bound: string;
   /** What is queued here, as a plural noun for error messages. */
@@ -37,13 +37,13 @@ export interface Waits {
  * a client that sets none prefers waiting to failing.
  */
 export class AdmissionQueue {
-  readonly #options: TurnsOptions;
+  readonly #options: AdmissionQueueOptions;
   readonly #modules: AdmissionQueueModules;
-  readonly #room: ByteBudget;
+  readonly #budget: ByteBudget;
 
-  constructor(options: TurnsOptions, room: ByteBudget, modules: AdmissionQueueModules) {
+  constructor(options: AdmissionQueueOptions, budget: ByteBudget, modules: AdmissionQueueModules) {
     this.#options = options;
-    this.#room = room;
+    this.#budget = budget;
     this.#modules = modules;
   }
 
@@ -55,23 +55,23 @@ export class AdmissionQueue {
   async run<T>(waits: Waits, work: (timeoutMs: number | undefined) => Promise<T>): Promise<T> {
     const { size, timeoutMs } = waits;
     let leftMs = timeoutMs;
-    if (!this.#room.enter(size)) {
-      const waitedMs = await this.#turn(waits);
+    if (!this.#budget.enter(size)) {
+      const waitedMs = await this.#waitForCapacity(waits);
       if (timeoutMs !== undefined) leftMs = Math.max(1, timeoutMs - waitedMs);
     }
     try {
       return await work(leftMs);
     } finally {
-      this.#room.leave(size);
+      this.#budget.leave(size);
     }
   }
 
-  #turn({ size, timeoutMs, refused }: Waits): Promise<number> {
+  #waitForCapacity({ size, timeoutMs, refused }: Waits): Promise<number> {
     const { clock } = this.#modules;
     const { requestTimeoutMaxMs, what } = this.#options;
     const cameAt = clock.now();
     return new Promise((resolve, reject) => {
-      if (this.#room.waiting >= WAITING_MAX) {
+      if (this.#budget.waiting >= WAITING_MAX) {
         reject(
           this.#refusal(
             refused,
@@ -80,8 +80,8 @@ export class AdmissionQueue {
         );
         return;
       }
-      const patienceMs = Math.min(timeoutMs ?? requestTimeoutMaxMs, requestTimeoutMaxMs);
-      const timer = clock.after(patienceMs, () => {
+      const waitMsMax = Math.min(timeoutMs ?? requestTimeoutMaxMs, requestTimeoutMaxMs);
+      const timer = clock.after(waitMsMax, () => {
         giveUp();
         reject(
           this.#refusal(
@@ -90,7 +90,7 @@ export class AdmissionQueue {
           ),
         );
       });
-      const giveUp = this.#room.wait(size, () => {
+      const giveUp = this.#budget.wait(size, () => {
         timer.cancel();
         resolve(clock.now() - cameAt);
       });

@@ -78,14 +78,14 @@ export class Admission {
   /**
    * A timeout above the node's limit is capped, not rejected: clients do not know the limit, and ending early is safe.
    */
-  timeoutMs(asked: number | undefined): number {
+  timeoutMs(requestedMs: number | undefined): number {
     const { requestTimeoutMs, requestTimeoutMaxMs } = this.#options;
-    return Math.min(asked ?? requestTimeoutMs, requestTimeoutMaxMs);
+    return Math.min(requestedMs ?? requestTimeoutMs, requestTimeoutMaxMs);
   }
 
   /** The deadline of a request that started at `begun`. All of its waits share this one timeout. */
-  endOf(begun: Instant, asked: number | undefined): Instant {
-    return begun + this.timeoutMs(asked);
+  endOf(begun: Instant, requestedMs: number | undefined): Instant {
+    return begun + this.timeoutMs(requestedMs);
   }
 
   /**
@@ -131,13 +131,13 @@ export class Admission {
 
   /** Admits the operation, creates its deadline and records its result in metrics and the log. */
   async run<T>(
-    { op, mode, key, request, timeoutMs: asked, begun, refused }: OperationFacts,
+    { op, mode, key, request, timeoutMs: requestedMs, begun, refused }: OperationFacts,
     operation: (deadline: Deadline) => Promise<T>,
   ): Promise<T> {
     const { clock, telemetry } = this.#modules;
     const { metrics } = telemetry;
     const { operationsMax, requestTimeoutMaxMs } = this.#options;
-    const timeoutMs = this.timeoutMs(asked);
+    const timeoutMs = this.timeoutMs(requestedMs);
     if (this.#inflight >= operationsMax) {
       metrics.refused.with("operationsMax").add();
       metrics.requests.with(op, mode, "overloaded").add();

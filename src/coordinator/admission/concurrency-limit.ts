@@ -3,7 +3,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 
 export const OVERLOAD_RETRY_AFTER_MS = 1_000;
 
-interface SlotsOptions {
+interface ConcurrencyLimitOptions {
   /** The limit's label in metrics. */
   readonly bound: string;
   readonly max: number;
@@ -13,11 +13,11 @@ interface SlotsOptions {
 
 /** Limits the number of concurrent operations of one kind. Excess operations are rejected, not queued. */
 export class ConcurrencyLimit {
-  readonly #options: SlotsOptions;
+  readonly #options: ConcurrencyLimitOptions;
   readonly #telemetry: Telemetry;
   #taken = 0;
 
-  constructor(options: SlotsOptions, { telemetry }: { readonly telemetry: Telemetry }) {
+  constructor(options: ConcurrencyLimitOptions, { telemetry }: { readonly telemetry: Telemetry }) {
     this.#options = options;
     this.#telemetry = telemetry;
   }

@@ -7,21 +7,25 @@ const MiB = 1024 * 1024;
 /** Limit on the value bytes in one batch response. Reads in flight when it is reached may exceed it. */
 export const RESPONSE_BYTES_MAX = 8 * MiB;
 /** The budget shared by all batches in flight. Their JSON responses are several times larger. */
-const ROOM_BYTES = 4 * RESPONSE_BYTES_MAX;
+const BUDGET_BYTES = 4 * RESPONSE_BYTES_MAX;
 /** Factor by which the expected value size decays with each smaller read. */
-const MEMORY = 0.9;
+const DECAY = 0.9;
 
 /**
  * Admits read batches while the byte budget has capacity for their responses. Value sizes are unknown in advance, so
  * each is estimated as the largest recent one.
  */
 export class ResponseBudget {
-  readonly #turns: AdmissionQueue;
+  readonly #queue: AdmissionQueue;
   #expectedBytes = VALUE_BYTES_MAX;
 
   constructor(options: { readonly requestTimeoutMaxMs: number }, modules: AdmissionQueueModules) {
     const about = { bound: "batchAnswersBytesMax", what: "batches with large answers" };
-    this.#turns = new AdmissionQueue({ ...options, ...about }, new ByteBudget(ROOM_BYTES), modules);
+    this.#queue = new AdmissionQueue(
+      { ...options, ...about },
+      new ByteBudget(BUDGET_BYTES),
+      modules,
+    );
   }
 
   /** @throws KvError `overloaded` if the queue is full or the wait times out */
@@ -31,11 +35,11 @@ export class ResponseBudget {
   ): Promise<T> {
     if (reads === 0) return work(waits.timeoutMs);
     const size = Math.min(RESPONSE_BYTES_MAX, reads * this.#expectedBytes);
-    return this.#turns.run({ ...waits, size }, work);
+    return this.#queue.run({ ...waits, size }, work);
   }
 
   /** Updates the estimate with the bytes that a batch read from one key. */
-  learn(bytes: number): void {
-    this.#expectedBytes = Math.max(bytes, this.#expectedBytes * MEMORY);
+  observe(bytes: number): void {
+    this.#expectedBytes = Math.max(bytes, this.#expectedBytes * DECAY);
   }
 }

@@ -9,9 +9,9 @@ const SMALL_BYTES_MAX = 16 * 1024;
 /**
  * Half the default size of a peer's send queue, so that a replica can lag by one full budget without overflowing it.
  */
-const ROOM_BYTES_MAX = 16 * MiB;
-const ROOM_BYTES_MIN = MiB;
-const ROOM_BYTES_FIRST = 2 * MiB;
+const BUDGET_BYTES_MAX = 16 * MiB;
+const BUDGET_BYTES_MIN = MiB;
+const BUDGET_BYTES_INITIAL = 2 * MiB;
 /** A large write that takes more than this fraction of the default timeout shrinks the budget. */
 const SLOW_SHARE = 0.25;
 
@@ -28,8 +28,8 @@ interface WriteBudgetOptions {
 export class WriteBudget {
   readonly #options: WriteBudgetOptions;
   readonly #clock: Clock;
-  readonly #room = new ByteBudget(ROOM_BYTES_FIRST);
-  readonly #turns: AdmissionQueue;
+  readonly #budget = new ByteBudget(BUDGET_BYTES_INITIAL);
+  readonly #queue: AdmissionQueue;
   /** When the budget was last halved. Slow writes that started earlier do not halve it again. */
   #shrunkAt: Instant = Number.NEGATIVE_INFINITY;
 
@@ -37,7 +37,7 @@ export class WriteBudget {
     this.#options = options;
     this.#clock = modules.clock;
     const about = { bound: "writeRoomBytesMax", what: "large values" };
-    this.#turns = new AdmissionQueue({ ...options, ...about }, this.#room, modules);
+    this.#queue = new AdmissionQueue({ ...options, ...about }, this.#budget, modules);
   }
 
   /**
@@ -47,7 +47,7 @@ export class WriteBudget {
    */
   run<T>(waits: Waits, write: (timeoutMs: number | undefined) => Promise<T>): Promise<T> {
     if (waits.size <= SMALL_BYTES_MAX) return write(waits.timeoutMs);
-    return this.#turns.run(waits, async (leftMs) => {
+    return this.#queue.run(waits, async (leftMs) => {
       const begunAt = this.#clock.now();
       let isDone = false;
       try {
@@ -55,17 +55,17 @@ export class WriteBudget {
         isDone = true;
         return written;
       } finally {
-        this.#learn(waits.size, { begunAt, isDone });
+        this.#adapt(waits.size, { begunAt, isDone });
       }
     });
   }
 
-  #learn(
+  #adapt(
     bytes: number,
     { begunAt, isDone }: { readonly begunAt: Instant; readonly isDone: boolean },
   ): void {
     const now = this.#clock.now();
-    const { bytesMax } = this.#room;
+    const { bytesMax } = this.#budget;
     if (now - begunAt <= SLOW_SHARE * this.#options.requestTimeoutMs) {
       // A fast failure says nothing about disk throughput.
       if (!isDone) return;
@@ -73,10 +73,10 @@ export class WriteBudget {
       // one write per round.
       const isFirstRise = this.#shrunkAt === Number.NEGATIVE_INFINITY;
       const more = isFirstRise ? bytes : bytes * Math.min(1, bytes / bytesMax);
-      this.#room.resize(Math.min(ROOM_BYTES_MAX, bytesMax + more));
+      this.#budget.resize(Math.min(BUDGET_BYTES_MAX, bytesMax + more));
     } else if (begunAt >= this.#shrunkAt) {
       this.#shrunkAt = now;
-      this.#room.resize(Math.max(ROOM_BYTES_MIN, bytesMax / 2));
+      this.#budget.resize(Math.max(BUDGET_BYTES_MIN, bytesMax / 2));
     }
   }
 }

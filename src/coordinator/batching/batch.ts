@@ -17,7 +17,7 @@ interface BatchModules {
   readonly clock: Clock;
   readonly operations: Pick<Operations, "read" | "write">;
   readonly telemetry: Telemetry;
-  readonly responseBudget: Pick<ResponseBudget, "learn">;
+  readonly responseBudget: Pick<ResponseBudget, "observe">;
 }
 
 /**
@@ -47,7 +47,7 @@ export async function batch(
     }
     const result = await operations.read({ ...item, timeoutMs });
     const size = sizeOf(result);
-    modules.responseBudget.learn(size);
+    modules.responseBudget.observe(size);
     bytes += size;
     return { kind: "read", result };
   };

@@ -26,12 +26,12 @@ interface BatchesModules {
  */
 export class Batches {
   readonly #modules: BatchesModules & { readonly responseBudget: ResponseBudget };
-  readonly #turns: AdmissionQueue;
+  readonly #queue: AdmissionQueue;
 
   constructor(options: { readonly requestTimeoutMaxMs: number }, modules: BatchesModules) {
     this.#modules = { ...modules, responseBudget: new ResponseBudget(options, modules) };
     const about = { ...options, bound: "batchesMax", what: "batches" };
-    this.#turns = new AdmissionQueue(about, new ByteBudget(BATCHES_MAX), modules);
+    this.#queue = new AdmissionQueue(about, new ByteBudget(BATCHES_MAX), modules);
   }
 
   async run({ items, timeoutMs }: BatchRequest): Promise<readonly BatchResult[]> {
@@ -46,7 +46,7 @@ export class Batches {
       const deadline = clock.now() + admission.timeoutMs(leftMs);
       return batch({ items, deadline }, this.#modules);
     };
-    return this.#turns.run({ size: 1, timeoutMs, refused }, (leftMs) =>
+    return this.#queue.run({ size: 1, timeoutMs, refused }, (leftMs) =>
       responseBudget.run({ reads, timeoutMs: leftMs, refused }, (stillMs) =>
         writeBudget.run({ size, timeoutMs: stillMs, refused }, run),
       ),

@@ -27,7 +27,7 @@ import { SharedResponses } from "./shared-responses.ts";
 import { LogTailers } from "./log-tailers.ts";
 
 /** Limit on concurrent change feed requests on this node. */
-const FOLLOWERS_MAX = 10_000;
+const SUBSCRIBERS_MAX = 10_000;
 /** Limit on log pages built concurrently, since each may request a thousand keys from every member. */
 const LOG_PAGES_MAX = 64;
 /**
@@ -40,9 +40,9 @@ const GATHER_MS = 20;
 /** How long to wait for an unreachable member to restart before the feed continues without it. */
 const RESTART_MS_MAX = 60_000;
 /** Safety margin for nodes that disagree on which tombstones have been garbage-collected. */
-const FORGOTTEN_MARGIN_MS = 60_000;
+const GC_MARGIN_MS = 60_000;
 
-interface FollowersModules extends Omit<ChangesModules, "settle">, ReadValuesModules {
+interface ChangeFeedModules extends Omit<ChangesModules, "settle">, ReadValuesModules {
   readonly admission: Admission;
   readonly document: () => ClusterConfig;
   readonly news: WaitingSubscribers;
@@ -55,47 +55,47 @@ interface FollowersModules extends Omit<ChangesModules, "settle">, ReadValuesMod
 
 /** Serves the change feeds of buckets. It keeps no state per subscriber between responses: clients carry the cursor. */
 export class ChangeFeed {
-  readonly #modules: FollowersModules;
-  readonly #slots: ConcurrencyLimit;
+  readonly #modules: ChangeFeedModules;
+  readonly #limit: ConcurrencyLimit;
   readonly #logPages: SharedResponses;
   readonly #snapshotPages: SharedResponses;
-  readonly #tails: LogTailers;
+  readonly #tailers: LogTailers;
   readonly #values: ChangeValues;
   /** When each unresponsive member first failed to respond. */
   readonly #silentSince = new Map<NodeId, Instant>();
 
-  constructor(modules: FollowersModules) {
+  constructor(modules: ChangeFeedModules) {
     this.#modules = modules;
-    this.#slots = new ConcurrencyLimit(
-      { bound: "followersMax", max: FOLLOWERS_MAX, what: "change feed requests" },
+    this.#limit = new ConcurrencyLimit(
+      { bound: "followersMax", max: SUBSCRIBERS_MAX, what: "change feed requests" },
       modules,
     );
     this.#logPages = new SharedResponses(LOG_PAGES_MAX, modules);
     this.#snapshotPages = new SharedResponses(SNAPSHOT_PAGES_MAX, modules);
-    this.#tails = new LogTailers(modules);
+    this.#tailers = new LogTailers(modules);
     this.#values = new ChangeValues(modules);
   }
 
   changes(request: ChangesRequest): Promise<ChangesResult> {
-    return this.#slots.run(() => this.#follow(request));
+    return this.#limit.run(() => this.#subscribe(request));
   }
 
-  async #follow(request: ChangesRequest): Promise<ChangesResult> {
+  async #subscribe(request: ChangesRequest): Promise<ChangesResult> {
     const { clock, isEnding, news } = this.#modules;
     const { bucket, prefix, waitMs } = request;
     const until = clock.now() + waitMs;
-    const heard = news.begin({ bucket, prefix });
+    const notifications = news.begin({ bucket, prefix });
     let { since } = request;
     let startCursor: string | undefined;
     let gatherMs = 0;
     try {
       for (;;) {
         // Reset before reading the logs, because the read may miss changes made while it runs.
-        heard.reset();
+        notifications.reset();
         const asked = { ...request, since };
         const isSnapshot = since === undefined || (since !== "now" && isSnapshotCursor(since));
         const pages = isSnapshot ? this.#snapshotPages : this.#logPages;
-        const page = await pages.answer(asked, gatherMs, () => this.#page(asked));
+        const page = await pages.respond(asked, gatherMs, () => this.#page(asked));
         startCursor ??= page.startCursor;
         const result = { ...page, startCursor };
         const leftMs = until - clock.now();
@@ -103,13 +103,13 @@ export class ChangeFeed {
         if (result.isCurrent && leftMs <= 0) return result;
         since = result.cursor;
         if (!result.isCurrent) continue;
-        this.#tails.wake(bucket);
+        this.#tailers.wake(bucket);
         // On a timeout, changes from the last second are delivered with the client's next request.
-        if (!(await heard.wait(clock, leftMs))) return result;
+        if (!(await notifications.wait(clock, leftMs))) return result;
         gatherMs = GATHER_MS;
       }
     } finally {
-      heard.end();
+      notifications.end();
     }
   }
 
@@ -145,44 +145,44 @@ export class ChangeFeed {
     if (since === undefined || isNow) {
       const cursor = await snapshotStart({ plan, hasCopy: false, isNow }, this.#modules);
       if (isNow) return { changes: [], cursor, isCurrent: true };
-      return { ...(await this.#goOn(cursor, plan)), start: cursor };
+      return { ...(await this.#resume(cursor, plan)), start: cursor };
     }
     const cursor = parseCursor(plan, since);
     if (cursor.since !== plan.since)
       throw cursorTooOld("the bucket's change feed was interrupted after the cursor was issued");
-    return this.#goOn(cursor, plan);
+    return this.#resume(cursor, plan);
   }
 
-  async #goOn(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+  async #resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     const { anew } = cursor;
     if (anew !== undefined) {
       if (anew.hasCopy) this.#checkAge(cursor, plan);
       if (canSnapshot(cursor, plan)) return snapshotPage({ ...cursor, anew }, plan, this.#modules);
       // Partitions have moved away from the members in the cursor, so the snapshot must restart.
-      return this.#beginAgain(anew.hasCopy ? cursor : { ...cursor, fence: anew.fence }, plan);
+      return this.#restartSnapshot(anew.hasCopy ? cursor : { ...cursor, fence: anew.fence }, plan);
     }
     const page = await readLogs(cursor, plan, this.#modules);
     const silent = "partitions" in page ? page.silent : [];
-    const isBack = this.#mayComeBack(silent, plan.members);
+    const isBack = this.#mayBeRestarting(silent, plan.members);
     if (!("partitions" in page)) return page;
     if (isBack) {
       const detail = `too few members can serve the change feed (${silent.join(", ")} cannot be reached)`;
       throw new KvError("read-unavailable", detail);
     }
-    return this.#beginAgain(cursor, plan);
+    return this.#restartSnapshot(cursor, plan);
   }
 
   /**
    * Restarts with a snapshot. The cursor keeps its old fence until that ends, because tombstone GC continues meanwhile.
    */
-  async #beginAgain(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+  async #restartSnapshot(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     this.#checkAge(cursor, plan);
     const again = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
-    return this.#goOn({ ...again, fence: cursor.fence }, plan);
+    return this.#resume({ ...again, fence: cursor.fence }, plan);
   }
 
   /** Whether any unresponsive member has been down so briefly that it may just be restarting. */
-  #mayComeBack(silent: readonly NodeId[], members: readonly NodeId[]): boolean {
+  #mayBeRestarting(silent: readonly NodeId[], members: readonly NodeId[]): boolean {
     const now = this.#modules.clock.now();
     for (const node of members) if (!silent.includes(node)) this.#silentSince.delete(node);
     for (const node of silent) {
@@ -198,9 +198,9 @@ export class ChangeFeed {
    */
   #checkAge({ fence }: ChangeCursor, { deletesKeptMs }: ChangesPlan): void {
     const { clock, clusterWatermark } = this.#modules;
-    const kept = timestampOfMs(clock.wallMs() + FORGOTTEN_MARGIN_MS - deletesKeptMs);
-    const forgotten = Math.min(clusterWatermark(), kept);
-    if (fence < forgotten)
+    const kept = timestampOfMs(clock.wallMs() + GC_MARGIN_MS - deletesKeptMs);
+    const collectedUpTo = Math.min(clusterWatermark(), kept);
+    if (fence < collectedUpTo)
       throw cursorTooOld("tombstones newer than the cursor may have been garbage-collected");
   }
 }

@@ -13,7 +13,7 @@ const WEIGHT_MAX = 4 * PAGE_WEIGHT_MAX;
 /** Reads the values for change feed pages. The limit on concurrent pages also limits the length of its queue. */
 export class ChangeValues {
   readonly #modules: ReadValuesModules;
-  readonly #room = new ByteBudget(WEIGHT_MAX);
+  readonly #budget = new ByteBudget(WEIGHT_MAX);
 
   constructor(modules: ReadValuesModules) {
     this.#modules = modules;
@@ -50,8 +50,8 @@ export class ChangeValues {
     timeoutMs: number,
   ): Promise<readonly ReadResult[]> {
     const weight = Math.min(live.length, PAGE_WEIGHT_MAX);
-    if (!this.#room.enter(weight))
-      await new Promise<void>((resolve) => this.#room.wait(weight, resolve));
+    if (!this.#budget.enter(weight))
+      await new Promise<void>((resolve) => this.#budget.wait(weight, resolve));
     try {
       const now = this.#modules.clock.now();
       return await readValues(
@@ -67,7 +67,7 @@ export class ChangeValues {
         this.#modules,
       );
     } finally {
-      this.#room.leave(weight);
+      this.#budget.leave(weight);
     }
   }
 }

@@ -9,10 +9,10 @@ import { queryMembers } from "./query-members.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 
 /** Polling interval, and therefore the delay for a change that this node's own replica does not receive. */
-const ASK_EVERY_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 const NAMES_MAX = 256;
 
-interface TailsModules {
+interface LogTailersModules {
   readonly clock: Clock;
   readonly document: () => ClusterConfig;
   readonly news: WaitingSubscribers;
@@ -21,10 +21,10 @@ interface TailsModules {
 
 /** Polls the other members' change logs, with one loop per bucket for all of its subscribers on this node. */
 export class LogTailers {
-  readonly #modules: TailsModules;
+  readonly #modules: LogTailersModules;
   readonly #running = new Set<BucketName>();
 
-  constructor(modules: TailsModules) {
+  constructor(modules: LogTailersModules) {
     this.#modules = modules;
   }
 
@@ -42,10 +42,10 @@ export class LogTailers {
       const { buckets, layout } = document();
       const since = buckets.get(bucket)?.changesSince;
       // The bucket was removed or its feed disabled: wake the subscribers so that they get the error.
-      if (since === undefined) return news.tell(bucket, undefined);
-      const deadline = new Deadline(clock, ASK_EVERY_MS);
+      if (since === undefined) return news.notify(bucket, undefined);
+      const deadline = new Deadline(clock, POLL_INTERVAL_MS);
       const range = { bucket, prefix: new Uint8Array(), since, fence: NO_TIMESTAMP };
-      const answers = await queryMembers<LogResponse>(
+      const responses = await queryMembers<LogResponse>(
         {
           nodes: layout.others(replicas.self),
           deadline,
@@ -59,13 +59,13 @@ export class LogTailers {
         this.#modules,
       );
       deadline.cancel();
-      for (const [node, { directory, entries, ended, through }] of answers) {
-        for (const { key } of entries) news.tell(bucket, key);
-        if (!ended) news.tell(bucket, undefined);
+      for (const [node, { directory, entries, ended, through }] of responses) {
+        for (const { key } of entries) news.notify(bucket, key);
+        if (!ended) news.notify(bucket, undefined);
         if (!ended || through === undefined) positions.delete(node);
         else positions.set(node, { directory, number: through });
       }
-      await new Promise<void>((resolve) => void clock.after(ASK_EVERY_MS, resolve));
+      await new Promise<void>((resolve) => void clock.after(POLL_INTERVAL_MS, resolve));
     }
   }
 }

@@ -13,7 +13,7 @@ import { queryMembers } from "./query-members.ts";
 
 export interface LookedUp {
   /** Record metadata by node and key, for the keys that the node's response covers; undefined: it has no record. */
-  readonly outlines: ReadonlyMap<NodeId, ReadonlyMap<string, KvRecord | undefined>>;
+  readonly records: ReadonlyMap<NodeId, ReadonlyMap<string, KvRecord | undefined>>;
   readonly clock: HlcTimestamp;
 }
 
@@ -26,7 +26,7 @@ export async function lookUp(
   const keysOf = new Map(
     [...wanted].map(([node, keys]) => [node, keys.map(keyOfRecordKey).toSorted(compareBytes)]),
   );
-  const answers = await queryMembers<ListResponse>(
+  const responses = await queryMembers<ListResponse>(
     {
       nodes: [...wanted.keys()],
       deadline: modules.deadline,
@@ -43,25 +43,25 @@ export async function lookUp(
     },
     modules,
   );
-  const clocks = [...answers.values()].map(({ clock }) => clock);
+  const clocks = [...responses.values()].map(({ clock }) => clock);
   return {
-    outlines: new Map(
-      [...answers].map(([node, answer]) => [node, toldBy(answer, keysOf.get(node) ?? [])]),
+    records: new Map(
+      [...responses].map(([node, response]) => [node, listingOf(response, keysOf.get(node) ?? [])]),
     ),
     clock: Math.max(NO_TIMESTAMP, ...clocks) as HlcTimestamp,
   };
 }
 
 /** The metadata of the keys that the response covers; it may end before the last requested key. */
-function toldBy(
+function listingOf(
   { entries, ended }: ListResponse,
   keys: readonly Key[],
 ): ReadonlyMap<string, KvRecord | undefined> {
   const last = entries.at(-1)?.key;
-  const isTold = (key: Key): boolean =>
+  const isCovered = (key: Key): boolean =>
     ended || (last !== undefined && compareBytes(key, last) <= 0);
   const found = new Map(entries.map(({ key, value }) => [latin1Text(key), value]));
   return new Map(
-    keys.filter(isTold).map((key) => [latin1Text(key), found.get(latin1Text(key))] as const),
+    keys.filter(isCovered).map((key) => [latin1Text(key), found.get(latin1Text(key))] as const),
   );
 }

@@ -60,9 +60,9 @@ export function planOf(
     const detail = `bucket '${bucket}' has no change feed: its property 'changes' is off`;
     throw new KvError("changes-off", detail);
   }
-  const ofDocument = PLACES.get(document) ?? new Map<BucketName, Places>();
-  const places = ofDocument.get(bucket) ?? placesOf(document, bucket);
-  PLACES.set(document, ofDocument.set(bucket, places));
+  const ofConfig = PLACES.get(document) ?? new Map<BucketName, Places>();
+  const places = ofConfig.get(bucket) ?? placesOf(document, bucket);
+  PLACES.set(document, ofConfig.set(bucket, places));
   return {
     followed,
     document,

@@ -8,20 +8,20 @@ import type { Deadline } from "../rounds/deadline.ts";
 const STRAGGLER_MS = 200;
 const RETRY_MS = 25;
 
-interface Asked<T> {
+interface MemberQuery<T> {
   readonly nodes: readonly NodeId[];
   readonly deadline: Deadline;
   readonly ask: (
     replica: PeerHandler,
     node: NodeId,
-    onResponse: (answer: ReplicaResponse<T>) => void,
+    onResponse: (response: ReplicaResponse<T>) => void,
   ) => void;
   /** After this long, stop waiting for slow members if the responses so far are enough. */
   readonly stragglerMs?: number;
   /** Whether to retry a member after this failure. Until it responds, it counts as unresponsive. */
   readonly isRetried?: (failure: Failure) => boolean;
   /** Whether these responses are sufficient. */
-  readonly isEnough: (answers: ReadonlyMap<NodeId, T>) => boolean;
+  readonly isEnough: (responses: ReadonlyMap<NodeId, T>) => boolean;
 }
 
 /**
@@ -38,10 +38,10 @@ export function isLogStarting({ reason }: Failure): boolean {
  * @returns the responses received by the deadline, or by the time that stragglers can be skipped
  */
 export function queryMembers<T>(
-  { nodes, deadline, stragglerMs = STRAGGLER_MS, ask, isRetried, isEnough }: Asked<T>,
+  { nodes, deadline, stragglerMs = STRAGGLER_MS, ask, isRetried, isEnough }: MemberQuery<T>,
   { clock, replicas }: { readonly clock: Clock; readonly replicas: Replicas },
 ): Promise<ReadonlyMap<NodeId, T>> {
-  const answers = new Map<NodeId, T>();
+  const responses = new Map<NodeId, T>();
   const open = new Set(nodes);
   const retries = new Map<NodeId, Timer>();
   let isLate = false;
@@ -56,17 +56,17 @@ export function queryMembers<T>(
       timer.cancel();
       for (const retry of retries.values()) retry.cancel();
       deadline.onPass(undefined);
-      resolve(answers);
+      resolve(responses);
     };
     const look = (): void => {
-      if (open.size === 0 || (isLate && isEnough(answers))) end();
+      if (open.size === 0 || (isLate && isEnough(responses))) end();
     };
     deadline.onPass(end);
     if (deadline.passed || nodes.length === 0) return end();
     const send = (node: NodeId): void => {
-      ask(replicas.of(node), node, (answer) => {
+      ask(replicas.of(node), node, (response) => {
         if (isEnded) return;
-        if (answer.kind !== "ok" && isRetried?.(answer) === true) {
+        if (response.kind !== "ok" && isRetried?.(response) === true) {
           retries.set(
             node,
             clock.after(RETRY_MS, () => send(node)),
@@ -74,7 +74,7 @@ export function queryMembers<T>(
           return;
         }
         open.delete(node);
-        if (answer.kind === "ok") answers.set(node, answer.value);
+        if (response.kind === "ok") responses.set(node, response.value);
         look();
       });
     };

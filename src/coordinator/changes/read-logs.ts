@@ -43,15 +43,19 @@ export async function readLogs(
     return { partitions, silent: plan.members.filter((node) => !answers.has(node)) };
   }
   const shares = sharesOf(answers, plan.limit);
-  const { helds, clock } = await holdings(shares, { answers, plan, modules });
+  const { replicaVersions, clock } = await collectVersions(shares, { answers, plan, modules });
   const now = modules.timestamps.latest(clock);
-  const told = await resolveChanges(helds, { replicasOf: plan.replicasOf, now }, modules);
-  const [failure] = told.open.values();
-  if (told.changes.length === 0 && failure !== undefined) throw failure;
-  const changes = await plan.fill(told.changes);
+  const resolved = await resolveChanges(
+    replicaVersions,
+    { replicasOf: plan.replicasOf, now },
+    modules,
+  );
+  const [failure] = resolved.open.values();
+  if (resolved.changes.length === 0 && failure !== undefined) throw failure;
+  const changes = await plan.fill(resolved.changes);
   // The cursor must not pass a key that is left out of the page.
-  const unread = [...told.open.keys()].map(keyOfRecordKey);
-  const excess = told.changes.slice(changes.length).map(({ key }) => key);
+  const unread = [...resolved.open.keys()].map(keyOfRecordKey);
+  const excess = resolved.changes.slice(changes.length).map(({ key }) => key);
   const open = new Set([...unread, ...excess].map((key) => latin1Text(key)));
   const done = new Map([...shares].map(([node, share]) => [node, without(share, open)]));
   const isCurrent = [...done.values()].every(({ ended }) => ended);
@@ -115,18 +119,18 @@ function positionsAfter(
 
 interface Known {
   readonly key: RecordKey;
-  readonly outlines: Map<NodeId, KvRecord | undefined>;
+  readonly records: Map<NodeId, KvRecord | undefined>;
 }
 
 /** Collects the replicas' record metadata for every key that appears in any of the logs. */
-async function holdings(
+async function collectVersions(
   shares: ReadonlyMap<NodeId, LogShare>,
   given: {
     readonly answers: ReadonlyMap<NodeId, LogResponse>;
     readonly plan: ChangesPlan;
     readonly modules: ChangesModules;
   },
-): Promise<{ readonly helds: readonly ReplicaVersions[]; readonly clock: HlcTimestamp }> {
+): Promise<{ readonly replicaVersions: readonly ReplicaVersions[]; readonly clock: HlcTimestamp }> {
   const { answers, plan, modules } = given;
   const { bucket } = plan.followed;
   const known = new Map<string, Known>();
@@ -137,30 +141,30 @@ async function holdings(
   for (const { node, entry } of interleaved) {
     const { key, outline } = entry;
     const id = latin1Text(key);
-    const one = known.get(id) ?? { key: recordKey(bucket, key), outlines: new Map() };
+    const one = known.get(id) ?? { key: recordKey(bucket, key), records: new Map() };
     known.set(id, one);
     // A previous owner of the partition may still have a stale record.
     const isReplica = plan.replicasOf(partitionOfRecordKey(one.key)).list.includes(node);
-    if (isReplica && outline !== "unknown") one.outlines.set(node, outline);
+    if (isReplica && outline !== "unknown") one.records.set(node, outline);
   }
   const wanted = new Map<NodeId, RecordKey[]>();
-  for (const { key, outlines } of known.values()) {
+  for (const { key, records } of known.values()) {
     const partition = partitionOfRecordKey(key);
     for (const node of plan.replicasOf(partition).list) {
-      if (outlines.has(node) || answers.get(node)?.counts.has(partition) !== true) continue;
+      if (records.has(node) || answers.get(node)?.counts.has(partition) !== true) continue;
       wanted.set(node, [...(wanted.get(node) ?? []), key]);
     }
   }
   const { deadline } = plan;
   const looked = await lookUp(bucket, wanted, { ...modules, deadline });
-  for (const [node, outlines] of looked.outlines) {
-    for (const [id, outline] of outlines) known.get(id)?.outlines.set(node, outline);
+  for (const [node, records] of looked.records) {
+    for (const [id, outline] of records) known.get(id)?.records.set(node, outline);
   }
   const clocks = [...answers.values()].map(({ clock }) => clock);
   return {
-    helds: [...known.values()].map(({ key, outlines }) => ({
+    replicaVersions: [...known.values()].map(({ key, records }) => ({
       key,
-      outlines: [...outlines.values()],
+      records: [...records.values()],
     })),
     clock: Math.max(NO_TIMESTAMP, looked.clock, ...clocks) as HlcTimestamp,
   };

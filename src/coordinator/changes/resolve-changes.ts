@@ -19,7 +19,7 @@ export interface ResolveModules {
   readonly settle: (key: RecordKey, replicas: number) => Promise<KvRecord | undefined>;
 }
 
-interface TellPlan {
+interface ResolvePlan {
   readonly replicasOf: (partition: number) => ReplicaSet;
   /** The highest clock reading among the responding replicas. */
   readonly now: HlcTimestamp;
@@ -36,8 +36,8 @@ export interface ResolvedChanges {
  * as anything that a replica reported.
  */
 export async function resolveChanges(
-  helds: readonly ReplicaVersions[],
-  { replicasOf, now }: TellPlan,
+  replicaVersions: readonly ReplicaVersions[],
+  { replicasOf, now }: ResolvePlan,
   { settle }: ResolveModules,
 ): Promise<ResolvedChanges> {
   const changes = new Map<RecordKey, Change>();
@@ -52,7 +52,7 @@ export async function resolveChanges(
       siblings: siblings.map(withoutValue),
     };
   };
-  for (const held of helds) {
+  for (const held of replicaVersions) {
     const holders = holdersNeeded(replicasOf(partitionOfRecordKey(held.key)));
     const merged = mergedOf(held);
     const isKnown = isSettled(held, holders, now) && !needsValues(merged, now);
@@ -60,10 +60,10 @@ export async function resolveChanges(
     else due.push({ ...held, holders });
   }
   const read = async (held: (typeof due)[number]): Promise<void> => {
-    const { key, holders, outlines } = held;
+    const { key, holders, records } = held;
     try {
       // A normal read could use fewer replicas, but the version that they agree on might exist only on their disks.
-      const found = await settle(key, Math.max(outlines.length, holders));
+      const found = await settle(key, Math.max(records.length, holders));
       if (!covers(found, held)) {
         throw new KvError(
           "read-unconfirmed",
@@ -81,5 +81,5 @@ export async function resolveChanges(
     for (const held of rest) await read(held);
   };
   await Promise.all(Array.from({ length: Math.min(READS_MAX, due.length) }, work));
-  return { changes: helds.flatMap(({ key }) => changes.get(key) ?? []), open };
+  return { changes: replicaVersions.flatMap(({ key }) => changes.get(key) ?? []), open };
 }

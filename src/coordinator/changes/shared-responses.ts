@@ -10,45 +10,45 @@ import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
  */
 export class SharedResponses {
   readonly #clock: Clock;
-  readonly #room: ByteBudget;
+  readonly #budget: ByteBudget;
   readonly #due = new Map<string, Promise<ChangesResult>>();
 
   constructor(concurrencyMax: number, { clock }: { readonly clock: Clock }) {
     this.#clock = clock;
-    this.#room = new ByteBudget(concurrencyMax);
+    this.#budget = new ByteBudget(concurrencyMax);
   }
 
   /** @param gatherMs how long to wait for identical requests before starting */
-  answer(
+  respond(
     request: ChangesRequest,
     gatherMs: number,
     make: () => Promise<ChangesResult>,
   ): Promise<ChangesResult> {
-    const question = questionOf(request);
-    const due = this.#due.get(question);
+    const query = requestKeyOf(request);
+    const due = this.#due.get(query);
     if (due !== undefined) return due;
-    const answer = this.#turn(gatherMs).then(async () => {
-      this.#due.delete(question);
-      return this.#made(make);
+    const response = this.#waitForCapacity(gatherMs).then(async () => {
+      this.#due.delete(query);
+      return this.#runAndRelease(make);
     });
-    this.#due.set(question, answer);
-    return answer;
+    this.#due.set(query, response);
+    return response;
   }
 
-  async #turn(gatherMs: number): Promise<void> {
+  async #waitForCapacity(gatherMs: number): Promise<void> {
     if (gatherMs > 0) await sleep(this.#clock, gatherMs);
-    if (!this.#room.enter(1)) await new Promise<void>((resolve) => this.#room.wait(1, resolve));
+    if (!this.#budget.enter(1)) await new Promise<void>((resolve) => this.#budget.wait(1, resolve));
   }
 
-  async #made<T>(make: () => Promise<T>): Promise<T> {
+  async #runAndRelease<T>(make: () => Promise<T>): Promise<T> {
     try {
       return await make();
     } finally {
-      this.#room.leave(1);
+      this.#budget.leave(1);
     }
   }
 }
 
-function questionOf({ bucket, prefix, since, limit, withValues }: ChangesRequest): string {
+function requestKeyOf({ bucket, prefix, since, limit, withValues }: ChangesRequest): string {
   return JSON.stringify([bucket, latin1Text(prefix), since, limit, withValues]);
 }

@@ -38,23 +38,23 @@ export async function snapshotStart(
   const { followed, since, members: nodes, replicasOf, deadline } = plan;
   const known = modules.clusterWatermark();
   const request = { ...followed, since, fence: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
-  const answers = await queryMembers<LogResponse>(
+  const responses = await queryMembers<LogResponse>(
     {
       isRetried: isLogStarting,
       nodes,
       deadline,
       ask: (replica, _, onResponse) =>
         replica.log({ ...request, position: "end" }, deadline.at, onResponse),
-      isEnough: (answers) => partitionsMissed(replicasOf, countsIn(answers)).length === 0,
+      isEnough: (responses) => partitionsMissed(replicasOf, countsIn(responses)).length === 0,
     },
     modules,
   );
-  const missed = partitionsMissed(replicasOf, countsIn(answers));
+  const missed = partitionsMissed(replicasOf, countsIn(responses));
   if (missed.length > 0) throw tooFew(missed.length);
-  const horizons = [...answers.values()].map(({ clusterWatermark }) => clusterWatermark);
-  const fence = Math.max(known, ...horizons) as HlcTimestamp;
+  const watermarks = [...responses.values()].map(({ clusterWatermark }) => clusterWatermark);
+  const fence = Math.max(known, ...watermarks) as HlcTimestamp;
   const members = new Map(
-    [...answers].flatMap(([node, { directory, through }]) =>
+    [...responses].flatMap(([node, { directory, through }]) =>
       through === undefined ? [] : [[node, { directory, number: through }] as const],
     ),
   );
@@ -65,8 +65,8 @@ export async function snapshotStart(
 /** Whether the members in the cursor are still enough for every partition. */
 export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPlan): boolean {
   const everywhere = new Set(Array.from({ length: PARTITION_COUNT }, (_, at) => at));
-  const asked = new Map([...members.keys()].map((node) => [node, everywhere] as const));
-  return partitionsMissed(replicasOf, asked).length === 0;
+  const queried = new Map([...members.keys()].map((node) => [node, everywhere] as const));
+  return partitionsMissed(replicasOf, queried).length === 0;
 }
 
 /**
@@ -83,9 +83,9 @@ export async function snapshotPage(
   const { anew, since } = cursor;
   const { bucket } = plan.followed;
   const { replicasOf, limit } = plan;
-  const asked = (partition: number): readonly NodeId[] =>
+  const queried = (partition: number): readonly NodeId[] =>
     replicasOf(partition).list.filter((node) => cursor.members.has(node));
-  const groups = replicaGroups(asked, (partition) => replicasOf(partition).n);
+  const groups = replicaGroups(queried, (partition) => replicasOf(partition).n);
   const pages = await Promise.all(
     groups.map((group) => queryGroup(group, { anew, plan }, modules)),
   );
@@ -96,8 +96,8 @@ export async function snapshotPage(
   const now = modules.timestamps.latest(
     Math.max(...pages.map(({ clock }) => clock)) as HlcTimestamp,
   );
-  const helds = some.flatMap(({ key, values }) =>
-    values.map((outlines): ReplicaVersions => ({ key: recordKey(bucket, key), outlines })),
+  const replicaVersions = some.flatMap(({ key, values }) =>
+    values.map((records): ReplicaVersions => ({ key: recordKey(bucket, key), records })),
   );
   // A subscriber without a copy does not need deleted or expired keys.
   const isNews = (held: ReplicaVersions): boolean => {
@@ -105,7 +105,7 @@ export async function snapshotPage(
     return anew.hasCopy || (merged !== undefined && isLive(merged, now));
   };
   const { changes: all, open } = await resolveChanges(
-    helds.filter(isNews),
+    replicaVersions.filter(isNews),
     { replicasOf, now },
     modules,
   );
@@ -140,7 +140,7 @@ async function queryGroup(
   const entriesMax = Math.min(LIST_ENTRIES_MAX, Math.max(ENTRIES_MIN, share));
   const range = { ...followed, after: anew.after };
   const needed = membersNeeded(replicasOf(partitions[0] ?? 0));
-  const answers = await queryMembers<ListResponse>(
+  const responses = await queryMembers<ListResponse>(
     {
       nodes,
       deadline,
@@ -151,17 +151,20 @@ async function queryGroup(
     },
     modules,
   );
-  if (answers.size < needed) throw tooFew(partitions.length);
-  const { entries, through } = mergePages([...answers.values()]);
+  if (responses.size < needed) throw tooFew(partitions.length);
+  const { entries, through } = mergePages([...responses.values()]);
   return {
     entries: entries.map(({ key, values }) => ({
       key,
-      value: [...values, ...Array.from({ length: answers.size - values.length }, () => undefined)],
+      value: [
+        ...values,
+        ...Array.from({ length: responses.size - values.length }, () => undefined),
+      ],
     })),
     ended: through === undefined,
     through,
-    clock: Math.max(...[...answers.values()].map(({ clock }) => clock)) as HlcTimestamp,
-    failed: nodes.filter((node) => !answers.has(node)),
+    clock: Math.max(...[...responses.values()].map(({ clock }) => clock)) as HlcTimestamp,
+    failed: nodes.filter((node) => !responses.has(node)),
   };
 }
 

@@ -19,11 +19,11 @@ export class WaitingSubscribers {
     // This runs on every commit, so the common case must be fast.
     if (this.#byBucket.size === 0) return;
     const bucket = bucketOfRecordKey(key);
-    if (this.#byBucket.has(bucket)) this.tell(bucket, keyOfRecordKey(key));
+    if (this.#byBucket.has(bucket)) this.notify(bucket, keyOfRecordKey(key));
   }
 
   /** Wakes the subscribers of a key that changed on any node; all subscribers of the bucket if `key` is undefined. */
-  tell(bucket: BucketName, key: Key | undefined): void {
+  notify(bucket: BucketName, key: Key | undefined): void {
     const name = key && latin1Text(key);
     for (const { watch, prefix } of this.#byBucket.get(bucket) ?? []) {
       if (name === undefined || name.startsWith(prefix)) watch.notify();
@@ -48,6 +48,6 @@ export class WaitingSubscribers {
 
   /** Wakes all subscribers because the node is stopping. */
   end(): void {
-    for (const bucket of this.#byBucket.keys()) this.tell(bucket, undefined);
+    for (const bucket of this.#byBucket.keys()) this.notify(bucket, undefined);
   }
 }

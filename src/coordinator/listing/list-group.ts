@@ -4,7 +4,7 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Key, NodeId } from "../../core/ids.ts";
 import type { KeyRange } from "../../core/listing/key-range.ts";
 import { isWithin } from "../../core/listing/key-range.ts";
-import { mergeLive, clearDoubts } from "../../core/listing/merge-live.ts";
+import { mergeLive, resolveDoubtful } from "../../core/listing/merge-live.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
 import type { MergedPages, OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
 import type { ReplicaGroup } from "../../core/listing/replica-groups.ts";
@@ -51,12 +51,12 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 
   /** Fetches the next keys. @throws KvError `read-unavailable`, `read-timeout` */
-  async ask(entriesMax: number, modules: RoundModules): Promise<void> {
+  async fetch(entriesMax: number, modules: RoundModules): Promise<void> {
     const { range } = this.#plan;
-    const told =
+    const listing =
       (await this.#requestLiveKeys(entriesMax, modules)) ??
       (await this.#requestAll(entriesMax, modules));
-    const { entries, through, acked, clock } = told;
+    const { entries, through, acked, clock } = listing;
     this.entries = [...this.entries, ...entries.map(({ key, values }) => ({ key, value: values }))];
     this.ended = through === undefined;
     this.through = through ?? range.after;
@@ -65,7 +65,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 
   /** Drops the keys up to this one. */
-  dealtWith(through: Key): void {
+  consume(through: Key): void {
     const rest = { ...this.#plan.range, after: through };
     this.entries = this.entries.filter(({ key }) => isWithin(rest, key));
   }
@@ -75,13 +75,13 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     return this.#replicas.length - this.#plan.n;
   }
 
-  async #requestAll(entriesMax: number, modules: RoundModules): Promise<Told> {
-    const asked = await this.#ask(this.#replicas, { entriesMax }, modules);
+  async #requestAll(entriesMax: number, modules: RoundModules): Promise<GroupListing> {
+    const asked = await this.#query(this.#replicas, { entriesMax }, modules);
     if (asked.end !== "met") throw this.#failure(asked);
-    return toldBy(asked.quorum, mergePages(asked.quorum.pages));
+    return listingOf(asked.quorum, mergePages(asked.quorum.pages));
   }
 
-  #failure({ quorum: { acked }, end, failures }: Asked): KvError {
+  #failure({ quorum: { acked }, end, failures }: RoundResult): KvError {
     const needed = this.#plan.r + this.#extra;
     return new KvError(
       end === "deadline" ? "read-timeout" : "read-unavailable",
@@ -95,7 +95,10 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
    *
    * @returns undefined if too few replicas support or complete this request
    */
-  async #requestLiveKeys(entriesMax: number, modules: RoundModules): Promise<Told | undefined> {
+  async #requestLiveKeys(
+    entriesMax: number,
+    modules: RoundModules,
+  ): Promise<GroupListing | undefined> {
     const { aliveAt, deadline } = this.#plan;
     const { clock, replicas } = modules;
     const isUp = (node: NodeId): boolean => replicas.isPrompt(node);
@@ -106,26 +109,29 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const asked = hasOthers ? able.filter(isUp) : able;
     if (asked.length < this.#plan.r + this.#extra) return undefined;
     const until = hasOthers ? (clock.now() + deadline.at) / 2 : deadline.at;
-    const live = await this.#ask(able, { entriesMax, aliveAt }, modules, until);
+    const live = await this.#query(able, { entriesMax, aliveAt }, modules, until);
     if (live.end === "deadline" && !hasOthers) throw this.#failure(live);
     if (live.end !== "met") return undefined;
     const merged = mergeLive(live.quorum.pages);
-    const first = toldBy(live.quorum, merged);
+    const first = listingOf(live.quorum, merged);
     const { doubtful: keys } = merged;
     if (keys.length === 0) return first;
-    const looked = await this.#ask(able, { entriesMax: keys.length, keys }, modules, until);
+    const looked = await this.#query(able, { entriesMax: keys.length, keys }, modules, until);
     if (looked.end === "deadline" && !hasOthers) throw this.#failure(looked);
     if (looked.end !== "met") return undefined;
-    const told = toldBy(looked.quorum, clearDoubts(merged, mergePages(looked.quorum.pages)));
-    return { ...told, acked: Math.min(told.acked, first.acked) };
+    const listing = listingOf(
+      looked.quorum,
+      resolveDoubtful(merged, mergePages(looked.quorum.pages)),
+    );
+    return { ...listing, acked: Math.min(listing.acked, first.acked) };
   }
 
-  async #ask(
+  async #query(
     replicas: readonly NodeId[],
     asked: Pick<ListRequest, "entriesMax" | "aliveAt" | "keys">,
     modules: RoundModules,
     until: Instant = this.#plan.deadline.at,
-  ): Promise<Asked> {
+  ): Promise<RoundResult> {
     const { partitions } = this;
     const order = queryOrder(modules.replicas, replicas);
     const needed = this.#plan.r + this.#extra;
@@ -153,7 +159,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 }
 
-interface Asked {
+interface RoundResult {
   readonly quorum: ListQuorum;
   readonly end: RoundEnd;
   /** Why replicas failed, as in `Round`. */
@@ -161,11 +167,11 @@ interface Asked {
 }
 
 /** A quorum's merged response for the next keys. */
-interface Told extends MergedPages<KvRecord> {
+interface GroupListing extends MergedPages<KvRecord> {
   readonly acked: number;
   readonly clock: HlcTimestamp;
 }
 
-function toldBy({ acked, clock }: ListQuorum, merged: MergedPages<KvRecord>): Told {
+function listingOf({ acked, clock }: ListQuorum, merged: MergedPages<KvRecord>): GroupListing {
   return { entries: merged.entries, through: merged.through, acked, clock };
 }

@@ -15,8 +15,8 @@ import type { GroupPlan } from "./list-group.ts";
 import type { RoundModules } from "../rounds/round.ts";
 
 /** Longer than the hedging delay of reads, because a replica reads from each of its partitions for one page. */
-const SPARE_DELAY_MS = 250;
-const SPARE_DELAY_MIN_MS = 25;
+const HEDGE_DELAY_MS = 250;
+const HEDGE_DELAY_MIN_MS = 25;
 /** A page ends with the key that brings its keys to this many bytes. */
 const PAGE_BYTES_MAX = 256 * 1024;
 /** Limit on request rounds per page. Tombstones do not fill a page, so it may end with fewer keys than its limit. */
@@ -47,7 +47,7 @@ export interface ListedPage {
 
 /** Listings share one hedging delay and budget per node, separate from those of other operations. */
 export function listHedging(): Hedging {
-  return new Hedging({ spareDelayMs: SPARE_DELAY_MS, spareDelayMinMs: SPARE_DELAY_MIN_MS });
+  return new Hedging({ spareDelayMs: HEDGE_DELAY_MS, spareDelayMinMs: HEDGE_DELAY_MIN_MS });
 }
 
 /**
@@ -85,16 +85,16 @@ async function queryFurther(
   wanted: number,
   modules: ListModules,
 ): Promise<void> {
-  const asked = await Promise.allSettled(
+  const results = await Promise.allSettled(
     groups.map(async (group) => {
       const share = (wanted * group.partitions.length) / PARTITION_COUNT;
       if (group.ended || group.entries.length >= share) return;
       // Keys are spread over the groups by hash, so some have more than their share.
       const spread = groups.length === 1 ? 0 : 2 * Math.sqrt(share) + 1;
-      await group.ask(Math.min(LIST_ENTRIES_MAX, Math.ceil(share + spread)), modules);
+      await group.fetch(Math.min(LIST_ENTRIES_MAX, Math.ceil(share + spread)), modules);
     }),
   );
-  for (const end of asked) if (end.status === "rejected") throw end.reason;
+  for (const end of results) if (end.status === "rejected") throw end.reason;
 }
 
 /** Collects the live keys of one page. */
@@ -142,7 +142,7 @@ class Page implements ListedPage {
     }
     this.last = through;
     this.isOver = through === undefined;
-    if (through !== undefined) for (const group of groups) group.dealtWith(through);
+    if (through !== undefined) for (const group of groups) group.consume(through);
   }
 
   #isLive(key: Key, records: readonly KvRecord[], now: HlcTimestamp): boolean {

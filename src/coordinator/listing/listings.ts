@@ -27,11 +27,11 @@ interface ListingsModules extends ListModules {
 /** Lists buckets page by page. It keeps no state between pages: the client carries the cursor. */
 export class Listings {
   readonly #modules: ListingsModules;
-  readonly #slots: ConcurrencyLimit;
+  readonly #limit: ConcurrencyLimit;
 
   constructor(modules: ListingsModules) {
     this.#modules = { ...modules, hedging: listHedging() };
-    this.#slots = new ConcurrencyLimit(
+    this.#limit = new ConcurrencyLimit(
       { bound: "listsMax", max: LISTS_MAX, what: "listings" },
       modules,
     );
@@ -45,12 +45,12 @@ export class Listings {
     const { admission, cursors, sessions } = this.#modules;
     const until = admission.endOf(begun, request.timeoutMs);
     const wanted = { op: "list", bucket: request.bucket } as const;
-    const behind = admission.caughtUp("not-applied", until, wanted);
-    if (behind !== undefined) await behind;
+    const configWait = admission.caughtUp("not-applied", until, wanted);
+    if (configWait !== undefined) await configWait;
     const { bucket, prefix, limit, timeoutMs } = request;
-    const document = this.#modules.document();
-    const { layout } = document;
-    const properties = bucketFor(document, request);
+    const config = this.#modules.document();
+    const { layout } = config;
+    const properties = bucketFor(config, request);
     const { mode } = properties;
     const { cursor, from } = request;
     const first = from && keyBelow(from);
@@ -62,11 +62,11 @@ export class Listings {
     };
     const replicasOf = (partition: number): ReplicaSet => layout.replicaSet(partition, properties);
     const r = rOf(replicasOf(0));
-    const unsure = dependsOnConfig(r, replicasOf(0))
+    const leaseWait = dependsOnConfig(r, replicasOf(0))
       ? admission.rightToAct("not-applied", until, wanted)
       : undefined;
-    if (unsure !== undefined) {
-      await unsure;
+    if (leaseWait !== undefined) {
+      await leaseWait;
       return this.#list(request, begun);
     }
     const about = { op: "list", mode, key: undefined } as const;
@@ -83,6 +83,6 @@ export class Listings {
         quorum: { needed: r, acked, epoch: layout.epoch.number },
       };
     };
-    return this.#slots.run(() => admission.run(facts, page));
+    return this.#limit.run(() => admission.run(facts, page));
   }
 }

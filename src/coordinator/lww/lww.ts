@@ -10,10 +10,7 @@ import { write } from "./write.ts";
 export const LWW: Protocol = { read: readForClient, write, repair };
 
 /** Repairs by reading with blocking read repair. */
-async function repair(
-  plan: WriteBackPlan,
-  modules: ReadModules,
-): Promise<KvRecord | undefined> {
+async function repair(plan: WriteBackPlan, modules: ReadModules): Promise<KvRecord | undefined> {
   const { record } = await read({ ...plan, readRepair: "blocking" }, modules);
   return record;
 }

@@ -49,7 +49,9 @@ async function writeInSession(
     return await writeAbove(session.newest, plan, modules);
   } catch (error) {
     if (!(error instanceof KvError) || error.outcome === "not-applied") throw error;
-    const token = session.tokenInDoubt((error.data.stamp ?? NO_TIMESTAMP) as HlcTimestamp);
+    const token = session.tokenAfterUnknownWrite(
+      (error.data.stamp ?? NO_TIMESTAMP) as HlcTimestamp,
+    );
     const data = { ...error.data, session: token };
     throw new KvError(error.code, error.message, data, { cause: error.cause });
   }
@@ -78,11 +80,11 @@ async function writeAbove(
   if (witnesses.length > 0) return confirmKnown(plan, order, witnesses, modules);
   checkConnected(plan, modules);
   if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-  const minted = await assignPromptly(plan, modules.timestamps);
+  const assigned = await assignPromptly(plan, modules.timestamps);
   const above = newest > newestSeen ? newest : newestSeen;
-  const stamp = timestampAfter({ own: minted.stamp, newest: above });
+  const stamp = timestampAfter({ own: assigned.stamp, newest: above });
   const { writeId } = plan.identity;
-  const version = versionOf(plan, { stamp, actor: minted.actor, latest: minted.latest });
+  const version = versionOf(plan, { stamp, actor: assigned.actor, latest: assigned.latest });
   // Include the recent writes from the local replica, so that replicas with the same history can store these bytes
   // unchanged.
   const remembered = mergeRecent(recentOf(stamp, plan.identity), recent);

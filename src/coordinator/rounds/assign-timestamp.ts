@@ -31,7 +31,7 @@ export async function assignTimestamp(
   timestamps: Timestamps,
 ): Promise<AssignedTimestamp> {
   return {
-    stamp: await minted(plan, () => timestamps.mint()),
+    stamp: await assigned(plan, () => timestamps.mint()),
     latest: timestamps.latest(END_OF_TIME),
   };
 }
@@ -46,13 +46,13 @@ export async function assignPromptly(
   plan: WritePlan,
   timestamps: Timestamps,
 ): Promise<AssignedTimestamp & Dot> {
-  const { stamp, actor } = await minted(plan, () => timestamps.assignPromptly());
+  const { stamp, actor } = await assigned(plan, () => timestamps.assignPromptly());
   return { stamp, actor, latest: timestamps.latest(END_OF_TIME) };
 }
 
-async function minted<T>(plan: WritePlan, mint: () => T | Promise<T>): Promise<T> {
+async function assigned<T>(plan: WritePlan, assign: () => T | Promise<T>): Promise<T> {
   try {
-    const result = mint();
+    const result = assign();
     if (!(result instanceof Promise)) return result;
     return await beforeAssigning(plan, result, { phase: "lease", what: "its clock lease" });
   } catch (error) {

@@ -47,19 +47,23 @@ export async function forward(
     const now = clock.now();
     // Too little time is left for another replica, which would only delay operations that can still succeed.
     if (refusal !== undefined && plan.deadline.endsAt - now < (now - begun) / 2) break;
-    const asked = await ask(plan, replica, modules);
-    if (asked.kind !== "refused") return asked;
-    refusal ??= asked.refusal;
+    const attempt = await forwardTo(plan, replica, modules);
+    if (attempt.kind !== "refused") return attempt;
+    refusal ??= attempt.refusal;
   }
   throw refused(plan, refusal);
 }
 
-type Asked =
+type Attempt =
   | Ended
   /** The replica provably applied nothing. */
   | { readonly kind: "refused"; readonly refusal: KvError | undefined };
 
-async function ask(plan: ForwardPlan, replica: NodeId, modules: ForwardModules): Promise<Asked> {
+async function forwardTo(
+  plan: ForwardPlan,
+  replica: NodeId,
+  modules: ForwardModules,
+): Promise<Attempt> {
   const { key, deadline, identity, content, ttlSeconds, durability } = plan;
   const isUsual = plan.isUsualW === true && modules.replicas.knows(replica, "usual-w");
   const w = isUsual ? USUAL_W : plan.w;
@@ -75,7 +79,7 @@ async function ask(plan: ForwardPlan, replica: NodeId, modules: ForwardModules):
       quorum,
       deadline,
       ask: (_replica, onResponse) =>
-        sequencer.mint(request, deadline.at, (answer) => onResponse(quorum.judge(answer))),
+        sequencer.mint(request, deadline.at, (response) => onResponse(quorum.judge(response))),
     },
     modules,
   );
@@ -90,12 +94,12 @@ async function ask(plan: ForwardPlan, replica: NodeId, modules: ForwardModules):
   // A read or repair is safe to repeat on another replica, whatever this one did.
   const outcome = intent === "write" ? quorum.failedOutcome() : "not-applied";
   if (outcome === "unknown" || end === "deadline") {
-    throw unanswered(plan, { outcome, end, failures: round.failures });
+    throw unconfirmed(plan, { outcome, end, failures: round.failures });
   }
   return { kind: "refused", refusal: quorum.refusal };
 }
 
-function unanswered(
+function unconfirmed(
   plan: ForwardPlan,
   facts: { outcome: "not-applied" | "unknown"; end: RoundEnd; failures: string },
 ): KvError {

@@ -11,7 +11,7 @@ const SLOW_SHARE = 0.01;
 const WINDOW = 512;
 const SAMPLES_LEAST = 100;
 /** The delay is recomputed after this many responses. */
-const SAMPLES_PER_LOOK = 32;
+const SAMPLES_PER_UPDATE = 32;
 /** Hedged requests that each round adds to the budget. Hedging must not double the load on a slow cluster. */
 const BUDGET_PER_ROUND = 0.05;
 const BUDGET_MAX = 10;
@@ -23,7 +23,7 @@ const BUDGET_MAX = 10;
 export class Hedging {
   readonly #options: HedgingOptions;
   readonly #times = new RecentTimes(WINDOW);
-  #looksIn = SAMPLES_LEAST;
+  #samplesUntilUpdate = SAMPLES_LEAST;
   #delayMs: number;
   #budget = BUDGET_MAX;
 
@@ -50,9 +50,9 @@ export class Hedging {
   /** Called when a remote replica responds to an initial request, however late. */
   answered(tookMs: number): void {
     this.#times.add(tookMs);
-    this.#looksIn -= 1;
-    if (this.#looksIn > 0) return;
-    this.#looksIn = SAMPLES_PER_LOOK;
+    this.#samplesUntilUpdate -= 1;
+    if (this.#samplesUntilUpdate > 0) return;
+    this.#samplesUntilUpdate = SAMPLES_PER_UPDATE;
     const { spareDelayMinMs, spareDelayMs } = this.#options;
     const slowMs = this.#times.quantile(1 - SLOW_SHARE);
     this.#delayMs = Math.min(spareDelayMs, Math.max(spareDelayMinMs, slowMs));

@@ -51,11 +51,11 @@ async function recordOfAny(
   const tally = new Tally({ replicas: holders, needed: 1 });
   let record: KvRecord | undefined;
   const quorum = {
-    add(node: NodeId, answer: ReplicaResponse<ReadResponse>): void {
-      const held = answer.kind === "ok" ? answer.value.record : undefined;
+    add(node: NodeId, response: ReplicaResponse<ReadResponse>): void {
+      const held = response.kind === "ok" ? response.value.record : undefined;
       record ??= held;
       // A replica without a record has lost it since the timestamp query, so count it as failed.
-      tally.add(node, answer.kind === "ok" && held === undefined ? "refused" : answer.kind);
+      tally.add(node, response.kind === "ok" && held === undefined ? "refused" : response.kind);
     },
     verdict: () => tally.verdict(),
   };

@@ -23,7 +23,7 @@ export async function queryTimestamp(
   const needed = queryQuorumSize(size) + extra;
   const least = queryQuorumMin(size) + extra;
   const quorum = new QueryQuorum({ replicas: order, needed, least });
-  const question = { key, idHash: identity.idHash };
+  const query = { key, idHash: identity.idHash };
   const round = new Round<TimestampQueryResponse>(
     {
       name: "learn",
@@ -31,7 +31,7 @@ export async function queryTimestamp(
       first: needed,
       quorum,
       deadline,
-      ask: (replica, onResponse) => replica.learn(question, deadline.at, onResponse),
+      ask: (replica, onResponse) => replica.learn(query, deadline.at, onResponse),
     },
     modules,
   );

@@ -46,7 +46,7 @@ export interface Replicated {
    * Receives the local replica's response. If set, the local replica is sent the write first, because failures may end
    * the round before later replicas are contacted.
    */
-  readonly watchOwn?: (answer: Promise<ReplicaResponse<"applied">>) => void;
+  readonly watchOwn?: (response: Promise<ReplicaResponse<"applied">>) => void;
 }
 
 /**
@@ -86,9 +86,9 @@ export async function replicate(
         // No deadline: without this response, the node would have to become a new actor.
         watchOwn(
           new Promise((resolve) => {
-            replica.write(write, Number.POSITIVE_INFINITY, (answer) => {
-              resolve(answer);
-              onResponse(answer);
+            replica.write(write, Number.POSITIVE_INFINITY, (response) => {
+              resolve(response);
+              onResponse(response);
             });
           }),
         );

@@ -22,11 +22,11 @@ type RoundName =
   | "explain"
   | "list";
 /** Rounds that are followed by further requests, which must not be sent after the deadline. */
-const GOES_ON: ReadonlySet<RoundName> = new Set<RoundName>(["learn", "promise"]);
+const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["learn", "promise"]);
 export type RoundEnd = "met" | "unreachable" | "deadline";
 
 interface Quorum<T> {
-  add(node: NodeId, answer: ReplicaResponse<T>): void;
+  add(node: NodeId, response: ReplicaResponse<T>): void;
   verdict(): Verdict;
   /** Called just before each request is sent. */
   send?(): void;
@@ -56,11 +56,11 @@ export interface RoundModules {
 }
 
 /** A request to one replica. */
-interface Ask {
+interface SentRequest {
   readonly node: NodeId;
-  readonly askedAt: Instant;
+  readonly sentAt: Instant;
   /** True for a hedged request; false for an initial or fallback request. */
-  readonly isBeside: boolean;
+  readonly isHedge: boolean;
   /** The response time, if the request succeeded. */
   tookMs: number | undefined;
   /** The reason, if the request failed. */
@@ -81,7 +81,7 @@ export class Round<T> {
   readonly #plan: RoundPlan<T>;
   readonly #modules: RoundModules;
   /** In the order of `plan.replicas`. */
-  readonly #asks: Ask[] = [];
+  readonly #requests: SentRequest[] = [];
   #failed = 0;
   #begunAt: Instant = 0;
   #overBudget = false;
@@ -111,7 +111,7 @@ export class Round<T> {
       deadline.onPass(() => clock.soon(() => this.#finish?.("deadline", clock.now())));
       if (first < replicas.length || quorum.hurry !== undefined) {
         hedging.begun();
-        this.#lookAfter(hedging.delayMs);
+        this.#checkAfter(hedging.delayMs);
       }
       this.#queryEnough(now);
       this.#decide(now);
@@ -131,18 +131,18 @@ export class Round<T> {
 
   /** The replicas' failure reasons in parentheses, for an error detail; empty if there are none. */
   get failures(): string {
-    const each = this.#asks.flatMap(({ node, failure }) =>
+    const each = this.#requests.flatMap(({ node, failure }) =>
       failure === undefined ? [] : [`${node} ${reasonText(failure)}`],
     );
     return each.length === 0 ? "" : ` (${each.join(", ")})`;
   }
 
-  #lookAfter(delayMs: number): void {
-    this.#hedgeTimer = this.#modules.clock.after(delayMs, () => this.#look());
+  #checkAfter(delayMs: number): void {
+    this.#hedgeTimer = this.#modules.clock.after(delayMs, () => this.#onOverdue());
   }
 
   /** Runs when responses are overdue. It reschedules itself, because a hedge that is not allowed now may be later. */
-  #look(): void {
+  #onOverdue(): void {
     const { quorum, replicas } = this.#plan;
     const { clock, hedging } = this.#modules;
     const now = clock.now();
@@ -154,8 +154,8 @@ export class Round<T> {
     }
     this.#sendHedges(now);
     if (this.#finish === undefined) return;
-    if (!isLong) this.#lookAfter(leftMs);
-    else if (this.#asks.length < replicas.length) this.#lookAfter(hedging.delayMsMax);
+    if (!isLong) this.#checkAfter(leftMs);
+    else if (this.#requests.length < replicas.length) this.#checkAfter(hedging.delayMsMax);
   }
 
   /**
@@ -164,35 +164,35 @@ export class Round<T> {
    */
   #sendHedges(now: Instant): void {
     const { hedging, replicas } = this.#modules;
-    const suspects = this.#silent().filter((ask) => !this.#isPrompt(ask, now)).length;
-    let covered = this.#asks.filter((ask) => this.#covers(ask, now)).length;
+    const suspects = this.#silent().filter((request) => !this.#isPrompt(request, now)).length;
+    let covered = this.#requests.filter((request) => this.#covers(request, now)).length;
     for (; this.#finish !== undefined && covered < this.#silent().length; covered++) {
-      const spare = this.#plan.replicas[this.#asks.length];
-      if (spare === undefined) return;
-      if (!(covered < suspects && replicas.isPrompt(spare)) && !hedging.take()) {
+      const next = this.#plan.replicas[this.#requests.length];
+      if (next === undefined) return;
+      if (!(covered < suspects && replicas.isPrompt(next)) && !hedging.take()) {
         this.#overBudget = true;
         return;
       }
-      this.#queryNext({ askedAt: now, isBeside: true });
+      this.#queryNext({ sentAt: now, isHedge: true });
     }
   }
 
   /** Whether a hedged request covers for a slow replica: it succeeded, or has been pending for less than the delay. */
-  #covers({ isBeside, askedAt, failure, tookMs }: Ask, now: Instant): boolean {
-    if (!isBeside || failure !== undefined) return false;
-    return tookMs !== undefined || now - askedAt < this.#modules.hedging.delayMs - TIMER_GRAIN_MS;
+  #covers({ isHedge, sentAt, failure, tookMs }: SentRequest, now: Instant): boolean {
+    if (!isHedge || failure !== undefined) return false;
+    return tookMs !== undefined || now - sentAt < this.#modules.hedging.delayMs - TIMER_GRAIN_MS;
   }
 
   /** Pending requests, excluding hedged ones. */
-  #silent(): readonly Ask[] {
-    return this.#asks.filter(
-      ({ isBeside, tookMs, failure }) => !isBeside && tookMs === undefined && failure === undefined,
+  #silent(): readonly SentRequest[] {
+    return this.#requests.filter(
+      ({ isHedge, tookMs, failure }) => !isHedge && tookMs === undefined && failure === undefined,
     );
   }
 
-  #isPrompt({ node, askedAt }: Ask, now: Instant): boolean {
+  #isPrompt({ node, sentAt }: SentRequest, now: Instant): boolean {
     const { replicas } = this.#modules;
-    return node === replicas.self ? now - askedAt < OWN_SILENCE_MS_MAX : replicas.isPrompt(node);
+    return node === replicas.self ? now - sentAt < OWN_SILENCE_MS_MAX : replicas.isPrompt(node);
   }
 
   /** Sends requests until `first` of them have not failed, or no replicas are left. */
@@ -200,39 +200,40 @@ export class Round<T> {
     const { first, quorum, replicas } = this.#plan;
     while (
       this.#finish !== undefined &&
-      this.#asks.length - this.#failed < first &&
-      this.#asks.length < replicas.length &&
+      this.#requests.length - this.#failed < first &&
+      this.#requests.length < replicas.length &&
       quorum.wantsMore?.() !== false
     ) {
-      this.#queryNext({ askedAt: now, isBeside: false });
+      this.#queryNext({ sentAt: now, isHedge: false });
     }
   }
 
-  #queryNext({ askedAt, isBeside }: Pick<Ask, "askedAt" | "isBeside">): void {
+  #queryNext({ sentAt, isHedge }: Pick<SentRequest, "sentAt" | "isHedge">): void {
     const { first, name, quorum, replicas } = this.#plan;
-    const node = replicas[this.#asks.length];
+    const node = replicas[this.#requests.length];
     if (node === undefined) return;
-    if (this.#asks.length >= first) this.#modules.telemetry.metrics.spareRequests.with(name).add();
-    const ask: Ask = { node, askedAt, isBeside, tookMs: undefined, failure: undefined };
-    this.#asks.push(ask);
+    if (this.#requests.length >= first)
+      this.#modules.telemetry.metrics.spareRequests.with(name).add();
+    const request: SentRequest = { node, sentAt, isHedge, tookMs: undefined, failure: undefined };
+    this.#requests.push(request);
     quorum.send?.();
-    this.#plan.ask(this.#modules.replicas.of(node), (answer) => this.#take(ask, answer));
+    this.#plan.ask(this.#modules.replicas.of(node), (response) => this.#take(request, response));
   }
 
   /** Handles a response. The clock is read only once, because that costs more than most uses of the reading. */
-  #take(ask: Ask, answer: ReplicaResponse<T>): void {
+  #take(request: SentRequest, response: ReplicaResponse<T>): void {
     const { name, quorum } = this.#plan;
     const { clock, telemetry } = this.#modules;
-    const { node } = ask;
+    const { node } = request;
     const now = clock.now();
-    const result = answer.kind === "ok" ? "ok" : answer.reason;
+    const result = response.kind === "ok" ? "ok" : response.reason;
     telemetry.metrics.replicaAnswers.with(node, name, result).add();
-    if (answer.kind === "ok") this.#time(ask, now);
+    if (response.kind === "ok") this.#time(request, now);
     else {
-      ask.failure = answer.reason;
+      request.failure = response.reason;
       this.#failed += 1;
     }
-    quorum.add(node, answer);
+    quorum.add(node, response);
     this.#decide(now);
     this.#queryEnough(now);
   }
@@ -242,14 +243,14 @@ export class Round<T> {
    * own delay). Writes and sequencer requests are excluded because they wait for disks. The local replica and hedged
    * requests are excluded because their times are not representative.
    */
-  #time(ask: Ask, now: Instant): void {
+  #time(request: SentRequest, now: Instant): void {
     const { name } = this.#plan;
     const { hedging, replicas, telemetry } = this.#modules;
-    const { node } = ask;
-    const tookMs = now - ask.askedAt;
-    ask.tookMs = tookMs;
+    const { node } = request;
+    const tookMs = now - request.sentAt;
+    request.tookMs = tookMs;
     telemetry.metrics.replicaDuration.with(node, name).observe(tookMs / 1_000);
-    if (node === replicas.self || ask.isBeside) return;
+    if (node === replicas.self || request.isHedge) return;
     if (name === "read" || name === "learn" || name === "list") hedging.answered(tookMs);
   }
 
@@ -258,16 +259,16 @@ export class Round<T> {
     const tookMs = now - this.#begunAt;
     roundDuration.with(this.#plan.name, end).observe(tookMs / 1_000);
     this.#plan.deadline.spent(() => this.#phase(end, tookMs));
-    for (const { isBeside, tookMs: answered } of this.#asks) {
-      if (isBeside) hedges.with(answered === undefined ? "wasted" : "won").add();
+    for (const { isHedge, tookMs: answered } of this.#requests) {
+      if (isHedge) hedges.with(answered === undefined ? "wasted" : "won").add();
     }
     if (this.#overBudget) hedges.with("over-budget").add();
   }
 
   #phase(end: RoundEnd, tookMs: number): Phase {
-    const replicas = this.#asks.map(({ node, tookMs: ms, failure }) => {
-      const answer = ms === undefined ? failure : Math.round(ms);
-      return [node, answer ?? "silent"] as const;
+    const replicas = this.#requests.map(({ node, tookMs: ms, failure }) => {
+      const response = ms === undefined ? failure : Math.round(ms);
+      return [node, response ?? "silent"] as const;
     });
     return {
       phase: this.#plan.name,
@@ -285,7 +286,7 @@ export class Round<T> {
     const { deadline, name, quorum } = this.#plan;
     const verdict = quorum.verdict();
     if (verdict === "pending") return;
-    const isResult = verdict === "met" && !GOES_ON.has(name);
+    const isResult = verdict === "met" && !HAS_NEXT_ROUND.has(name);
     const until = isResult ? deadline.countsUntil : deadline.at;
     this.#finish?.(now > until ? "deadline" : verdict, now);
   }

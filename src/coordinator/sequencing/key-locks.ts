@@ -3,15 +3,15 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
 /** A lock is held for two rounds and two fsyncs. A holder that takes longer than this is stuck, even on a slow disk. */
-const TURN_MS_MAX = 2_000;
+const HOLD_MS_MAX = 2_000;
 
-interface Patience {
+interface LockTimeouts {
   /** Give up if any single holder keeps the lock longer than the time from the start of the wait to this instant. */
   readonly halfAt: Instant;
   readonly until: Instant;
 }
 
-interface Turns {
+interface Lock {
   /** When the current holder acquired the lock. */
   begunAt: Instant;
   /** In order of arrival. */
@@ -21,7 +21,7 @@ interface Turns {
 /** Per-key FIFO locks. The caller must limit the number of waiters. */
 export class KeyLocks {
   readonly #clock: Clock;
-  readonly #turns = new Map<string, Turns>();
+  readonly #locks = new Map<string, Lock>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -33,41 +33,45 @@ export class KeyLocks {
    *
    * @returns the release function, to be called exactly once; undefined if the wait times out or the holder is stuck
    */
-  take(key: RecordKey, patience: Patience): (() => void) | Promise<(() => void) | undefined> {
+  take(key: RecordKey, timeouts: LockTimeouts): (() => void) | Promise<(() => void) | undefined> {
     const id = latin1Text(key);
-    const turns = this.#turns.get(id);
-    if (turns !== undefined) return this.#wait(id, turns, patience);
+    const lock = this.#locks.get(id);
+    if (lock !== undefined) return this.#wait(id, lock, timeouts);
     const first = { begunAt: this.#clock.now(), waiting: new Set<() => void>() };
-    this.#turns.set(id, first);
+    this.#locks.set(id, first);
     return () => this.#end(id, first);
   }
 
-  #wait(id: string, turns: Turns, { halfAt, until }: Patience): Promise<(() => void) | undefined> {
-    const turnMsMax = Math.min(halfAt - this.#clock.now(), TURN_MS_MAX);
+  #wait(
+    id: string,
+    lock: Lock,
+    { halfAt, until }: LockTimeouts,
+  ): Promise<(() => void) | undefined> {
+    const holdMsMax = Math.min(halfAt - this.#clock.now(), HOLD_MS_MAX);
     return new Promise((resolve) => {
       let timer: Timer | undefined;
-      const leave = (endTurn: (() => void) | undefined): void => {
+      const leave = (unlock: (() => void) | undefined): void => {
         timer?.cancel();
-        turns.waiting.delete(next);
-        resolve(endTurn);
+        lock.waiting.delete(next);
+        resolve(unlock);
       };
       const next = (): void => {
-        turns.begunAt = this.#clock.now();
-        leave(() => this.#end(id, turns));
+        lock.begunAt = this.#clock.now();
+        leave(() => this.#end(id, lock));
       };
       const look = (): void => {
-        const leftMs = Math.min(until, turns.begunAt + turnMsMax) - this.#clock.now();
+        const leftMs = Math.min(until, lock.begunAt + holdMsMax) - this.#clock.now();
         if (leftMs <= 0) leave(undefined);
         else timer = this.#clock.after(leftMs, look);
       };
-      turns.waiting.add(next);
+      lock.waiting.add(next);
       look();
     });
   }
 
-  #end(id: string, { waiting }: Turns): void {
+  #end(id: string, { waiting }: Lock): void {
     const [next] = waiting;
-    if (next === undefined) this.#turns.delete(id);
+    if (next === undefined) this.#locks.delete(id);
     else next();
   }
 }

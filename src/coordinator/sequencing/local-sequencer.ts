@@ -29,7 +29,7 @@ const LAST_RESPONSES_MS = 50;
 /** An operation proceeds only if its remaining time is at least this fraction of its wait for the lock. */
 const LEFT_SHARE_LEAST = 0.25;
 
-interface MinterModules extends SiblingsSequencerModules, ProposerModules {
+interface LocalSequencerModules extends SiblingsSequencerModules, ProposerModules {
   readonly document: () => ClusterConfig;
   readonly checkClock: () => void;
   readonly caughtUp: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
@@ -43,11 +43,11 @@ interface MinterModules extends SiblingsSequencerModules, ProposerModules {
  */
 export class LocalSequencer implements Sequencer {
   readonly #operationsMax: number;
-  readonly #modules: MinterModules;
+  readonly #modules: LocalSequencerModules;
   readonly #siblings: SiblingsSequencer;
   /** Only for the modes that use a sequencer. */
   readonly #sequencers: Readonly<Partial<Record<Mode, KeySequencer>>>;
-  readonly #turns: KeyLocks;
+  readonly #locks: KeyLocks;
   readonly #log: OperationLog;
   #inflight = 0;
   #isStopping = false;
@@ -55,14 +55,14 @@ export class LocalSequencer implements Sequencer {
 
   constructor(
     options: { readonly operationsMax: number } & OperationLogOptions,
-    modules: MinterModules,
+    modules: LocalSequencerModules,
   ) {
     this.#operationsMax = options.operationsMax;
     this.#log = new OperationLog(options, modules);
     this.#modules = modules;
     this.#siblings = new SiblingsSequencer(modules);
     this.#sequencers = { siblings: this.#siblings, strong: new Proposer(modules) };
-    this.#turns = new KeyLocks(modules.clock);
+    this.#locks = new KeyLocks(modules.clock);
   }
 
   /**
@@ -134,11 +134,11 @@ export class LocalSequencer implements Sequencer {
   async #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     const modules = this.#modules;
     modules.checkClock();
-    const behind = modules.caughtUp("not-applied", deadline.at);
-    if (behind !== undefined) await behind;
+    const configWait = modules.caughtUp("not-applied", deadline.at);
+    if (configWait !== undefined) await configWait;
     modules.timestamps.prepare();
-    const document = modules.document();
-    const properties = document.buckets.get(bucketOfRecordKey(request.key));
+    const config = modules.document();
+    const properties = config.buckets.get(bucketOfRecordKey(request.key));
     const sequencer = properties && this.#sequencers[properties.mode];
     if (properties === undefined || sequencer === undefined) {
       // The coordinator knows the bucket. Either it is new and has not reached this node yet, or it was removed and the
@@ -149,13 +149,13 @@ export class LocalSequencer implements Sequencer {
         { needed: request.w, acked: 0, writeId: request.identity.writeId },
       );
     }
-    const plan = planOf(request, properties, document, deadline);
-    const replicas = document.layout.replicaSet(partitionOfRecordKey(plan.key), properties);
-    const unsure = dependsOnConfig(plan.w, replicas)
+    const plan = planOf(request, properties, config, deadline);
+    const replicas = config.layout.replicaSet(partitionOfRecordKey(plan.key), properties);
+    const leaseWait = dependsOnConfig(plan.w, replicas)
       ? modules.rightToAct("not-applied", deadline.at)
       : undefined;
-    if (unsure !== undefined) {
-      await unsure;
+    if (leaseWait !== undefined) {
+      await leaseWait;
       return this.#run(request, deadline);
     }
     // The partition has moved away, and the coordinator does not know that yet. A version created here would not be on
@@ -166,9 +166,9 @@ export class LocalSequencer implements Sequencer {
     if (modules.isReadOnly() && plan.intent === "write") {
       throw notSequenced(plan, "has no disk space");
     }
-    const turn = this.#turns.take(plan.key, { halfAt: deadline.at, until: deadline.endsAt });
-    const endTurn = turn instanceof Promise ? await inTime(turn, plan, modules) : turn;
-    return await sequencer.mint(plan, endTurn);
+    const acquired = this.#locks.take(plan.key, { halfAt: deadline.at, until: deadline.endsAt });
+    const unlock = acquired instanceof Promise ? await inTime(acquired, plan, modules) : acquired;
+    return await sequencer.mint(plan, unlock);
   }
 }
 
@@ -224,20 +224,20 @@ function wOf({ w, intent }: Pick<SequencerRequest, "w" | "intent">, replicas: Re
  * spent most of its time waiting releases the lock: it would time out halfway, and so would each one behind it.
  */
 async function inTime(
-  turn: Promise<(() => void) | undefined>,
+  acquired: Promise<(() => void) | undefined>,
   plan: SequencerPlan,
-  { clock }: Pick<MinterModules, "clock">,
+  { clock }: Pick<LocalSequencerModules, "clock">,
 ): Promise<() => void> {
   const begun = clock.now();
   plan.deadline.extend();
-  const endTurn = await plan.deadline.race(turn, "turn");
-  if (typeof endTurn === "function") {
+  const unlock = await plan.deadline.race(acquired, "turn");
+  if (typeof unlock === "function") {
     const now = clock.now();
     if (plan.deadline.endsAt - now >= (now - begun) * LEFT_SHARE_LEAST) {
       plan.deadline.halve();
-      return endTurn;
+      return unlock;
     }
-    endTurn();
-  } else void turn.then((end) => end?.());
+    unlock();
+  } else void acquired.then((end) => end?.());
   throw notSequenced(plan, "is still busy with earlier writes of the key");
 }

@@ -67,7 +67,7 @@ export class KeySession {
   }
 
   /** The token after a write with an unknown outcome: the client's next write will supersede this timestamp. */
-  tokenInDoubt(stamp: HlcTimestamp): string {
+  tokenAfterUnknownWrite(stamp: HlcTimestamp): string {
     return this.#tokens.tokenOf(this.#session.at(stamp));
   }
 

@@ -28,9 +28,9 @@ export function dropExpired(
 ): Promise<unknown> {
   const left = withoutExpired(key, record, clusterWatermark());
   const write = { key, record: left, durability: "sync", purpose: "repair" } as const;
-  const answers = preferenceList.map(
+  const responses = preferenceList.map(
     (node) => new Promise((resolve) => replicas.of(node).write(write, deadline.at, resolve)),
   );
   // The local replica ignores the deadline once it is writing, so enforce it here.
-  return deadline.race(Promise.all(answers), "drop expired");
+  return deadline.race(Promise.all(responses), "drop expired");
 }

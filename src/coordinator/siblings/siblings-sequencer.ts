@@ -57,19 +57,19 @@ export class SiblingsSequencer implements KeySequencer {
   }
 
   /** Releases the key's lock when the local write has finished, which may be after the operation has ended. */
-  async mint(plan: SequencerPlan, endTurn: () => void): Promise<SequencerResponse> {
+  async mint(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
     let own: Promise<ReplicaResponse<"applied">> | undefined;
     try {
-      const { version, acked, context } = await this.#write(plan, (answer) => {
-        own = answer;
+      const { version, acked, context } = await this.#write(plan, (response) => {
+        own = response;
       });
       return { kind: "written", stamp: version.stamp, acked, context };
     } finally {
-      if (own === undefined) endTurn();
+      if (own === undefined) unlock();
       else {
-        void own.then((answer) => {
-          if (answer.kind !== "ok") this.#trust.lose();
-          endTurn();
+        void own.then((response) => {
+          if (response.kind !== "ok") this.#trust.lose();
+          unlock();
         });
       }
     }
@@ -77,7 +77,7 @@ export class SiblingsSequencer implements KeySequencer {
 
   async #write(
     plan: SequencerPlan,
-    watchOwn: (answer: Promise<ReplicaResponse<"applied">>) => void,
+    watchOwn: (response: Promise<ReplicaResponse<"applied">>) => void,
   ): Promise<Forwarded> {
     const modules = this.#modules;
     const { blindWrites, siblingsMax } = plan.properties;
@@ -139,12 +139,12 @@ async function ownRecord(
   const read = new Promise<ReplicaResponse<ReadResponse>>((resolve) => {
     replicas.of(replicas.self).read(key, deadline.at, resolve);
   });
-  const answer = await deadline.race(read, "own record");
-  if (answer === "deadline" || answer.kind !== "ok") {
-    const reason = answer === "deadline" ? answer : answer.reason;
+  const response = await deadline.race(read, "own record");
+  if (response === "deadline" || response.kind !== "ok") {
+    const reason = response === "deadline" ? response : response.reason;
     throw notSequenced(plan, reasonText(reason));
   }
-  const { record } = answer.value;
+  const { record } = response.value;
   if (record === undefined) return undefined;
   assert(record.mode === "siblings", "a key has one mode");
   return record;

@@ -23,8 +23,8 @@ export async function write(
   const plan = writePlanOf(operation, modules);
   const context = contextOf(operation, modules);
   const order = queryOrder(modules.replicas, preferenceList, "mint");
-  const asked = { ...plan, intent: "write", context, condition: undefined } as const;
-  const forwarded = await forward(asked, order, modules);
+  const forwardPlan = { ...plan, intent: "write", context, condition: undefined } as const;
+  const forwarded = await forward(forwardPlan, order, modules);
   assert(forwarded.kind === "written", "no condition was set");
   const { version, acked, context: seen } = forwarded;
   return {

@@ -10,7 +10,7 @@ import { proposingOrder } from "../rounds/round.ts";
 import type { RegisterPlan } from "./query-register.ts";
 
 export interface RegisterReadModules extends WriteModules, ForwardModules {
-  readonly mintWriteId: () => WriteId;
+  readonly generateWriteId: () => WriteId;
 }
 
 interface ConfirmPlan extends RegisterPlan {
@@ -37,9 +37,9 @@ export async function confirmRegister(
   intent: Exclude<Intent, "write"> = "read",
 ): Promise<RegisterRead> {
   const about = { content: undefined, ttlSeconds: undefined };
-  const identity = writeIdentity({ writeId: modules.mintWriteId(), ...about });
+  const identity = writeIdentity({ writeId: modules.generateWriteId(), ...about });
   const replicas = proposingOrder(modules.replicas, preferenceList);
-  const asked = {
+  const request = {
     key,
     ...about,
     identity,
@@ -56,7 +56,7 @@ export async function confirmRegister(
     condition: undefined,
   } as const;
   try {
-    const found = await forward(asked, replicas, modules);
+    const found = await forward(request, replicas, modules);
     if (found.kind !== "unmet")
       throw new KvError("internal", "a read unexpectedly wrote a version");
     const { record, acked } = found;

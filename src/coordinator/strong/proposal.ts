@@ -62,20 +62,20 @@ export class Proposal {
   /** Operations that do not write count as repairs, which a nearly full disk still accepts. */
   readonly #purpose: WritePurpose;
   /** The highest ballot that has preempted this operation so far. */
-  #outbid: Ballot;
+  #preemptedBy: Ballot;
   /**
    * The timestamp of the current ballot, reused for the version. A proposer that waited for its disk to assign another
    * one after collecting promises would risk being preempted.
    */
-  #minted: AssignedTimestamp | undefined;
+  #assigned: AssignedTimestamp | undefined;
   /**
    * The timestamp of this write's oldest version that a replica may have accepted. Another proposer may still commit
    * it.
    */
-  #inDoubt: HlcTimestamp | undefined;
+  #unknownSince: HlcTimestamp | undefined;
 
-  constructor(plan: ForwardPlan, modules: WriteModules, outbid = NO_BALLOT) {
-    this.#outbid = outbid;
+  constructor(plan: ForwardPlan, modules: WriteModules, preemptedBy = NO_BALLOT) {
+    this.#preemptedBy = preemptedBy;
     this.#plan = plan;
     this.#modules = modules;
     this.#order = queryOrder(modules.replicas, plan.preferenceList);
@@ -90,9 +90,9 @@ export class Proposal {
    */
   async prepare(): Promise<Ground | undefined> {
     const { timestamps } = this.#modules;
-    this.#minted = await assignTimestamp(this.#plan, timestamps);
-    const { stamp: own } = this.#minted;
-    const { stamp: newest } = dotOfBallot(this.#outbid);
+    this.#assigned = await assignTimestamp(this.#plan, timestamps);
+    const { stamp: own } = this.#assigned;
+    const { stamp: newest } = dotOfBallot(this.#preemptedBy);
     const ballot = ballotOf({ stamp: timestampAfter({ own, newest }), actor: timestamps.actor });
     const { key, deadline } = this.#plan;
     const quorum = await this.#vote({
@@ -148,7 +148,7 @@ export class Proposal {
     const { intent, identity } = this.#plan;
     if (intent === "repair") return false;
     if (held !== undefined && findRecent(held.recent, identity.idHash) !== undefined) return false;
-    const { present, hasExpired } = this.#presentIn(held);
+    const { present, hasExpired } = this.#currentIn(held);
     return !hasExpired && !this.#writesOver(present);
   }
 
@@ -163,24 +163,24 @@ export class Proposal {
         throw new KvError("write-id-reused", detail, { writeId: identity.writeId });
       }
       telemetry.metrics.knownWrites.with().add();
-      this.#doubt(known.stamp);
+      this.#markUnknown(known.stamp);
       return { held, version: { stamp: known.stamp, writeId: identity.writeId } };
     }
-    if (this.#inDoubt !== undefined && held && hasEvicted(held.recent, this.#inDoubt)) {
+    if (this.#unknownSince !== undefined && held && hasEvicted(held.recent, this.#unknownSince)) {
       throw this.#failure(
         0,
         "later writes evicted this write id from the key's history, so its outcome is unknown",
       );
     }
-    const { version, hasExpired, present } = this.#presentIn(held);
+    const { version, hasExpired, present } = this.#currentIn(held);
     if (this.#writesOver(present)) {
       // If a value has expired, assign a new timestamp: that checks the clock, which may have jumped since.
-      const early = hasExpired ? undefined : this.#minted;
-      const minted = early ?? (await assignTimestamp(this.#plan, timestamps));
-      const stamp = timestampAfter({ own: minted.stamp, newest: held?.stamp ?? NO_TIMESTAMP });
+      const early = hasExpired ? undefined : this.#assigned;
+      const assigned = early ?? (await assignTimestamp(this.#plan, timestamps));
+      const stamp = timestampAfter({ own: assigned.stamp, newest: held?.stamp ?? NO_TIMESTAMP });
       const written = versionOf(this.#plan, {
         stamp,
-        latest: minted.latest,
+        latest: assigned.latest,
         actor: timestamps.actor,
       });
       const remembered = recentOf(stamp, identity);
@@ -204,7 +204,7 @@ export class Proposal {
     return intent === "write" && isMet(condition, present);
   }
 
-  #presentIn(held: LwwRecord | undefined) {
+  #currentIn(held: LwwRecord | undefined) {
     const version = held?.version;
     const hasExpired =
       version !== undefined && isExpired(version, this.#modules.timestamps.reading());
@@ -228,15 +228,16 @@ export class Proposal {
         first: replicas.length,
         quorum,
         deadline,
-        ask: (replica, onResponse) => ask(replica, (answer) => onResponse(quorum.judge(answer))),
+        ask: (replica, onResponse) =>
+          ask(replica, (response) => onResponse(quorum.judge(response))),
       },
       this.#modules,
     );
     const end = await round.run();
     if (end === "met") return quorum;
-    if (stamp !== undefined && quorum.failedOutcome() === "unknown") this.#doubt(stamp);
+    if (stamp !== undefined && quorum.failedOutcome() === "unknown") this.#markUnknown(stamp);
     if (quorum.outbid !== NO_BALLOT && end !== "deadline") {
-      this.#outbid = quorum.outbid;
+      this.#preemptedBy = quorum.outbid;
       return undefined;
     }
     const did = name === "promise" ? "promised the ballot" : "accepted the proposal";
@@ -245,13 +246,13 @@ export class Proposal {
   }
 
   /** Marks the outcome as unknown: from now on, as for a retry, no failure proves that the write was not applied. */
-  #doubt(stamp: HlcTimestamp): void {
-    this.#inDoubt ??= stamp;
+  #markUnknown(stamp: HlcTimestamp): void {
+    this.#unknownSince ??= stamp;
     this.#plan = { ...this.#plan, attempt: 2 };
   }
 
   #failure(acked: number, detail: string, lacksSpace = false): KvError {
-    const stamp = this.#inDoubt;
+    const stamp = this.#unknownSince;
     return writeFailure(this.#plan, {
       outcome: stamp === undefined ? "not-applied" : "unknown",
       needed: this.#plan.w,

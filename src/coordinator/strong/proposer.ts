@@ -24,14 +24,14 @@ const PAUSE_MS_MAX = 256;
  * Memory limit for cached pre-promised ballots. Above it the oldest is evicted, which costs the next operation on that
  * key one more round.
  */
-const LEADS_BYTES_MAX = 16 * 1024 * 1024;
+const PRE_PROMISED_BYTES_MAX = 16 * 1024 * 1024;
 /** Memory per cache entry in addition to the record's bytes: key, votes and Map overhead. */
-const LEAD_OVERHEAD_BYTES = 800;
+const ENTRY_OVERHEAD_BYTES = 800;
 
 /**
  * A pre-promised ballot: this node's last decided proposal for a key, whose acceptors also promised the next ballot.
  */
-type Lead = Pick<Decided, "record" | "votes">;
+type PrePromised = Pick<Decided, "record" | "votes">;
 
 export interface ProposerModules extends WriteModules {
   readonly rng: Rng;
@@ -48,19 +48,19 @@ type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "documentVersion">;
  */
 export class Proposer implements KeySequencer {
   readonly #modules: ProposerModules;
-  readonly #leads = new Map<string, Lead>();
-  #leadsBytes = 0;
+  readonly #prePromised = new Map<string, PrePromised>();
+  #prePromisedBytes = 0;
   /**
    * The version of the cluster configuration in which the cached ballots were promised. In another version, different
    * replicas may form a majority, or the bucket may have been recreated under the same name.
    */
-  #documentVersion = 0;
+  #configVersion = 0;
 
   constructor(modules: ProposerModules) {
     this.#modules = modules;
   }
 
-  async mint(plan: SequencerPlan, endTurn: () => void): Promise<SequencerResponse> {
+  async mint(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
     try {
       const decided = await this.propose(plan);
       const acked = decided.votes.acked - plan.extra;
@@ -68,7 +68,7 @@ export class Proposer implements KeySequencer {
       const { stamp } = decided.version;
       return { kind: "written", stamp, acked, context: NOTHING_SEEN };
     } finally {
-      endTurn();
+      unlock();
     }
   }
 
@@ -82,24 +82,24 @@ export class Proposer implements KeySequencer {
     const modules = this.#modules;
     checkConnected(plan, modules);
     const { documentVersion } = plan;
-    this.#goBy(documentVersion);
-    const lead = this.#take(plan.key);
-    const outbid = lead?.votes.outbid ?? NO_BALLOT;
-    const proposal = new Proposal(plan, modules, outbid);
+    this.#useConfigVersion(documentVersion);
+    const prePromised = this.#take(plan.key);
+    const preemptedBy = prePromised?.votes.outbid ?? NO_BALLOT;
+    const proposal = new Proposal(plan, modules, preemptedBy);
     // A replica that has promised a higher ballot to another proposer would reject the pre-promised one. In that case,
     // start with a prepare phase above that ballot.
-    let ground = lead && outbid === NO_BALLOT ? groundOf(lead) : undefined;
-    if (ground !== undefined && lead !== undefined && proposal.changesNothing(ground.held)) {
-      if (await isStillDecided(lead.record, plan, modules)) {
-        this.#leadOn(plan.key, lead, documentVersion);
-        return { kind: "unmet", ...lead };
+    let ground = prePromised && preemptedBy === NO_BALLOT ? groundOf(prePromised) : undefined;
+    if (ground !== undefined && prePromised !== undefined && proposal.changesNothing(ground.held)) {
+      if (await isStillDecided(prePromised.record, plan, modules)) {
+        this.#keepPrePromised(plan.key, prePromised, documentVersion);
+        return { kind: "unmet", ...prePromised };
       }
     }
     for (let round = 0; round < ROUNDS_MAX; round++) {
       ground ??= await proposal.prepare();
       const decided = ground && (await proposal.decide(ground));
       if (decided !== undefined) {
-        this.#leadOn(plan.key, decided, documentVersion);
+        this.#keepPrePromised(plan.key, decided, documentVersion);
         return decided;
       }
       ground = undefined;
@@ -110,35 +110,35 @@ export class Proposer implements KeySequencer {
   }
 
   /** Removes and returns the pre-promised ballot, so that it is never used for two proposals. */
-  #take(key: RecordKey): Lead | undefined {
+  #take(key: RecordKey): PrePromised | undefined {
     const id = latin1Text(key);
-    const lead = this.#leads.get(id);
-    if (lead !== undefined) this.#forget(id, lead);
-    return lead;
+    const prePromised = this.#prePromised.get(id);
+    if (prePromised !== undefined) this.#evict(id, prePromised);
+    return prePromised;
   }
 
-  #goBy(documentVersion: number): void {
-    if (documentVersion === this.#documentVersion) return;
-    this.#documentVersion = documentVersion;
-    this.#leads.clear();
-    this.#leadsBytes = 0;
+  #useConfigVersion(documentVersion: number): void {
+    if (documentVersion === this.#configVersion) return;
+    this.#configVersion = documentVersion;
+    this.#prePromised.clear();
+    this.#prePromisedBytes = 0;
   }
 
-  #leadOn(key: RecordKey, { record, votes }: Lead, documentVersion: number): void {
-    if (documentVersion !== this.#documentVersion) return;
+  #keepPrePromised(key: RecordKey, { record, votes }: PrePromised, documentVersion: number): void {
+    if (documentVersion !== this.#configVersion) return;
     const id = latin1Text(key);
     const decided = { record, votes };
-    this.#leads.set(id, decided);
-    this.#leadsBytes += sizeOf(id, decided);
-    for (const [eldest, lead] of this.#leads) {
-      if (this.#leadsBytes <= LEADS_BYTES_MAX) return;
-      this.#forget(eldest, lead);
+    this.#prePromised.set(id, decided);
+    this.#prePromisedBytes += sizeOf(id, decided);
+    for (const [oldest, prePromised] of this.#prePromised) {
+      if (this.#prePromisedBytes <= PRE_PROMISED_BYTES_MAX) return;
+      this.#evict(oldest, prePromised);
     }
   }
 
-  #forget(id: string, lead: Lead): void {
-    this.#leads.delete(id);
-    this.#leadsBytes -= sizeOf(id, lead);
+  #evict(id: string, prePromised: PrePromised): void {
+    this.#prePromised.delete(id);
+    this.#prePromisedBytes -= sizeOf(id, prePromised);
   }
 }
 
@@ -155,10 +155,10 @@ async function isStillDecided(
   return end === "met" && digestOf(quorum.decided.record) === digest;
 }
 
-function groundOf({ record }: Lead): Ground {
+function groundOf({ record }: PrePromised): Ground {
   return { ballot: record.promised, held: record.held };
 }
 
-function sizeOf(id: string, { record }: Lead): number {
-  return LEAD_OVERHEAD_BYTES + id.length + record.bytes.length;
+function sizeOf(id: string, { record }: PrePromised): number {
+  return ENTRY_OVERHEAD_BYTES + id.length + record.bytes.length;
 }

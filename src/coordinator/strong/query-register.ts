@@ -33,7 +33,7 @@ export async function queryRegister(
   const needed = plan.w + plan.extra;
   const replicas = queryOrder(modules.replicas, plan.preferenceList);
   const quorum = new RegisterQuorum({ replicas, needed });
-  let asked = 0;
+  let sent = 0;
   const round = new Round<ReadResponse | DigestResponse>(
     {
       name: "read",
@@ -42,10 +42,10 @@ export async function queryRegister(
       quorum,
       deadline,
       ask: (replica, onResponse) => {
-        asked += 1;
-        const judged = (answer: ReplicaResponse<ReadResponse | DigestResponse>): void =>
-          onResponse(quorum.judge(answer));
-        if (asked === 1 || asked > needed) replica.read(key, deadline.at, judged);
+        sent += 1;
+        const judged = (response: ReplicaResponse<ReadResponse | DigestResponse>): void =>
+          onResponse(quorum.judge(response));
+        if (sent === 1 || sent > needed) replica.read(key, deadline.at, judged);
         else replica.digest(key, deadline.at, judged);
       },
     },

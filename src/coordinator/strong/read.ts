@@ -18,7 +18,7 @@ import type { RegisterPlan } from "./query-register.ts";
  * Query twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
  * behind all pending writes of the key.
  */
-const LOOKS_MAX = 2;
+const QUERIES_MAX = 2;
 
 export async function read(
   operation: ReadOperation,
@@ -51,7 +51,7 @@ async function readRegister(
   plan: RegisterPlan,
   modules: RegisterReadModules,
 ): Promise<RegisterRead> {
-  for (let looks = 1; looks <= LOOKS_MAX; looks++) {
+  for (let queries = 1; queries <= QUERIES_MAX; queries++) {
     const { quorum, end, failures } = await queryRegister(plan, modules);
     const { told } = quorum;
     const needed = plan.w + plan.extra;

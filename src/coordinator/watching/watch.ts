@@ -36,14 +36,14 @@ export async function watch<T>(
   { key, timeoutMs, read, isNews }: WatchPlan<T>,
   { clock, watches }: WatchModules,
 ): Promise<T> {
-  const heard = watches.begin(key);
+  const notifications = watches.begin(key);
   const deadline = new Deadline(clock, timeoutMs);
   let pauseMs = READ_EVERY_MS;
   let before: { readonly found: T } | undefined;
   try {
     for (;;) {
       // Reset before the read, because it may miss changes made while it runs.
-      heard.reset();
+      notifications.reset();
       const found = await deadline.race(read(), "read");
       if (found === "deadline") {
         // An earlier read found no change, which is a valid result.
@@ -53,11 +53,11 @@ export async function watch<T>(
       before = { found };
       const leftMs = deadline.at - clock.now() - LAST_READ_MS;
       if (isNews(found) || leftMs <= 0 || watches.isEnded) return found;
-      const isChanged = await heard.wait(clock, Math.min(leftMs, pauseMs));
+      const isChanged = await notifications.wait(clock, Math.min(leftMs, pauseMs));
       pauseMs = isChanged ? READ_AGAIN_MS : Math.min(2 * pauseMs, READ_EVERY_MS);
     }
   } finally {
     deadline.cancel();
-    heard.end();
+    notifications.end();
   }
 }

@@ -22,13 +22,13 @@ interface WatcherModules {
 /** Reads keys for clients that wait for them to change. */
 export class Watcher {
   readonly #modules: WatcherModules;
-  readonly #slots: ConcurrencyLimit;
+  readonly #limit: ConcurrencyLimit;
   readonly #reads = new SharedReads<ReadResult>();
 
   constructor(modules: WatcherModules) {
     this.#modules = modules;
     const bounds = { bound: "watchesMax", max: WATCHES_MAX, what: "watches" };
-    this.#slots = new ConcurrencyLimit(bounds, modules);
+    this.#limit = new ConcurrencyLimit(bounds, modules);
   }
 
   async watch(request: ReadRequest, isNews: (found: ReadResult) => boolean): Promise<ReadResult> {
@@ -40,7 +40,7 @@ export class Watcher {
     // Use the default timeout, because the clients that share the read may have different timeouts.
     const read = (): Promise<ReadResult> =>
       this.#reads.read(shared, () => operations.read({ ...request, timeoutMs: undefined }));
-    return this.#slots.run(() => watch({ key, timeoutMs, read, isNews }, this.#modules));
+    return this.#limit.run(() => watch({ key, timeoutMs, read, isNews }, this.#modules));
   }
 }
 
@@ -48,28 +48,28 @@ export class Watcher {
 class SharedReads<T> {
   /** Reads that have not begun yet. */
   readonly #next = new Map<string, Promise<T>>();
-  readonly #underWay = new Map<string, Promise<unknown>>();
+  readonly #inFlight = new Map<string, Promise<unknown>>();
 
   /** The result of a read that begins after this call. */
   read(id: string, begin: () => Promise<T>): Promise<T> {
     let next = this.#next.get(id);
-    if (next === undefined) this.#next.set(id, (next = this.#inTurn(id, begin)));
+    if (next === undefined) this.#next.set(id, (next = this.#afterCurrent(id, begin)));
     return next;
   }
 
-  async #inTurn(id: string, begin: () => Promise<T>): Promise<T> {
-    await this.#underWay.get(id);
+  async #afterCurrent(id: string, begin: () => Promise<T>): Promise<T> {
+    await this.#inFlight.get(id);
     this.#next.delete(id);
     const reading = begin();
     const ended = reading.then(
       () => {},
       () => {},
     );
-    this.#underWay.set(id, ended);
+    this.#inFlight.set(id, ended);
     try {
       return await reading;
     } finally {
-      if (this.#underWay.get(id) === ended) this.#underWay.delete(id);
+      if (this.#inFlight.get(id) === ended) this.#inFlight.delete(id);
     }
   }
 }

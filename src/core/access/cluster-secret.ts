@@ -13,8 +13,8 @@ export class ClusterSecret {
   /** Members known to have only the previous secret. */
   readonly #behind = new Set<NodeId>();
 
-  constructor(present: Secret, ...former: readonly Secret[]) {
-    this.accepted = [present, ...former];
+  constructor(current: Secret, ...previous: readonly Secret[]) {
+    this.accepted = [current, ...previous];
   }
 
   /** The index in `accepted` of the secret that currently signs tokens. */
@@ -24,8 +24,8 @@ export class ClusterSecret {
 
   /** @param instead the text to use in place of a missing secret */
   textsOr(instead: string): readonly [string, ...string[]] {
-    const [present = instead, ...others] = this.accepted;
-    return [present, ...others.map((other) => other ?? instead)];
+    const [current = instead, ...others] = this.accepted;
+    return [current, ...others.map((other) => other ?? instead)];
   }
 
   /** @param accepted the index of the secret that the member has; 0 if it has both */

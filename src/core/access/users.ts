@@ -118,10 +118,10 @@ function userOf(name: string, about: unknown): User {
     throw invalid(`'${name}': a name is 1 to ${NAME_LENGTH_MAX} printable ASCII characters`);
   }
   const fields = fieldsOf(about, `'${name}'`);
-  const strange = Object.keys(fields).find((field) => !FIELDS.has(field));
-  if (strange !== undefined) {
+  const unknownField = Object.keys(fields).find((field) => !FIELDS.has(field));
+  if (unknownField !== undefined) {
     throw invalid(
-      `'${name}' has the unknown field '${strange}'; valid fields are ${[...FIELDS].join(", ")}`,
+      `'${name}' has the unknown field '${unknownField}'; valid fields are ${[...FIELDS].join(", ")}`,
     );
   }
   const role = ROLES.find((known) => known === fields["role"]);

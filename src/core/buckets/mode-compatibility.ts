@@ -17,17 +17,17 @@ export interface ModeChoices {
  *
  * @throws KvError `bucket-mode-unfit`, `conditional-needs-strong-bucket`
  */
-export function checkModeCompatibility(bucket: BucketName, mode: Mode, asked: ModeChoices): void {
-  if (asked.context !== undefined && mode !== "siblings") {
+export function checkModeCompatibility(bucket: BucketName, mode: Mode, choices: ModeChoices): void {
+  if (choices.context !== undefined && mode !== "siblings") {
     const detail = `bucket '${bucket}' keeps a single version of each key, so it takes no causal context`;
     throw new KvError("bucket-mode-unfit", detail);
   }
   if (mode !== "strong") {
-    if (asked.condition === undefined) return;
+    if (choices.condition === undefined) return;
     const detail = `bucket '${bucket}' has mode ${mode}, which cannot check and write in one step`;
     throw new KvError("conditional-needs-strong-bucket", detail);
   }
-  const { r, w, durability } = asked;
+  const { r, w, durability } = choices;
   if (r === undefined && w === undefined && durability === undefined) return;
   const name = r === undefined ? (w === undefined ? "durability" : "w") : "r";
   const detail = `bucket '${bucket}' is strong and takes no '${name}': a majority decides each request and stores each write on disk`;

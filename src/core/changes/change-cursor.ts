@@ -51,7 +51,7 @@ const BOUND = 2;
 const DIRECTORY_BYTES = 8;
 /** Two of 128 members share a hash in one of 3 × 10^10 clusters. */
 const MEMBER_HASH_BYTES = 6;
-const ANEW = 1;
+const IN_SNAPSHOT = 1;
 const HAS_COPY = 2;
 
 /**
@@ -69,7 +69,7 @@ export function cursorText({ followed, document }: CursorScope, cursor: ChangeCu
   const isBound = identity !== undefined;
   const writer = new ByteWriter(256);
   writer.u8(isBound ? BOUND : UNBOUND);
-  writer.u8(anew === undefined ? 0 : ANEW | (anew.hasCopy ? HAS_COPY : 0));
+  writer.u8(anew === undefined ? 0 : IN_SNAPSHOT | (anew.hasCopy ? HAS_COPY : 0));
   if (isBound) writer.hex(identity);
   writer.u64(since);
   writer.u64(fence);
@@ -125,7 +125,7 @@ function decode({ followed, document, members }: CursorScope, bytes: Uint8Array)
   const since = reader.u64();
   const fence = timestampIn(reader);
   const anew =
-    (flags & ANEW) === 0
+    (flags & IN_SNAPSHOT) === 0
       ? undefined
       : {
           fence: timestampIn(reader),
@@ -195,5 +195,5 @@ function seedOf({ bucket, prefix }: FeedScope): number {
 /** Whether the cursor is in the middle of a snapshot. It does not validate the cursor. */
 export function isSnapshotCursor(text: string): boolean {
   const flags = fromBase64url(text)?.[1] ?? 0;
-  return (flags & ANEW) !== 0;
+  return (flags & IN_SNAPSHOT) !== 0;
 }

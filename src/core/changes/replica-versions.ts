@@ -10,11 +10,11 @@ import { isExpired } from "../version/version.ts";
 export interface ReplicaVersions {
   readonly key: RecordKey;
   /** One per responding replica; undefined if it has no record. */
-  readonly outlines: readonly (KvRecord | undefined)[];
+  readonly records: readonly (KvRecord | undefined)[];
 }
 
-export function mergedOf({ key, outlines }: ReplicaVersions): KvRecord | undefined {
-  return outlines.reduce<KvRecord | undefined>(
+export function mergedOf({ key, records }: ReplicaVersions): KvRecord | undefined {
+  return records.reduce<KvRecord | undefined>(
     (all, outline) => (outline === undefined ? all : merge(key, all, outline)),
     undefined,
   );
@@ -25,17 +25,17 @@ export function isSettled(held: ReplicaVersions, holders: number, now: HlcTimest
   const merged = mergedOf(held);
   if (merged?.mode === "strong" && !isDecided(merged, now)) return false;
   const digest = digestOf(merged);
-  return held.outlines.filter((outline) => digestOf(outline) === digest).length >= holders;
+  return held.records.filter((outline) => digestOf(outline) === digest).length >= holders;
 }
 
 /** Whether the record that was read is at least as new as everything that the replicas reported. */
 export function covers(found: KvRecord | undefined, held: ReplicaVersions): boolean {
-  const told = mergedOf(held);
+  const reported = mergedOf(held);
   // A register's versions are ordered by ballot, and the read has just decided which is the latest.
-  if (told === undefined || told.mode === "strong") return true;
-  if (found === undefined) return told.versions.every(({ content }) => content === undefined);
+  if (reported === undefined || reported.mode === "strong") return true;
+  if (found === undefined) return reported.versions.every(({ content }) => content === undefined);
   const outline = metadataOf(held.key, found);
-  return digestOf(merge(held.key, outline, told)) === digestOf(outline);
+  return digestOf(merge(held.key, outline, reported)) === digestOf(outline);
 }
 
 function isDecided(record: Extract<KvRecord, { mode: "strong" }>, now: HlcTimestamp): boolean {

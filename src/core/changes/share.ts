@@ -12,14 +12,14 @@ export interface LogShare {
 
 /** Truncates the logs so that together they contain at most `limit` distinct keys. */
 export function sharesOf(
-  answers: ReadonlyMap<NodeId, LogResponse>,
+  responses: ReadonlyMap<NodeId, LogResponse>,
   limit: number,
 ): ReadonlyMap<NodeId, LogShare> {
   let each = limit;
   for (;;) {
     const shares = new Map<NodeId, LogShare>();
     const names = new Set<string>();
-    for (const [node, { entries, through, ended }] of answers) {
+    for (const [node, { entries, through, ended }] of responses) {
       if (through === undefined) continue;
       const next = entries[each];
       const share =

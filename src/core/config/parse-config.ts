@@ -131,7 +131,7 @@ function checkRelations(config: Config): void {
   if (config.tlsOptional !== "none" && config.tlsCert === undefined) {
     throw new KvError("option-invalid", `${flagOf("tlsOptional")} needs ${flagOf("tlsCert")}`);
   }
-  if (config.tlsCa === undefined) checkWithoutAuthority(config);
+  if (config.tlsCa === undefined) checkWithoutCa(config);
   checkSecrets(config);
 }
 
@@ -175,7 +175,7 @@ function checkWithoutSecret(
   );
 }
 
-function checkWithoutAuthority({ peers, role, tlsCert, tlsClients }: Config): void {
+function checkWithoutCa({ peers, role, tlsCert, tlsClients }: Config): void {
   const ca = flagOf("tlsCa");
   if (tlsClients === "verified") {
     throw new KvError("option-invalid", `${flagOf("tlsClients")} verified needs ${ca}`);

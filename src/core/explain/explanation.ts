@@ -54,8 +54,8 @@ export function explain({ key, properties, clock, answers }: Responses): Explana
   const { mode, n, r, w, readRepair } = properties;
   const sizes = hasProperty(mode, "r") ? Array.from({ length: n }, (_, i) => i + 1) : [r];
   const known = new Map(
-    [...answers].flatMap(([node, answer]) =>
-      answer.kind === "ok" ? [[node, answer.value] as const] : [],
+    [...answers].flatMap(([node, response]) =>
+      response.kind === "ok" ? [[node, response.value] as const] : [],
     ),
   );
   const records = new Map([...known].map(([node, { record }]) => [node, record]));
@@ -63,9 +63,9 @@ export function explain({ key, properties, clock, answers }: Responses): Explana
     (all, record) => (record === undefined ? all : merge(key, all, record)),
     undefined,
   );
-  const factsOf = (node: NodeId, answer: ReplicaResponse<ReadResponse>): ReplicaFacts => {
-    if (answer.kind !== "ok") return { node, failure: answer };
-    const { record, clock: replica } = answer.value;
+  const factsOf = (node: NodeId, response: ReplicaResponse<ReadResponse>): ReplicaFacts => {
+    if (response.kind !== "ok") return { node, failure: response };
+    const { record, clock: replica } = response.value;
     const others = [...records].filter(([other]) => other !== node).map(([, held]) => held);
     return {
       node,
@@ -78,7 +78,7 @@ export function explain({ key, properties, clock, answers }: Responses): Explana
   };
   const repairable = [...answers.values()].filter(takesRepairs).length;
   return {
-    replicas: [...answers].map(([node, answer]) => factsOf(node, answer)),
+    replicas: [...answers].map(([node, response]) => factsOf(node, response)),
     newest: dotsOf(merged),
     reads: readForecasts({
       key,
@@ -93,6 +93,8 @@ export function explain({ key, properties, clock, answers }: Responses): Explana
   };
 }
 
-function takesRepairs(answer: ReplicaResponse<unknown>): boolean {
-  return answer.kind === "ok" || (answer.kind === "refused" && TAKES_REPAIRS.has(answer.reason));
+function takesRepairs(response: ReplicaResponse<unknown>): boolean {
+  return (
+    response.kind === "ok" || (response.kind === "refused" && TAKES_REPAIRS.has(response.reason))
+  );
 }

@@ -39,37 +39,35 @@ export interface NamesChange {
  *
  * @throws KvError `bucket-not-found`, `bucket-exists`, `bucket-removed`, `bucket-property-invalid`, `too-many-buckets`
  */
-export function changedBuckets(document: ClusterConfig, change: BucketChange): ClusterConfig {
-  return change.kind === "put"
-    ? withBucket(document, change)
-    : withoutBucket(document, change.name);
+export function changedBuckets(config: ClusterConfig, change: BucketChange): ClusterConfig {
+  return change.kind === "put" ? withBucket(config, change) : withoutBucket(config, change.name);
 }
 
 function withBucket(
-  document: ClusterConfig,
+  config: ClusterConfig,
   { name, given, expect }: Extract<BucketChange, { kind: "put" }>,
 ): ClusterConfig {
-  const members = document.layout.replicasMax;
-  const before = document.buckets.get(name);
-  if (document.removed.has(name)) throw removedError(name);
+  const members = config.layout.replicasMax;
+  const before = config.buckets.get(name);
+  if (config.removed.has(name)) throw removedError(name);
   if (before === undefined && expect === "present") throw bucketNotFound(name);
-  if (before === undefined && document.buckets.size >= BUCKETS_MAX) {
-    const detail = `there are ${document.buckets.size} buckets already, and a cluster has at most ${BUCKETS_MAX}`;
+  if (before === undefined && config.buckets.size >= BUCKETS_MAX) {
+    const detail = `there are ${config.buckets.size} buckets already, and a cluster has at most ${BUCKETS_MAX}`;
     throw new KvError("too-many-buckets", detail);
   }
   const isNew = before === undefined || expect === "absent";
   // Validate against the bucket's own N, which may exceed the future number of members if the same plan lowers it.
   const properties = isNew ? newBucket(given, members) : changedBucket(before, given, before.n);
   if (!isNew) checkSizesKept(name, before, properties);
-  const after = followable(document, before, properties);
-  if (before !== undefined && sameProperties(before, after)) return document;
+  const after = withChangeFeed(config, before, properties);
+  if (before !== undefined && sameProperties(before, after)) return config;
   if (before !== undefined && expect === "absent") {
     throw new KvError("bucket-exists", `'${name}' exists with ${JSON.stringify(before)}`);
   }
   // Buckets with equal properties share one object, as in a parsed configuration.
-  const alike = [...document.buckets.values()].find((one) => sameProperties(one, after));
-  const buckets = new Map(document.buckets).set(name, alike ?? after);
-  return { ...document, version: document.version + 1, buckets };
+  const alike = [...config.buckets.values()].find((one) => sameProperties(one, after));
+  const buckets = new Map(config.buckets).set(name, alike ?? after);
+  return { ...config, version: config.version + 1, buckets };
 }
 
 /** Rejects a change of R or W while N is changing, because the end of the rebalance would overwrite it. */
@@ -86,43 +84,41 @@ function checkSizesKept(name: BucketName, before: Bucket, after: BucketPropertie
  *
  * @throws KvError `upgrade-incomplete`
  */
-function followable(document: ClusterConfig, before: Bucket | undefined, bucket: Bucket): Bucket {
+function withChangeFeed(config: ClusterConfig, before: Bucket | undefined, bucket: Bucket): Bucket {
   if (bucket.changes === "off") {
     return bucket.changesSince === undefined ? bucket : { ...bucket, changesSince: undefined };
   }
-  if (!isFinal(document, FEATURES.changes.since)) {
+  if (!isFinal(config, FEATURES.changes.since)) {
     throw notFinal("change feeds are available", "changes");
   }
   // A longer retention also restarts the feed: tombstones within the new period may already be garbage-collected.
   const isKeptLonger =
     before !== undefined && bucket.deletesKeptSeconds > before.deletesKeptSeconds;
   const since = isKeptLonger ? undefined : before?.changesSince;
-  return { ...bucket, changesSince: since ?? document.version + 1 };
+  return { ...bucket, changesSince: since ?? config.version + 1 };
 }
 
-function withoutBucket(document: ClusterConfig, name: BucketName): ClusterConfig {
+function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
   if (name === DEFAULT_BUCKET) {
     throw new KvError("bucket-property-invalid", `the bucket '${name}' always exists`);
   }
-  if (document.removed.has(name)) return document;
-  if (!document.buckets.has(name)) throw bucketNotFound(name);
-  if (document.removed.size >= REMOVED_MAX) {
+  if (config.removed.has(name)) return config;
+  if (!config.buckets.has(name)) throw bucketNotFound(name);
+  if (config.removed.size >= REMOVED_MAX) {
     const detail = `the data of ${REMOVED_MAX} removed buckets has not been deleted yet; retry later`;
     throw new KvError("too-many-buckets", detail);
   }
-  const buckets = new Map(document.buckets);
+  const buckets = new Map(config.buckets);
   buckets.delete(name);
-  const removed = new Set(document.removed).add(name);
-  return { ...document, version: document.version + 1, buckets, removed };
+  const removed = new Set(config.removed).add(name);
+  return { ...config, version: config.version + 1, buckets, removed };
 }
 
 /** Releases these names of removed buckets for reuse. */
-export function withoutNames(document: ClusterConfig, { names }: NamesChange): ClusterConfig {
-  const removed = new Set(document.removed);
-  const forgotten = names.filter((name) => removed.delete(name));
-  return forgotten.length === 0
-    ? document
-    : { ...document, version: document.version + 1, removed };
+export function withoutNames(config: ClusterConfig, { names }: NamesChange): ClusterConfig {
+  const removed = new Set(config.removed);
+  const released = names.filter((name) => removed.delete(name));
+  return released.length === 0 ? config : { ...config, version: config.version + 1, removed };
 }
 
 function removedError(name: BucketName): KvError {

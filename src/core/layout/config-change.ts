@@ -34,69 +34,69 @@ export type ConfigChange = BucketChange | NamesChange | MemberChange | FinaliseC
  * @throws KvError as `changedBuckets`, `changedMembers` and `planned` do; `upgrade-incomplete`
  */
 export function changedConfig(
-  document: ClusterConfig,
+  config: ClusterConfig,
   change: ConfigChange,
   away: readonly NodeId[] = [],
 ): ClusterConfig {
   switch (change.kind) {
     case "forget-names":
-      return withoutNames(document, change);
+      return withoutNames(config, change);
     case "finalise":
-      return finalised(document, change);
+      return finalised(config, change);
     case "put":
-      return document.voters === undefined
-        ? changedBuckets(document, change)
-        : putBucket(document, change, away);
+      return config.voters === undefined
+        ? changedBuckets(config, change)
+        : putBucket(config, change, away);
     case "remove":
-      return changedBuckets(document, change);
+      return changedBuckets(config, change);
     case "add-member":
-      if (document.voters === undefined) return changedMembers(document, change);
-      return planned(document, { ...NO_PLAN, join: [change.member] }, away);
+      if (config.voters === undefined) return changedMembers(config, change);
+      return planned(config, { ...NO_PLAN, join: [change.member] }, away);
     case "remove-member":
-      if (document.voters === undefined) return changedMembers(document, change);
-      return planned(document, { ...NO_PLAN, leave: [change.id] }, away);
+      if (config.voters === undefined) return changedMembers(config, change);
+      return planned(config, { ...NO_PLAN, leave: [change.id] }, away);
     case "advance":
-      return document.voters === undefined
-        ? changedMembers(document, change)
-        : advanced(document, change);
+      return config.voters === undefined
+        ? changedMembers(config, change)
+        : advanced(config, change);
     case "plan":
     case "take-back":
     case "introduce":
     case "retire":
     case "settle":
-      return changedLater(document, change, away);
+      return changedLater(config, change, away);
   }
 }
 
 function changedLater(
-  document: ClusterConfig,
+  config: ClusterConfig,
   change: LaterChange,
   away: readonly NodeId[],
 ): ClusterConfig {
-  if (document.voters === undefined) throw notFinal("plans are available", "majority-decides");
+  if (config.voters === undefined) throw notFinal("plans are available", "majority-decides");
   if (change.kind === "plan") {
-    checkVotesWithout(change.dead, document);
-    return planned(document, change, away);
+    checkVotesWithout(change.dead, config);
+    return planned(config, change, away);
   }
-  return change.kind === "take-back" ? planCancelled(document) : changedVoters(document, change);
+  return change.kind === "take-back" ? planCancelled(config) : changedVoters(config, change);
 }
 
 /** Changing N requires a rebalance. All other properties change immediately. */
 function putBucket(
-  document: ClusterConfig,
+  config: ClusterConfig,
   change: Extract<BucketChange, { readonly kind: "put" }>,
   away: readonly NodeId[],
 ): ClusterConfig {
   const { name, given, expect } = change;
-  const before = document.buckets.get(name);
+  const before = config.buckets.get(name);
   const { n, r, w, ...others } = given;
   const isResized =
     before !== undefined && expect !== "absent" && n !== undefined && n !== before.n;
-  if (!isResized) return changedBuckets(document, change);
-  const changed = changedBuckets(document, { ...change, given: others });
+  if (!isResized) return changedBuckets(config, change);
+  const changed = changedBuckets(config, { ...change, given: others });
   const sizes = { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) };
   const resized = planned(changed, { ...NO_PLAN, sizes: new Map([[name, sizes]]) }, away);
-  return resized === document ? document : { ...resized, version: document.version + 1 };
+  return resized === config ? config : { ...resized, version: config.version + 1 };
 }
 
 export function changeJson(change: ConfigChange): unknown {
@@ -113,7 +113,7 @@ export function changeJson(change: ConfigChange): unknown {
  */
 export function parseChange(json: unknown): ConfigChange | undefined {
   if (typeof json !== "object" || json === null) return undefined;
-  const { kind, member, id, epoch, gone: told } = json as Readonly<Record<string, unknown>>;
+  const { kind, member, id, epoch, gone: goneJson } = json as Readonly<Record<string, unknown>>;
   if (kind === "add-member") {
     const parsed = parseMember(member);
     return parsed && { kind, member: parsed };
@@ -127,9 +127,9 @@ export function parseChange(json: unknown): ConfigChange | undefined {
     return parsed && { kind, ...parsed, ...(voters && { voters: Object.fromEntries(voters) }) };
   }
   if (kind === "advance") {
-    const gone = parseGone(told) ?? [];
+    const gone = parseGone(goneJson) ?? [];
     if (typeof epoch !== "number") return undefined;
-    return { kind, epoch, ...(told !== undefined && { gone: [...gone] }) };
+    return { kind, epoch, ...(goneJson !== undefined && { gone: [...gone] }) };
   }
   if (kind === "plan") return parsePlan(json);
   if (kind === "take-back") return { kind };

@@ -40,7 +40,7 @@ export function clusterConfigJson({
   votedSince,
   gone = new Set(),
 }: ClusterConfig): ClusterConfigJson {
-  const jsonOf = remembered(bucketJson, (bucket: Bucket) => bucket);
+  const jsonOf = memoised(bucketJson, (bucket: Bucket) => bucket);
   const properties = [...buckets].map(([name, bucket]) => [name, jsonOf(bucket)]);
   return {
     version,
@@ -55,8 +55,8 @@ export function clusterConfigJson({
 }
 
 /** The canonical text: two configurations are equal if their texts are. */
-export function clusterConfigText(document: ClusterConfig): string {
-  return JSON.stringify(clusterConfigJson(document));
+export function clusterConfigText(config: ClusterConfig): string {
+  return JSON.stringify(clusterConfigJson(config));
 }
 
 /** A bucket as it appears in the configuration's JSON. */
@@ -135,7 +135,7 @@ function parseBuckets(
   const sizes = parseSizes(fieldsOf(placed?.get("transfer"))?.get("sizes"));
   if (sizes === undefined) return undefined;
   const members = fullMembers.length;
-  const bucketOf = remembered(
+  const bucketOf = memoised(
     ([given, next]: readonly [unknown, ReplicaSizes | undefined]): Bucket => {
       const { changesSince, ...properties } = Object.fromEntries(fieldsOf(given) ?? []);
       return {
@@ -157,7 +157,7 @@ function parseBuckets(
  * Memoises `convert`. Thousands of buckets typically share a few sets of properties, so each set is one object and is
  * validated and serialised once per configuration.
  */
-function remembered<I, O>(convert: (input: I) => O, keyOf: (input: I) => unknown): (input: I) => O {
+function memoised<I, O>(convert: (input: I) => O, keyOf: (input: I) => unknown): (input: I) => O {
   const known = new Map<unknown, O>();
   return (input) => {
     const key = keyOf(input);

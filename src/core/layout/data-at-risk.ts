@@ -58,10 +58,10 @@ export function movesWithoutSource({ buckets, layout }: ClusterConfig): boolean 
 
 const NAMED_MAX = 8;
 
-export function riskText(stakes: readonly DataRisk[], dead: readonly NodeId[]): string {
-  const named = stakes
+export function riskText(risks: readonly DataRisk[], dead: readonly NodeId[]): string {
+  const named = risks
     .slice(0, NAMED_MAX)
     .map(({ bucket, w, partitions }) => `'${bucket}' (w=${w}) in ${partitions} partitions`);
-  const others = stakes.length > NAMED_MAX ? `, and ${stakes.length - NAMED_MAX} more buckets` : "";
+  const others = risks.length > NAMED_MAX ? `, and ${risks.length - NAMED_MAX} more buckets` : "";
   return `writes acknowledged only by ${dead.join(", ")} would be lost: bucket ${named.join(", ")}${others}`;
 }

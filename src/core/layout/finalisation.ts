@@ -31,9 +31,9 @@ export function isFinal(
   return finality !== undefined && !isEarlier(finality.release, withoutPatch(release));
 }
 
-export function tokenIdentityOf(document: Pick<ClusterConfig, "finality">): TokenIdentity {
-  const accepted = document.finality?.identity;
-  const isIssued = isFinal(document, FEATURES["bound-tokens"].since);
+export function tokenIdentityOf(config: Pick<ClusterConfig, "finality">): TokenIdentity {
+  const accepted = config.finality?.identity;
+  const isIssued = isFinal(config, FEATURES["bound-tokens"].since);
   return { accepted, issued: isIssued ? accepted : undefined };
 }
 
@@ -59,15 +59,15 @@ export function canSucceed(
 }
 
 /** The configuration after finalisation. An existing cluster identity is kept. */
-export function finalised(document: ClusterConfig, change: FinaliseChange): ClusterConfig {
-  if (isFinal(document, change.release)) return document;
-  const identity = document.finality?.identity ?? change.identity;
-  const voters = document.voters ?? parseVoters(change.voters);
+export function finalised(config: ClusterConfig, change: FinaliseChange): ClusterConfig {
+  if (isFinal(config, change.release)) return config;
+  const identity = config.finality?.identity ?? change.identity;
+  const voters = config.voters ?? parseVoters(change.voters);
   return {
-    ...document,
-    version: document.version + 1,
+    ...config,
+    version: config.version + 1,
     finality: { release: change.release, identity },
-    ...(voters && { voters, votedSince: document.votedSince ?? document.version + 1 }),
+    ...(voters && { voters, votedSince: config.votedSince ?? config.version + 1 }),
   };
 }
 

@@ -167,10 +167,10 @@ export class Layout {
 
   #replicaSet(partition: number, bucket: Bucket): ReplicaSet {
     const { n, r, w, next = { n, r, w } } = bucket;
-    const former = { list: this.#full.list(partition, n), n, r, w };
-    if (this.#next === undefined || this.transfer?.stage !== "moving") return replicaSet(former);
+    const previous = { list: this.#full.list(partition, n), n, r, w };
+    if (this.#next === undefined || this.transfer?.stage !== "moving") return replicaSet(previous);
     const coming = { list: this.#next.list(partition, next.n), ...next };
-    return movingReplicaSet(former, coming, (node) => this.isDead(node));
+    return movingReplicaSet(previous, coming, (node) => this.isDead(node));
   }
 
   /** Whether an operator declared the member dead. It is being removed and no longer counts in quorums. */

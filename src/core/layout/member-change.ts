@@ -33,26 +33,26 @@ export interface AdvanceChange {
  *
  * @throws KvError `members-refused`, `member-not-found`, `upgrade-incomplete`
  */
-export function changedMembers(document: ClusterConfig, change: MemberChange): ClusterConfig {
+export function changedMembers(config: ClusterConfig, change: MemberChange): ClusterConfig {
   switch (change.kind) {
     case "add-member":
-      return withMember(document, change.member);
+      return withMember(config, change.member);
     case "remove-member":
-      return withoutMember(document, change.id);
+      return withoutMember(config, change.id);
     case "advance":
-      return advanced(document, change.epoch);
+      return advanced(config, change.epoch);
   }
 }
 
-function withMember(document: ClusterConfig, member: Member): ClusterConfig {
+function withMember(config: ClusterConfig, member: Member): ClusterConfig {
   if ((member.weight ?? 1) !== 1) {
     // Release 0.2.0 does not support weights, and would place keys on different members.
     throw notFinal("weights are available", "majority-decides");
   }
-  const { fullMembers, transfer } = document.layout;
+  const { fullMembers, transfer } = config.layout;
   const stays = (transfer?.to ?? fullMembers).find(({ id }) => id === member.id);
   if (stays !== undefined) {
-    if (isSameMember(stays, member)) return document;
+    if (isSameMember(stays, member)) return config;
     const { address, id, zone } = stays;
     const where = zone === undefined ? "" : ` in zone ${zone}`;
     throw refusedMembers(`${id} is a member already, at ${addressText(address)}${where}`);
@@ -60,52 +60,52 @@ function withMember(document: ClusterConfig, member: Member): ClusterConfig {
   if (transfer !== undefined) {
     const leaves = fullMembers.find(({ id }) => id === member.id);
     if (leaves !== undefined && isSameMember(leaves, member))
-      return withLayout(document, fullMembers);
-    throw underWay(document);
+      return withLayout(config, fullMembers);
+    throw inProgress(config);
   }
   if (fullMembers.length >= MEMBERS_MAX)
     throw refusedMembers(`there are ${MEMBERS_MAX} members already, which is the limit`);
   checkAddressFree(member, fullMembers);
   const to = [...fullMembers, member];
-  return withLayout(document, fullMembers, { stage: "planned", to });
+  return withLayout(config, fullMembers, { stage: "planned", to });
 }
 
-function withoutMember(document: ClusterConfig, id: NodeId): ClusterConfig {
-  const { members, fullMembers, transfer } = document.layout;
+function withoutMember(config: ClusterConfig, id: NodeId): ClusterConfig {
+  const { members, fullMembers, transfer } = config.layout;
   if (!members.some((member) => member.id === id)) {
-    throw memberNotFound(document, id);
+    throw memberNotFound(config, id);
   }
   if (transfer !== undefined) {
-    if (!transfer.to.some((member) => member.id === id)) return document;
-    if (!document.layout.isFullMember(id)) return withLayout(document, fullMembers);
-    throw underWay(document);
+    if (!transfer.to.some((member) => member.id === id)) return config;
+    if (!config.layout.isFullMember(id)) return withLayout(config, fullMembers);
+    throw inProgress(config);
   }
   const to = fullMembers.filter((member) => member.id !== id);
-  for (const [name, { n }] of document.buckets) {
+  for (const [name, { n }] of config.buckets) {
     if (n > to.length)
       throw refusedMembers(`the bucket '${name}' keeps ${n} replicas and needs as many members`);
   }
-  return withLayout(document, fullMembers, { stage: "planned", to });
+  return withLayout(config, fullMembers, { stage: "planned", to });
 }
 
-function advanced(document: ClusterConfig, epoch: number): ClusterConfig {
-  const { fullMembers, transfer } = document.layout;
-  if (transfer === undefined || document.layout.epoch.number !== epoch) return document;
+function advanced(config: ClusterConfig, epoch: number): ClusterConfig {
+  const { fullMembers, transfer } = config.layout;
+  if (transfer === undefined || config.layout.epoch.number !== epoch) return config;
   return transfer.stage === "planned"
-    ? withLayout(document, fullMembers, { ...transfer, stage: "moving" })
-    : withLayout(document, transfer.to);
+    ? withLayout(config, fullMembers, { ...transfer, stage: "moving" })
+    : withLayout(config, transfer.to);
 }
 
 /** The configuration with a new layout in the next epoch. */
 export function withLayout(
-  document: ClusterConfig,
+  config: ClusterConfig,
   members: readonly Member[],
   transfer?: Transfer,
-  kept = document.layout.kept,
+  kept = config.layout.kept,
 ): ClusterConfig {
-  const number = document.layout.epoch.number + 1;
+  const number = config.layout.epoch.number + 1;
   const layout = new Layout({ number, members, kept, transfer });
-  return { ...document, version: document.version + 1, layout };
+  return { ...config, version: config.version + 1, layout };
 }
 
 /** @throws KvError `members-refused` if another of these members has the same peer address */
@@ -137,7 +137,7 @@ export function refusedMembers(why: string): KvError {
   return new KvError("members-refused", why);
 }
 
-function underWay({ layout }: ClusterConfig): KvError {
+function inProgress({ layout }: ClusterConfig): KvError {
   const to = layout.transfer?.to.map(({ id }) => id) ?? [];
   return refusedMembers(`a change to the members ${to.join(", ")} is in progress`);
 }

@@ -19,9 +19,9 @@ export interface MemberReleaseInfo {
 export function finalisationBlocker(
   release: string,
   { layout }: ClusterConfig,
-  programs: readonly MemberReleaseInfo[],
+  releases: readonly MemberReleaseInfo[],
 ): string | undefined {
-  const awaited = programs.flatMap(({ id, release: running }) => {
+  const awaited = releases.flatMap(({ id, release: running }) => {
     if (running === undefined) return [`${id} is not connected`];
     return isEarlier(running, release) ? [`${id} runs ${running}`] : [];
   });
@@ -35,10 +35,10 @@ export function finalisationBlocker(
  * to roll back to.
  */
 export function finalAtMs(
-  programs: readonly MemberReleaseInfo[],
+  releases: readonly MemberReleaseInfo[],
   { finaliseAfterMs }: { readonly finaliseAfterMs: number },
 ): number | undefined {
-  const since = Math.max(...programs.map((member) => member.since ?? Infinity));
+  const since = Math.max(...releases.map((member) => member.since ?? Infinity));
   if (since === Infinity) return undefined;
   if (since === 0) return 0;
   return finaliseAfterMs === 0 ? undefined : since + finaliseAfterMs;

@@ -68,18 +68,18 @@ export const NO_PLAN: PlanChange = {
  * @throws KvError `members-refused`, `member-not-found`, `bucket-not-found`, `bucket-property-invalid`, `data-at-stake`
  */
 export function planned(
-  document: ClusterConfig,
+  config: ClusterConfig,
   change: PlanChange,
   away: readonly NodeId[] = [],
 ): ClusterConfig {
-  const { fullMembers, members, transfer } = document.layout;
+  const { fullMembers, members, transfer } = config.layout;
   const leaving = new Set([...change.leave, ...change.dead]);
   for (const id of leaving) {
-    if (!members.some((member) => member.id === id)) throw memberNotFound(document, id);
+    if (!members.some((member) => member.id === id)) throw memberNotFound(config, id);
   }
   const others = (transfer?.to ?? fullMembers).filter(({ id }) => !leaving.has(id));
   const joining = change.join.map((member) => withKnownWeight(member, fullMembers));
-  const to = adjusted(joined(others, joining), change.adjust, document);
+  const to = adjusted(joined(others, joining), change.adjust, config);
   const dead = [...new Set([...(transfer?.dead ?? []), ...change.dead])]
     .filter((id) => fullMembers.some((member) => member.id === id) && !to.some((m) => m.id === id))
     .toSorted();
@@ -88,27 +88,27 @@ export function planned(
   const added = joining.filter(({ id }) => !members.some((member) => member.id === id));
   for (const member of added) checkAddressFree(member, listening);
   checkMembers(fullMembers, to);
-  checkDead(document, dead);
-  const buckets = resized(document, change.sizes, to.length);
+  checkDead(config, dead);
+  const buckets = resized(config, change.sizes, to.length);
   const isMoving = !isSameList(to, fullMembers) || [...buckets.values()].some(({ next }) => next);
-  if (!isMoving) return planCancelled(document);
+  if (!isMoving) return planCancelled(config);
   const isKnown =
     transfer !== undefined &&
     isSameList(to, transfer.to) &&
     dead.join() === (transfer.dead ?? []).join() &&
-    [...buckets].every(([name, bucket]) => document.buckets.get(name) === bucket);
-  if (isKnown) return document;
-  if (!change.acceptsLoss) checkStake(document, change.dead);
+    [...buckets].every(([name, bucket]) => config.buckets.get(name) === bucket);
+  if (isKnown) return config;
+  if (!change.acceptsLoss) checkDataAtRisk(config, change.dead);
   const sizes = [...new Set(buckets.values())].map(({ n, next }): SizeChange => [n, next?.n ?? n]);
   const staying = away.filter((id) => to.some((member) => member.id === id));
-  const kept = document.layout.keptFor(to, { away: staying, sizes });
+  const kept = config.layout.keptFor(to, { away: staying, sizes });
   const next: Transfer = {
     stage: "planned",
     to,
     ...(dead.length > 0 && { dead }),
     ...(kept.size > 0 && { kept }),
   };
-  return { ...withLayout(document, fullMembers, next), buckets };
+  return { ...withLayout(config, fullMembers, next), buckets };
 }
 
 /**
@@ -116,31 +116,31 @@ export function planned(
  *
  * @throws KvError `members-refused` if members that were declared dead cannot be readmitted
  */
-export function planCancelled(document: ClusterConfig): ClusterConfig {
-  const { fullMembers, transfer } = document.layout;
-  if (transfer === undefined) return document;
-  checkDead(document, []);
-  const buckets = mapped(document.buckets, (bucket) => settled(bucket, undefined));
-  return { ...withLayout(document, fullMembers), buckets };
+export function planCancelled(config: ClusterConfig): ClusterConfig {
+  const { fullMembers, transfer } = config.layout;
+  if (transfer === undefined) return config;
+  checkDead(config, []);
+  const buckets = mapped(config.buckets, (bucket) => settled(bucket, undefined));
+  return { ...withLayout(config, fullMembers), buckets };
 }
 
 /** Advances the rebalance to its next stage. After the last stage, the planned layout becomes the current one. */
 export function advanced(
-  document: ClusterConfig,
+  config: ClusterConfig,
   { epoch, gone = [] }: AdvanceChange,
 ): ClusterConfig {
-  const { fullMembers, transfer, epoch: present } = document.layout;
-  if (transfer === undefined || present.number !== epoch) return document;
+  const { fullMembers, transfer, epoch: current } = config.layout;
+  if (transfer === undefined || current.number !== epoch) return config;
   if (transfer.stage === "planned") {
-    return withLayout(document, fullMembers, { ...transfer, stage: "moving" });
+    return withLayout(config, fullMembers, { ...transfer, stage: "moving" });
   }
   const left = fullMembers.filter(({ id }) => !transfer.to.some((member) => member.id === id));
-  const voted = left.flatMap(({ id }) => document.voters?.get(id) ?? []);
-  const buckets = mapped(document.buckets, (bucket) => settled(bucket, bucket.next));
+  const voted = left.flatMap(({ id }) => config.voters?.get(id) ?? []);
+  const buckets = mapped(config.buckets, (bucket) => settled(bucket, bucket.next));
   return {
-    ...withLayout(document, transfer.to, undefined, transfer.kept ?? NOTHING_KEPT),
+    ...withLayout(config, transfer.to, undefined, transfer.kept ?? NOTHING_KEPT),
     buckets,
-    gone: withGone(document, left.length === 0 ? [] : [...gone, ...voted]),
+    gone: withGone(config, left.length === 0 ? [] : [...gone, ...voted]),
   };
 }
 
@@ -171,30 +171,30 @@ function joined(members: readonly Member[], joining: readonly Member[]): readonl
 function adjusted(
   members: readonly Member[],
   adjustments: readonly Adjustment[],
-  document: ClusterConfig,
+  config: ClusterConfig,
 ): readonly Member[] {
   const unknown = adjustments.find(({ id }) => !members.some((member) => member.id === id));
-  if (unknown !== undefined) throw memberNotFound(document, unknown.id);
+  if (unknown !== undefined) throw memberNotFound(config, unknown.id);
   return members.map((member) => {
     const own = adjustments.filter(({ id }) => id === member.id);
     return own.reduce<Member>((before, { zone, weight }) => {
-      const { zone: formerZone, weight: formerWeight, ...others } = before;
-      const heavier = weight ?? formerWeight;
+      const { zone: previousZone, weight: previousWeight, ...others } = before;
+      const heavier = weight ?? previousWeight;
       return {
         ...others,
-        zone: zone === undefined ? formerZone : (zone ?? undefined),
+        zone: zone === undefined ? previousZone : (zone ?? undefined),
         ...(heavier !== undefined && heavier !== 1 && { weight: heavier }),
       };
     }, member);
   });
 }
 
-function checkMembers(present: readonly Member[], to: readonly Member[]): void {
+function checkMembers(current: readonly Member[], to: readonly Member[]): void {
   if (to.length > MEMBERS_MAX) {
     throw refusedMembers(`there would be ${to.length} members, and the limit is ${MEMBERS_MAX}`);
   }
   // A member that stays knows every configuration, and drives the others from one stage to the next.
-  if (!present.some(({ id }) => to.some((member) => member.id === id))) {
+  if (!current.some(({ id }) => to.some((member) => member.id === id))) {
     throw refusedMembers(
       "at least one of the current members has to stay; it can leave afterwards",
     );
@@ -202,35 +202,35 @@ function checkMembers(present: readonly Member[], to: readonly Member[]): void {
 }
 
 /** @throws KvError `data-at-stake` */
-function checkStake(document: ClusterConfig, dead: readonly NodeId[]): void {
-  const stake = dataAtRisk(document, dead);
-  if (stake.length > 0) throw new KvError("data-at-stake", riskText(stake, dead));
-  if (!movesWithoutSource(document)) return;
+function checkDataAtRisk(config: ClusterConfig, dead: readonly NodeId[]): void {
+  const risks = dataAtRisk(config, dead);
+  if (risks.length > 0) throw new KvError("data-at-stake", riskText(risks, dead));
+  if (!movesWithoutSource(config)) return;
   const detail =
     "some partitions have no previous replica left, so writes since they started to move would be lost: wait until the current rebalance has finished";
   throw new KvError("data-at-stake", detail);
 }
 
-function checkDead(document: ClusterConfig, dead: readonly NodeId[]): void {
-  const back = document.layout.transfer?.dead?.filter((id) => !dead.includes(id)) ?? [];
-  if (back.length === 0 || !goesOnWithoutQuorum(document)) return;
+function checkDead(config: ClusterConfig, dead: readonly NodeId[]): void {
+  const back = config.layout.transfer?.dead?.filter((id) => !dead.includes(id)) ?? [];
+  if (back.length === 0 || !goesOnWithoutQuorum(config)) return;
   const why = "some partitions have moved without a quorum of their previous replicas";
   throw refusedMembers(`${back.join(", ")} cannot come back: ${why}`);
 }
 
 /** @throws KvError `members-refused` if a bucket has more replicas than there will be members */
 function resized(
-  document: ClusterConfig,
+  config: ClusterConfig,
   wanted: PlanChange["sizes"],
   members: number,
 ): ReadonlyMap<BucketName, Bucket> {
   for (const name of wanted.keys()) {
-    if (document.buckets.has(name)) continue;
+    if (config.buckets.has(name)) continue;
     throw new KvError("bucket-not-found", `'${name}' was never created, or was removed`);
   }
-  return mapped(document.buckets, (bucket, name) => {
+  return mapped(config.buckets, (bucket, name) => {
     const { next: before, ...own } = bucket;
-    const sizes = wanted.get(name) ?? before ?? followed(document, name, members);
+    const sizes = wanted.get(name) ?? before ?? grownDefault(config, name, members);
     const next =
       sizes === undefined || sizes.n === own.n ? undefined : sizesAfter(name, own, sizes);
     const n = next?.n ?? own.n;
@@ -249,7 +249,7 @@ function resized(
 /**
  * When a cluster grows to three members, `default` is raised to three replicas if it had fewer, with majority quorums.
  */
-function followed(
+function grownDefault(
   { buckets, layout }: ClusterConfig,
   name: BucketName,
   members: number,

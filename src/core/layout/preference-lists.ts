@@ -72,7 +72,7 @@ export type SizeChange = readonly [before: number, after: number];
  * the rebalance. The next plan gives every member its fair share again.
  */
 export function keptOrders(
-  present: PreferenceLists,
+  current: PreferenceLists,
   to: readonly Member[],
   { away, sizes }: { readonly away: readonly NodeId[]; readonly sizes: readonly SizeChange[] },
 ): KeptOrders {
@@ -84,8 +84,8 @@ export function keptOrders(
   for (const partition of partitions) {
     const isGain = (order: readonly NodeId[]): boolean =>
       sizes.some(([before, after]) => {
-        const former = present.list(partition, before);
-        return order.slice(0, after).some((id) => away.includes(id) && !former.includes(id));
+        const previous = current.list(partition, before);
+        return order.slice(0, after).some((id) => away.includes(id) && !previous.includes(id));
       });
     const spread = (order: readonly NodeId[]): number =>
       sizes.reduce(
@@ -94,7 +94,7 @@ export function keptOrders(
       );
     const placed = next.order(partition);
     if (!isGain(placed)) continue;
-    const staying = present.order(partition).filter((id) => zones.has(id));
+    const staying = current.order(partition).filter((id) => zones.has(id));
     const order = [...staying, ...placed.filter((id) => !staying.includes(id))];
     if (!isGain(order) && spread(order) >= spread(placed)) kept.set(partition, order);
   }

@@ -20,8 +20,8 @@ export type WantedSizes = Pick<ReplicaSizes, "n"> & Partial<ReplicaSizes>;
  */
 export function sizesAfter(name: BucketName, bucket: Bucket, wanted: WantedSizes): ReplicaSizes {
   const { n } = wanted;
-  const r = wanted.r ?? following(bucket.r, bucket.n, n);
-  const w = following(bucket.w, bucket.n, n);
+  const r = wanted.r ?? scaledQuorum(bucket.r, bucket.n, n);
+  const w = scaledQuorum(bucket.w, bucket.n, n);
   const isSeen = bucket.r + bucket.w > bucket.n;
   const after = { n, r, w: wanted.w ?? (isSeen ? Math.max(w, n + 1 - r) : w) };
   const by = n - bucket.n;
@@ -37,7 +37,7 @@ export function sizesAfter(name: BucketName, bucket: Bucket, wanted: WantedSizes
   return after;
 }
 
-function following(size: number, n: number, next: number): number {
+function scaledQuorum(size: number, n: number, next: number): number {
   if (size === majority(n)) return majority(next);
   if (size === n) return next;
   return Math.max(1, Math.min(size, next));
@@ -51,8 +51,8 @@ export function parseSizes(json: unknown): ReadonlyMap<BucketName, ReplicaSizes>
   const entries = [...named].flatMap(([name, given]) => {
     const fields = fieldsOf(given);
     const [n, r, w] = ["n", "r", "w"].map((size) => Number(fields?.get(size)));
-    const isSound = [n, r, w].every((size) => Number.isInteger(size) && Number(size) >= 1);
-    return isSound ? [[parseBucketName(name), { n, r, w } as ReplicaSizes] as const] : [];
+    const isValid = [n, r, w].every((size) => Number.isInteger(size) && Number(size) >= 1);
+    return isValid ? [[parseBucketName(name), { n, r, w } as ReplicaSizes] as const] : [];
   });
   return entries.length === named.size ? new Map(entries) : undefined;
 }

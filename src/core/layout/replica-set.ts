@@ -42,19 +42,19 @@ export function replicaSet({ list, n, r, w }: ReplicaSide): ReplicaSet {
  * respond.
  */
 export function movingReplicaSet(
-  former: ReplicaSide,
+  previous: ReplicaSide,
   next: ReplicaSide,
   isDead: (node: NodeId) => boolean,
 ): ReplicaSet {
-  const left = former.list.filter((node) => !isDead(node));
+  const left = previous.list.filter((node) => !isDead(node));
   if (left.length === 0) return replicaSet(next);
   const list = [...left, ...next.list.filter((node) => !left.includes(node))];
   const n = Math.min(left.length, next.n);
   const extra = list.length - n;
-  if (left.length < quorumLeast(former)) return { list, n, r: n, w: n, extra };
+  if (left.length < quorumLeast(previous)) return { list, n, r: n, w: n, extra };
   /** The quorum size out of `n` that, with the extra replicas added, satisfies both sides. */
   const sizeOf = (size: "r" | "w"): number =>
-    n + Math.max(former[size] - left.length, next[size] - next.n);
+    n + Math.max(previous[size] - left.length, next[size] - next.n);
   return { list, n, r: sizeOf("r"), w: sizeOf("w"), extra };
 }
 

@@ -77,9 +77,9 @@ export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number)
  *
  * @throws KvError as {@link checkVotesWithout}
  */
-export function changedVoters(document: ClusterConfig, change: VoterChange): ClusterConfig {
-  const { layout, version, voters } = document;
-  if (voters === undefined) return document;
+export function changedVoters(config: ClusterConfig, change: VoterChange): ClusterConfig {
+  const { layout, version, voters } = config;
+  if (voters === undefined) return config;
   const next = new Map(voters);
   const takeVote = (id: NodeId): void => {
     next.delete(id);
@@ -87,13 +87,13 @@ export function changedVoters(document: ClusterConfig, change: VoterChange): Clu
       checkVotesWithout(layout.transfer?.dead ?? [], { layout, voters: next });
   };
   if (change.kind === "settle") {
-    const isSettled = document.votedSince === undefined;
-    return isSettled ? document : { ...document, version: version + 1, votedSince: undefined };
+    const isSettled = config.votedSince === undefined;
+    return isSettled ? config : { ...config, version: version + 1, votedSince: undefined };
   }
   if (change.kind === "retire") {
-    if (stays(layout, change.id) || voters.size === 1 || !voters.has(change.id)) return document;
+    if (stays(layout, change.id) || voters.size === 1 || !voters.has(change.id)) return config;
     takeVote(change.id);
-    return { ...document, version: version + 1, voters: next };
+    return { ...config, version: version + 1, voters: next };
   }
   const { claims, directory, id } = change;
   const known = voters.get(id);
@@ -102,8 +102,8 @@ export function changedVoters(document: ClusterConfig, change: VoterChange): Clu
     next.set(id, directory);
   } else if (isNews) takeVote(id);
   const moved = movedTo(layout, change);
-  if (!isNews && moved === layout) return document;
-  return { ...document, version: version + 1, layout: moved, voters: next };
+  if (!isNews && moved === layout) return config;
+  return { ...config, version: version + 1, layout: moved, voters: next };
 }
 
 /**

@@ -1,6 +1,6 @@
 interface Waiting {
   readonly bytes: number;
-  readonly onTurn: () => void;
+  readonly onAdmit: () => void;
 }
 
 /** A FIFO semaphore weighted by bytes: callers that do not fit wait, and are admitted in order of arrival. */
@@ -39,9 +39,9 @@ export class ByteBudget {
     return true;
   }
 
-  /** Queues for a reservation, and calls `onTurn` later, once it is made. @returns a function that cancels the wait */
-  wait(bytes: number, onTurn: () => void): () => void {
-    const waiting = { bytes, onTurn };
+  /** Queues for a reservation, and calls `onAdmit` later, once it is made. @returns a function that cancels the wait */
+  wait(bytes: number, onAdmit: () => void): () => void {
+    const waiting = { bytes, onAdmit };
     this.#waiting.add(waiting);
     return () => {
       // The next may need less.
@@ -63,7 +63,7 @@ export class ByteBudget {
       if (!this.#fits(waiting.bytes)) return;
       this.#waiting.delete(waiting);
       this.#taken += waiting.bytes;
-      waiting.onTurn();
+      waiting.onAdmit();
     }
   }
 }

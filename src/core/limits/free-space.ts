@@ -57,12 +57,12 @@ export class FreeSpace {
   measured(disk: Measured): void {
     this.#disk = disk;
     if (this.hasFreeSpace) this.#readOnly = false;
-    this.#judge();
+    this.#updateReadOnly();
   }
 
   spent(bytes: number): void {
     this.#disk = { ...this.#disk, freeBytes: this.#disk.freeBytes - bytes * BYTES_ON_DISK };
-    this.#judge();
+    this.#updateReadOnly();
   }
 
   get readOnly(): boolean {
@@ -103,7 +103,7 @@ export class FreeSpace {
     return shareOf(freeFiles, Math.min(WATERMARK_FILES, totalFiles * WATERMARK_FRACTION));
   }
 
-  #judge(): void {
+  #updateReadOnly(): void {
     if (this.#share < 1) this.#readOnly = true;
   }
 }

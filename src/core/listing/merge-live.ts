@@ -25,25 +25,25 @@ export function mergeLive<T>(pages: readonly OrderedPage<T>[]): MergedLive<T> {
     .map(({ key }) => key);
   if (doubtful.length <= LIST_ENTRIES_MAX) return { entries, through, doubtful };
   // One request cannot look up more keys than this, so the page ends with the last of them.
-  const asked = doubtful.slice(0, LIST_ENTRIES_MAX);
-  const end = asked.at(-1);
-  return { entries: upTo(entries, end), through: end, doubtful: asked };
+  const requested = doubtful.slice(0, LIST_ENTRIES_MAX);
+  const end = requested.at(-1);
+  return { entries: upTo(entries, end), through: end, doubtful: requested };
 }
 
 /** Resolves the doubtful keys with a quorum's records for them, which replace the older ones from the listing. */
-export function clearDoubts<T>(
+export function resolveDoubtful<T>(
   { entries, through, doubtful }: MergedLive<T>,
-  told: MergedPages<T>,
+  lookedUp: MergedPages<T>,
 ): MergedPages<T> {
-  const held = new Map(told.entries.map(({ key, values }) => [latin1Text(key), values]));
-  const asked = new Set(doubtful.map(latin1Text));
+  const held = new Map(lookedUp.entries.map(({ key, values }) => [latin1Text(key), values]));
+  const requested = new Set(doubtful.map(latin1Text));
   const cleared = entries.flatMap(({ key, values }) => {
     const id = latin1Text(key);
-    if (!asked.has(id)) return [{ key, values }];
+    if (!requested.has(id)) return [{ key, values }];
     const now = held.get(id);
     return now === undefined ? [] : [{ key, values: now }];
   });
-  const end = lesser(through, told.through);
+  const end = lesser(through, lookedUp.through);
   return { entries: upTo(cleared, end), through: end };
 }
 

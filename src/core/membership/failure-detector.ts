@@ -52,7 +52,7 @@ interface Request {
 export class FailureDetector {
   readonly #options: FailureDetectorOptions;
   readonly #times = new RecentTimes(WINDOW);
-  readonly #unanswered = new InFlight<Request>();
+  readonly #pending = new InFlight<Request>();
   /** When the peer's disk was last known to be fast. */
   #quickAt = Number.NEGATIVE_INFINITY;
   /** When it was last known to have stored something. */
@@ -62,14 +62,14 @@ export class FailureDetector {
   #silent = false;
   #lateUntil = Number.NEGATIVE_INFINITY;
   /** Requests sent before this moment were delayed by a stall that has ended, and are ignored. */
-  #judgedSince = Number.NEGATIVE_INFINITY;
+  #assessedSince = Number.NEGATIVE_INFINITY;
 
   constructor(options: FailureDetectorOptions) {
     this.#options = options;
   }
 
   get inFlight(): number {
-    return this.#unanswered.size;
+    return this.#pending.size;
   }
 
   get isSilent(): boolean {
@@ -84,7 +84,7 @@ export class FailureDetector {
   /** @returns the id with which the caller reports the request's result */
   sent(now: number, waitsFor?: DetectorThresholds): number {
     this.#silentSince ??= now;
-    return this.#unanswered.add({ sentAt: now, waitsFor });
+    return this.#pending.add({ sentAt: now, waitsFor });
   }
 
   /**
@@ -101,20 +101,20 @@ export class FailureDetector {
 
   /** The request was never sent, so no response is due. */
   unsent(id: number): void {
-    const sentAt = this.#unanswered.take(id)?.sentAt;
-    if (this.#unanswered.size === 0 && this.#silentSince === sentAt) this.#silentSince = undefined;
+    const sentAt = this.#pending.take(id)?.sentAt;
+    if (this.#pending.size === 0 && this.#silentSince === sentAt) this.#silentSince = undefined;
   }
 
   answered(id: number, now: number): void {
-    const request = this.#unanswered.take(id);
+    const request = this.#pending.take(id);
     if (request === undefined) return;
-    this.#silentSince = this.#unanswered.size > 0 ? now : undefined;
+    this.#silentSince = this.#pending.size > 0 ? now : undefined;
     if (this.#silent) {
       this.#silent = false;
-      this.#judgedSince = now;
+      this.#assessedSince = now;
       return;
     }
-    if (request.sentAt < this.#judgedSince) return;
+    if (request.sentAt < this.#assessedSince) return;
     if (request.waitsFor === undefined) this.#times.add(now - request.sentAt);
     if (this.#owedMs(request, now) > this.#options.peerSuspectAfterMaxMs) {
       this.#lateUntil = now + LATE_MS;
@@ -123,35 +123,35 @@ export class FailureDetector {
 
   /** The caller has stopped waiting for the response. The request still counts against the peer. */
   ended(id: number, now: number): void {
-    const request = this.#unanswered.take(id);
+    const request = this.#pending.take(id);
     if (request === undefined) return;
-    if (this.#silent || request.sentAt < this.#judgedSince) return;
-    const patienceMs =
-      request.waitsFor === undefined ? this.patienceMs() : this.#options.peerSuspectAfterMaxMs;
-    if (this.#owedMs(request, now) > patienceMs) this.#lateUntil = now + LATE_MS;
+    if (this.#silent || request.sentAt < this.#assessedSince) return;
+    const overdueAfterMs =
+      request.waitsFor === undefined ? this.overdueAfterMs() : this.#options.peerSuspectAfterMaxMs;
+    if (this.#owedMs(request, now) > overdueAfterMs) this.#lateUntil = now + LATE_MS;
   }
 
   /** Discounts `heldUpMs` during which this node itself was stalled, so that the peer is not blamed for it. */
-  excuse(heldUpMs: number, now: number): void {
+  excuse(stalledMs: number, now: number): void {
     if (this.#silentSince !== undefined) {
-      this.#silentSince = Math.min(now, this.#silentSince + heldUpMs);
+      this.#silentSince = Math.min(now, this.#silentSince + stalledMs);
     }
-    this.#judgedSince = now;
+    this.#assessedSince = now;
   }
 
   /** Must be called frequently, because only this method marks a peer as unresponsive. */
   judge(now: number): void {
     if (now >= this.#lateUntil) this.#lateUntil = Number.NEGATIVE_INFINITY;
-    if (this.#silentSince !== undefined && now - this.#silentSince > this.patienceMs()) {
+    if (this.#silentSince !== undefined && now - this.#silentSince > this.overdueAfterMs()) {
       this.#silent = true;
     }
     // An unresponsive peer is not also marked as slow: it becomes prompt again with its next response.
     if (this.#silent) return;
-    const isLate = this.#unanswered
+    const isLate = this.#pending
       .entries()
       .some(
         ([, request]) =>
-          request.sentAt >= this.#judgedSince &&
+          request.sentAt >= this.#assessedSince &&
           this.#owedMs(request, now) > this.#options.peerSuspectAfterMaxMs,
       );
     if (isLate) this.#lateUntil = now + LATE_MS;
@@ -163,7 +163,7 @@ export class FailureDetector {
   }
 
   /** How long a response may take before it is overdue. */
-  patienceMs(): number {
+  overdueAfterMs(): number {
     const { peerSuspectAfterMinMs, peerSuspectAfterMaxMs } = this.#options;
     if (this.#times.count < SAMPLES_LEAST) return peerSuspectAfterMaxMs;
     const mean = this.#times.mean();

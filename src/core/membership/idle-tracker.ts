@@ -18,7 +18,7 @@ export interface IdleTrackerOptions {
  */
 export class IdleTracker {
   readonly #options: IdleTrackerOptions;
-  readonly #said = new Map<NodeId, HeartbeatResponse>();
+  readonly #lastResponses = new Map<NodeId, HeartbeatResponse>();
   #requests = 0;
   #since: number;
 
@@ -27,10 +27,10 @@ export class IdleTracker {
     this.#since = now;
   }
 
-  said(node: NodeId, answer: HeartbeatResponse, now: number): void {
-    const before = this.#said.get(node);
-    if (before === undefined || !isSameState(before, answer)) this.#since = now;
-    this.#said.set(node, answer);
+  said(node: NodeId, response: HeartbeatResponse, now: number): void {
+    const before = this.#lastResponses.get(node);
+    if (before === undefined || !isSameState(before, response)) this.#since = now;
+    this.#lastResponses.set(node, response);
   }
 
   /** @param requests the total sent by the node so far, excluding heartbeats */

@@ -15,8 +15,8 @@ export type Liveness = "away" | "connected" | "answered" | "met" | "late" | "pro
 /** Highest first, because most peers are at the highest level. */
 const STEPS: readonly Liveness[] = ["prompt", "late", "met", "answered", "connected", "away"];
 
-export function isAtLeast(presence: Liveness, step: Liveness): boolean {
-  return STEPS.indexOf(presence) <= STEPS.indexOf(step);
+export function isAtLeast(liveness: Liveness, step: Liveness): boolean {
+  return STEPS.indexOf(liveness) <= STEPS.indexOf(step);
 }
 
 /** What a node has observed about another member. */

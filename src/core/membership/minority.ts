@@ -19,15 +19,15 @@ export type Reachability = "reached" | "ended" | "lost";
  * @param isMember false for a coordinator-only node, which does not count itself
  */
 export function isInMinority(
-  sights: readonly Reachability[],
+  reachabilities: readonly Reachability[],
   buckets: Iterable<Pick<BucketProperties, "n" | "r" | "w">>,
   { isMember = true }: { readonly isMember?: boolean } = {},
 ): boolean {
-  const seen = sights.filter((sight) => sight === "reached").length;
+  const seen = reachabilities.filter((reachability) => reachability === "reached").length;
   const reached = isMember ? seen + 1 : seen;
-  const lost = sights.filter((sight) => sight === "lost").length;
+  const lost = reachabilities.filter((reachability) => reachability === "lost").length;
   if (lost <= reached) return false;
-  const unreached = sights.length - seen;
+  const unreached = reachabilities.length - seen;
   for (const { n, r, w } of buckets) {
     if (n - unreached < Math.max(r, w, queryQuorumMin({ n, r, w }))) return true;
   }

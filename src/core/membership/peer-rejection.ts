@@ -75,8 +75,8 @@ function isUnrecognised(host: Host, said: Introduction): boolean {
   if (said.identity === identity) return false;
   if (said.identity !== undefined && identity !== undefined) return true;
   // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.
-  const isStrange = said.directoryId !== undefined && said.directoryId === host.strangeId;
-  return isStrange || (isNew(said.directoryId, host) && isNew(host.directoryId, said));
+  const isForeign = said.directoryId !== undefined && said.directoryId === host.strangeId;
+  return isForeign || (isNew(said.directoryId, host) && isNew(host.directoryId, said));
 }
 
 /**

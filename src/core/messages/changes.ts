@@ -63,7 +63,7 @@ const RECORD = 0x33;
 const ABSENT = 0x55;
 const UNKNOWN = 0x66;
 const LOST = 0x0f;
-const GOES_ON = 0x33;
+const CONTINUES = 0x33;
 const ENDED = 0x55;
 
 export function encodeLogRequest(writer: ByteWriter, request: LogRequest): void {
@@ -105,14 +105,14 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
   return { bucket, prefix, since, fence, position, entriesMax, withMetadata };
 }
 
-export function encodeLogPage(writer: ByteWriter, answer: LogResponse): void {
-  const { clock, clusterWatermark, directory, through, ended, counts, entries } = answer;
+export function encodeLogPage(writer: ByteWriter, response: LogResponse): void {
+  const { clock, clusterWatermark, directory, through, ended, counts, entries } = response;
   writer.u64(clock);
   writer.u64(clusterWatermark);
   writer.shortText(directory);
   if (through === undefined) writer.u8(LOST);
   else {
-    writer.u8(ended ? ENDED : GOES_ON);
+    writer.u8(ended ? ENDED : CONTINUES);
     writer.u64(through);
   }
   const bitmap = new Uint8Array(BITMAP_BYTES);
@@ -140,7 +140,7 @@ export function decodeLogPage(reader: ByteReader, { bucket }: LogRequest): LogRe
   const clusterWatermark = reader.u64() as HlcTimestamp;
   const directory = reader.shortText();
   const kind = reader.u8();
-  if (kind !== LOST && kind !== ENDED && kind !== GOES_ON) throw new DecodeError("invalid page");
+  if (kind !== LOST && kind !== ENDED && kind !== CONTINUES) throw new DecodeError("invalid page");
   const through = kind === LOST ? undefined : reader.u64();
   const bitmap = reader.bytes(BITMAP_BYTES);
   const counts = new Set<number>();

@@ -31,7 +31,7 @@ export type ConfigResponse =
   | { readonly kind: "vote"; readonly vote: ConfigVote }
   | { readonly kind: "failed"; readonly error: KvError };
 
-const DOCUMENT = 3;
+const CONFIG = 3;
 const FAILED = 5;
 const VOTE = 6;
 
@@ -52,8 +52,8 @@ export function decodeConfigRequest(reader: ByteReader): ConfigRequest {
   if (typeof json !== "object" || json === null)
     throw new DecodeError("invalid configuration request");
   const { ask, toTake, document, change } = json as Readonly<Record<string, unknown>>;
-  const asked = parseVoteRequest(json);
-  if (asked !== undefined) return asked;
+  const voteRequest = parseVoteRequest(json);
+  if (voteRequest !== undefined) return voteRequest;
   if (ask === "tell") return { ask, ...(toTake === true && { toTake }) };
   if (ask === "adopt") return { ask, document };
   const parsed = ask === "change" ? readable(() => parseChange(change)) : undefined;
@@ -61,13 +61,13 @@ export function decodeConfigRequest(reader: ByteReader): ConfigRequest {
   return { ask: "change", change: parsed };
 }
 
-export function encodeConfigResponse(writer: ByteWriter, answer: ConfigResponse): void {
-  if (answer.kind === "failed") {
+export function encodeConfigResponse(writer: ByteWriter, response: ConfigResponse): void {
+  if (response.kind === "failed") {
     writer.u8(FAILED);
-    return writeSealed(writer, errorBytes(answer.error));
+    return writeSealed(writer, errorBytes(response.error));
   }
-  writer.u8(answer.kind === "document" ? DOCUMENT : VOTE);
-  const told = answer.kind === "document" ? answer.document : answer.vote;
+  writer.u8(response.kind === "document" ? CONFIG : VOTE);
+  const told = response.kind === "document" ? response.document : response.vote;
   writeSealed(writer, utf8(JSON.stringify(told)));
 }
 
@@ -78,11 +78,11 @@ export function decodeConfigResponse(
 ): ReplicaResponse<ConfigResponse> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind !== DOCUMENT && kind !== FAILED && kind !== VOTE) return decodeFailure(reader, kind);
+  if (kind !== CONFIG && kind !== FAILED && kind !== VOTE) return decodeFailure(reader, kind);
   const bytes = readSealed(reader);
   if (kind === FAILED) return { kind: "ok", value: { kind: "failed", error: parseError(bytes) } };
   const json = parseJson(bytes);
-  if (kind === DOCUMENT) return { kind: "ok", value: { kind: "document", document: json } };
+  if (kind === CONFIG) return { kind: "ok", value: { kind: "document", document: json } };
   const vote = parseVote(json);
   if (vote === undefined) throw new DecodeError("invalid vote");
   return { kind: "ok", value: { kind: "vote", vote } };

@@ -14,9 +14,9 @@ export interface CoordinatorHeartbeatMessage {
 
 export function encodeCoordinatorHeartbeat(
   writer: ByteWriter,
-  attendance: CoordinatorHeartbeatMessage,
+  heartbeat: CoordinatorHeartbeatMessage,
 ): void {
-  const { from, documentVersion, isLeaving } = attendance;
+  const { from, documentVersion, isLeaving } = heartbeat;
   writer.shortText(from);
   writer.u32(documentVersion);
   writer.u8(isLeaving ? 1 : 0);

@@ -135,25 +135,25 @@ function decodeRemembered(reader: ByteReader): RememberedDirectory {
   return { ...directory, succeeded };
 }
 
-export function encodeHeartbeatResponse(writer: ByteWriter, answer: HeartbeatResponse): void {
-  encodeDirectory(writer, answer.directory);
-  writer.u32(answer.documentVersion);
-  writer.u64(answer.wallMs);
-  writer.u8(flagsOf(answer));
-  const { fence, compared, floor, highestFence } = answer.floor;
+export function encodeHeartbeatResponse(writer: ByteWriter, response: HeartbeatResponse): void {
+  encodeDirectory(writer, response.directory);
+  writer.u32(response.documentVersion);
+  writer.u64(response.wallMs);
+  writer.u8(flagsOf(response));
+  const { fence, compared, floor, highestFence } = response.floor;
   for (const stamp of [fence, compared, floor, highestFence]) writer.u64(stamp);
 }
 
-function flagsOf(answer: HeartbeatResponse): number {
+function flagsOf(response: HeartbeatResponse): number {
   return (
-    (answer.resynchronising ? FLAG_RESYNCHRONISING : 0) |
-    (answer.readOnly ? FLAG_READ_ONLY : 0) |
-    (answer.transferring ? FLAG_TRANSFERRING : 0) |
-    (answer.claims === true ? FLAG_CLAIMS : 0) |
-    (answer.listening === true ? FLAG_LISTENING : 0) |
-    (answer.counts === true ? FLAG_COUNTS : 0) |
-    (answer.lagging === true ? FLAG_LAGGING : 0) |
-    (answer.wantsReport === true ? FLAG_WANTS_REPORT : 0)
+    (response.resynchronising ? FLAG_RESYNCHRONISING : 0) |
+    (response.readOnly ? FLAG_READ_ONLY : 0) |
+    (response.transferring ? FLAG_TRANSFERRING : 0) |
+    (response.claims === true ? FLAG_CLAIMS : 0) |
+    (response.listening === true ? FLAG_LISTENING : 0) |
+    (response.counts === true ? FLAG_COUNTS : 0) |
+    (response.lagging === true ? FLAG_LAGGING : 0) |
+    (response.wantsReport === true ? FLAG_WANTS_REPORT : 0)
   );
 }
 

@@ -38,7 +38,7 @@ export interface ListResponse extends OrderedPage<KvRecord> {
   readonly clock: HlcTimestamp;
 }
 
-const PAGE_GOES_ON = 0x33;
+const PAGE_CONTINUES = 0x33;
 const PAGE_ENDS = 0x55;
 /** The listing continues after the key that follows this byte. */
 const PAGE_REACHES = 0x66;
@@ -121,7 +121,7 @@ export function encodeListPage(
 ): void {
   writer.u64(clock);
   if (ended) writer.u8(PAGE_ENDS);
-  else writer.u8(through === undefined ? PAGE_GOES_ON : PAGE_REACHES);
+  else writer.u8(through === undefined ? PAGE_CONTINUES : PAGE_REACHES);
   if (!ended && through !== undefined) writeKey(writer, through);
   for (const { key, value } of entries) {
     writeKey(writer, key);
@@ -140,15 +140,15 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   const clock = reader.u64() as HlcTimestamp;
   const kind = reader.u8();
   const reaches = kind === PAGE_REACHES && request.aliveAt !== undefined;
-  if (kind !== PAGE_ENDS && kind !== PAGE_GOES_ON && !reaches)
+  if (kind !== PAGE_ENDS && kind !== PAGE_CONTINUES && !reaches)
     throw new DecodeError("invalid page");
-  const asked = { range: request.range, partitions: new Set(request.partitions) };
+  const requested = { range: request.range, partitions: new Set(request.partitions) };
   const through = reaches ? readKey(reader) : undefined;
-  if (through !== undefined && !isWithin(asked.range, through))
+  if (through !== undefined && !isWithin(requested.range, through))
     throw new DecodeError("page end outside the range");
   const entries: PageEntry<KvRecord>[] = [];
   while (!reader.ended) {
-    const entry = decodeEntry(reader, asked);
+    const entry = decodeEntry(reader, requested);
     const before = entries.at(-1)?.key;
     if (before !== undefined && compareBytes(before, entry.key) >= 0) {
       throw new DecodeError("keys out of order");
@@ -167,19 +167,19 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
 }
 
 /** The range and partitions to which a page's keys must belong. */
-interface Asked {
+interface RequestedKeys {
   readonly range: KeyRange;
   readonly partitions: ReadonlySet<number>;
 }
 
-function decodeEntry(reader: ByteReader, asked: Asked): PageEntry<KvRecord> {
+function decodeEntry(reader: ByteReader, requested: RequestedKeys): PageEntry<KvRecord> {
   const key = readKey(reader);
-  const address = addressIn(asked, key);
+  const address = addressIn(requested, key);
   return { key, value: recordOf(address, copyBytes(reader.bytes(reader.u32()))) };
 }
 
 /** @throws DecodeError */
-function addressIn({ range, partitions }: Asked, key: Key): RecordKey {
+function addressIn({ range, partitions }: RequestedKeys, key: Key): RecordKey {
   const address = recordKey(range.bucket, key);
   if (partitions.has(partitionOfRecordKey(address)) && isWithin(range, key)) return address;
   throw new DecodeError("key that was not requested");

@@ -47,40 +47,40 @@ export interface TimestampQueryResponse {
   readonly recent?: RecentWrites;
 }
 
-const ANSWER_REFUSED = 1;
-const ANSWER_UNKNOWN = 2;
-const ANSWER_OK = 3;
+const RESPONSE_REFUSED = 1;
+const RESPONSE_UNKNOWN = 2;
+const RESPONSE_OK = 3;
 /** For a read: there is no record. For a timestamp query: the write id is unknown. */
-const ANSWER_ABSENT = 4;
+const RESPONSE_ABSENT = 4;
 
 export function encodeReadResponse(
   writer: ByteWriter,
-  answer: ReplicaResponse<ReadResponse>,
+  response: ReplicaResponse<ReadResponse>,
 ): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  const { record, clock } = answer.value;
-  writer.u8(record === undefined ? ANSWER_ABSENT : ANSWER_OK);
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  const { record, clock } = response.value;
+  writer.u8(record === undefined ? RESPONSE_ABSENT : RESPONSE_OK);
   writer.u64(clock);
   if (record !== undefined) writer.bytes(record.bytes);
 }
 
 export function encodeDigestResponse(
   writer: ByteWriter,
-  answer: ReplicaResponse<DigestResponse>,
+  response: ReplicaResponse<DigestResponse>,
 ): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  writer.u8(ANSWER_OK);
-  writer.u64(answer.value.clock);
-  writer.shortText(answer.value.digest);
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  writer.u8(RESPONSE_OK);
+  writer.u64(response.value.clock);
+  writer.shortText(response.value.digest);
 }
 
 export function encodeTimestampQueryResponse(
   writer: ByteWriter,
-  answer: ReplicaResponse<TimestampQueryResponse>,
+  response: ReplicaResponse<TimestampQueryResponse>,
 ): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  const { newest, known, seen } = answer.value;
-  writer.u8(known === undefined ? ANSWER_ABSENT : ANSWER_OK);
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  const { newest, known, seen } = response.value;
+  writer.u8(known === undefined ? RESPONSE_ABSENT : RESPONSE_OK);
   writer.u64(newest);
   if (known !== undefined) {
     writer.u64(known.stamp);
@@ -89,50 +89,56 @@ export function encodeTimestampQueryResponse(
   if (seen !== undefined) writer.bytes(encodeContext(seen));
 }
 
-export function encodeWriteResponse(writer: ByteWriter, answer: ReplicaResponse<"applied">): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  writer.u8(ANSWER_OK);
+export function encodeWriteResponse(
+  writer: ByteWriter,
+  response: ReplicaResponse<"applied">,
+): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  writer.u8(RESPONSE_OK);
 }
 
-export function encodeVoteResponse(writer: ByteWriter, answer: ReplicaResponse<Vote>): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  encodeVote(writer, answer.value);
+export function encodeVoteResponse(writer: ByteWriter, response: ReplicaResponse<Vote>): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  encodeVote(writer, response.value);
 }
 
-export function encodeScanResponse(writer: ByteWriter, answer: ReplicaResponse<ScanPage>): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  writer.u8(ANSWER_OK);
-  encodeScanPage(writer, answer.value);
+export function encodeScanResponse(writer: ByteWriter, response: ReplicaResponse<ScanPage>): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  writer.u8(RESPONSE_OK);
+  encodeScanPage(writer, response.value);
 }
 
 export function encodeListResponse(
   writer: ByteWriter,
-  answer: ReplicaResponse<ListResponse>,
+  response: ReplicaResponse<ListResponse>,
 ): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  writer.u8(ANSWER_OK);
-  encodeListPage(writer, answer.value);
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  writer.u8(RESPONSE_OK);
+  encodeListPage(writer, response.value);
 }
 
-export function encodeLogResponse(writer: ByteWriter, answer: ReplicaResponse<LogResponse>): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  writer.u8(ANSWER_OK);
-  encodeLogPage(writer, answer.value);
+export function encodeLogResponse(
+  writer: ByteWriter,
+  response: ReplicaResponse<LogResponse>,
+): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  writer.u8(RESPONSE_OK);
+  encodeLogPage(writer, response.value);
 }
 
-export function encodeReportResponse(writer: ByteWriter, answer: ReplicaResponse<Report>): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  writer.u8(ANSWER_OK);
-  writer.bytes(answer.value);
+export function encodeReportResponse(writer: ByteWriter, response: ReplicaResponse<Report>): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  writer.u8(RESPONSE_OK);
+  writer.bytes(response.value);
 }
 
-export function encodeFailure(writer: ByteWriter, answer: Failure): void {
-  if (answer.kind === "refused") {
-    writer.u8(ANSWER_REFUSED);
-    writer.u8(REFUSALS.indexOf(answer.reason));
+export function encodeFailure(writer: ByteWriter, response: Failure): void {
+  if (response.kind === "refused") {
+    writer.u8(RESPONSE_REFUSED);
+    writer.u8(REFUSALS.indexOf(response.reason));
   } else {
-    writer.u8(ANSWER_UNKNOWN);
-    writer.u8(DOUBTS.indexOf(answer.reason));
+    writer.u8(RESPONSE_UNKNOWN);
+    writer.u8(DOUBTS.indexOf(response.reason));
   }
 }
 
@@ -143,9 +149,9 @@ export function decodeReadResponse(
 ): ReplicaResponse<ReadResponse> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind !== ANSWER_OK && kind !== ANSWER_ABSENT) return decodeFailure(reader, kind);
+  if (kind !== RESPONSE_OK && kind !== RESPONSE_ABSENT) return decodeFailure(reader, kind);
   const clock = reader.u64() as HlcTimestamp;
-  if (kind === ANSWER_ABSENT) return whole(reader, ok({ record: undefined, clock }));
+  if (kind === RESPONSE_ABSENT) return finished(reader, ok({ record: undefined, clock }));
   return ok({ record: recordOf(key, copyBytes(reader.rest())), clock });
 }
 
@@ -153,9 +159,9 @@ export function decodeReadResponse(
 export function decodeDigestResponse(payload: Uint8Array): ReplicaResponse<DigestResponse> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind !== ANSWER_OK) return decodeFailure(reader, kind);
+  if (kind !== RESPONSE_OK) return decodeFailure(reader, kind);
   const clock = reader.u64() as HlcTimestamp;
-  return whole(reader, ok({ clock, digest: reader.shortText() as Digest }));
+  return finished(reader, ok({ clock, digest: reader.shortText() as Digest }));
 }
 
 /** @throws DecodeError */
@@ -164,10 +170,10 @@ export function decodeTimestampQueryResponse(
 ): ReplicaResponse<TimestampQueryResponse> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind !== ANSWER_OK && kind !== ANSWER_ABSENT) return decodeFailure(reader, kind);
+  if (kind !== RESPONSE_OK && kind !== RESPONSE_ABSENT) return decodeFailure(reader, kind);
   const newest = reader.u64() as HlcTimestamp;
   const known =
-    kind === ANSWER_ABSENT
+    kind === RESPONSE_ABSENT
       ? undefined
       : { stamp: reader.u64() as HlcTimestamp, contentHash: reader.u32() };
   if (reader.ended) return ok({ newest, known });
@@ -176,10 +182,10 @@ export function decodeTimestampQueryResponse(
 
 export function encodeSequencerResponse(
   writer: ByteWriter,
-  answer: ReplicaResponse<SequencerResponse>,
+  response: ReplicaResponse<SequencerResponse>,
 ): void {
-  if (answer.kind !== "ok") return encodeFailure(writer, answer);
-  encodeSequencerResult(writer, answer.value);
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  encodeSequencerResult(writer, response.value);
 }
 
 /** @throws DecodeError */
@@ -199,7 +205,7 @@ export function decodeConfigReply(payload: Uint8Array): ReplicaResponse<ConfigRe
 export function decodeWriteResponse(payload: Uint8Array): ReplicaResponse<"applied"> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind === ANSWER_OK) return whole(reader, ok("applied"));
+  if (kind === RESPONSE_OK) return finished(reader, ok("applied"));
   return decodeFailure(reader, kind);
 }
 
@@ -212,7 +218,7 @@ export function decodeVoteResponse(payload: Uint8Array, key: RecordKey): Replica
 export function decodeScanResponse(payload: Uint8Array): ReplicaResponse<ScanPage> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind === ANSWER_OK) return { kind: "ok", value: decodeScanPage(reader) };
+  if (kind === RESPONSE_OK) return { kind: "ok", value: decodeScanPage(reader) };
   return decodeFailure(reader, kind);
 }
 
@@ -223,7 +229,7 @@ export function decodeListResponse(
 ): ReplicaResponse<ListResponse> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind === ANSWER_OK) return { kind: "ok", value: decodeListPage(reader, request) };
+  if (kind === RESPONSE_OK) return { kind: "ok", value: decodeListPage(reader, request) };
   return decodeFailure(reader, kind);
 }
 
@@ -234,7 +240,7 @@ export function decodeLogResponse(
 ): ReplicaResponse<LogResponse> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind === ANSWER_OK) return { kind: "ok", value: decodeLogPage(reader, request) };
+  if (kind === RESPONSE_OK) return { kind: "ok", value: decodeLogPage(reader, request) };
   return decodeFailure(reader, kind);
 }
 
@@ -242,7 +248,7 @@ export function decodeLogResponse(
 export function decodeReportResponse(payload: Uint8Array): ReplicaResponse<Report> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind === ANSWER_OK) return ok(reader.rest());
+  if (kind === RESPONSE_OK) return ok(reader.rest());
   return decodeFailure(reader, kind);
 }
 
@@ -252,19 +258,19 @@ function ok<const T>(value: T): ReplicaResponse<T> {
 
 function decodeFailure(reader: ByteReader, kind: number): Failure {
   const index = reader.u8();
-  if (kind === ANSWER_REFUSED) {
+  if (kind === RESPONSE_REFUSED) {
     const reason = REFUSALS[index];
-    if (reason !== undefined) return whole(reader, { kind: "refused", reason });
+    if (reason !== undefined) return finished(reader, { kind: "refused", reason });
   }
-  if (kind === ANSWER_UNKNOWN) {
+  if (kind === RESPONSE_UNKNOWN) {
     const reason = DOUBTS[index];
-    if (reason !== undefined) return whole(reader, { kind: "unknown", reason });
+    if (reason !== undefined) return finished(reader, { kind: "unknown", reason });
   }
   throw new DecodeError(`invalid response for this request: kind ${kind}, ${index}`);
 }
 
 /** Returns the response after checking that no bytes are left over. */
-function whole<T>(reader: ByteReader, answer: T): T {
+function finished<T>(reader: ByteReader, response: T): T {
   reader.finish();
-  return answer;
+  return response;
 }

@@ -25,7 +25,7 @@ export interface ScanPage {
 
 /** Set in the partition field if a bucket name follows at the end. */
 const FLAG_BUCKET = 0x8000;
-const PAGE_GOES_ON = 0x33;
+const PAGE_CONTINUES = 0x33;
 const PAGE_ENDS = 0x55;
 /** The two length fields before an entry's key and record. */
 const LENGTHS_BYTES = 8;
@@ -38,11 +38,11 @@ export function encodeScan(writer: ByteWriter, { partition, after, bucket }: Sca
 
 /** @throws DecodeError */
 export function decodeScan(reader: ByteReader): ScanRequest {
-  const told = reader.u16();
-  const partition = told & ~FLAG_BUCKET;
+  const field = reader.u16();
+  const partition = field & ~FLAG_BUCKET;
   const bytes = decodeBytes(reader);
   const after = bytes.length === 0 ? undefined : keyOf(copyBytes(bytes));
-  const bucket = told === partition ? undefined : reader.shortText();
+  const bucket = field === partition ? undefined : reader.shortText();
   reader.finish();
   if (bucket === undefined) return { partition, after };
   if (!isBucketName(bucket)) throw new DecodeError("invalid bucket name");
@@ -55,7 +55,7 @@ export function scanEntryBytes(key: Uint8Array, value: Uint8Array): number {
 }
 
 export function encodeScanPage(writer: ByteWriter, { entries, ended }: ScanPage): void {
-  writer.u8(ended ? PAGE_ENDS : PAGE_GOES_ON);
+  writer.u8(ended ? PAGE_ENDS : PAGE_CONTINUES);
   for (const { key, record } of entries) {
     encodeBytes(writer, key);
     encodeBytes(writer, record.bytes);
@@ -65,7 +65,7 @@ export function encodeScanPage(writer: ByteWriter, { entries, ended }: ScanPage)
 /** Keys and records are views of the input. @throws DecodeError; the request's outcome then counts as unknown */
 export function decodeScanPage(reader: ByteReader): ScanPage {
   const kind = reader.u8();
-  if (kind !== PAGE_ENDS && kind !== PAGE_GOES_ON) throw new DecodeError("invalid page");
+  if (kind !== PAGE_ENDS && kind !== PAGE_CONTINUES) throw new DecodeError("invalid page");
   const entries: { key: RecordKey; record: KvRecord }[] = [];
   while (!reader.ended) {
     const key = keyOf(decodeBytes(reader));

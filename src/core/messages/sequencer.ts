@@ -72,37 +72,37 @@ const CONDITIONS: Readonly<Record<Exclude<Intent, "write">, Condition>> = {
   repair: REPAIR,
 };
 
-const MINT_WRITTEN = 3;
-const MINT_FAILED = 5;
-const MINT_UNMET = 6;
+const RESULT_WRITTEN = 3;
+const RESULT_FAILED = 5;
+const RESULT_UNMET = 6;
 
 /**
  * Appends what follows the key: flags, W, write id, content headers, ttl, context, condition, value, and a
  * CRC-32 of the key and all of these. The checksum is needed because the value is not yet part of a record,
  * which has its own.
  */
-export function encodeSequencerRequest(writer: ByteWriter, mint: SequencerRequest): void {
-  const { intent, content, ttlSeconds, context } = mint;
-  const condition = intent === "write" ? mint.condition : CONDITIONS[intent];
+export function encodeSequencerRequest(writer: ByteWriter, request: SequencerRequest): void {
+  const { intent, content, ttlSeconds, context } = request;
+  const condition = intent === "write" ? request.condition : CONDITIONS[intent];
   const start = writer.length;
   writer.u8(
     (content === undefined ? FLAG_DELETE : 0) |
       (content?.contentType === undefined ? 0 : FLAG_CONTENT_TYPE) |
       (content?.contentEncoding === undefined ? 0 : FLAG_CONTENT_ENCODING) |
       (ttlSeconds === undefined ? 0 : FLAG_TTL) |
-      (mint.durability === "async" ? FLAG_ASYNC : 0) |
+      (request.durability === "async" ? FLAG_ASYNC : 0) |
       (context === undefined ? 0 : FLAG_CONTEXT) |
       (condition === undefined ? 0 : FLAG_CONDITION),
   );
-  writer.u8(mint.w);
-  writer.shortText(mint.identity.writeId);
+  writer.u8(request.w);
+  writer.shortText(request.identity.writeId);
   if (content?.contentType !== undefined) writer.shortText(content.contentType);
   if (content?.contentEncoding !== undefined) writer.shortText(content.contentEncoding);
   if (ttlSeconds !== undefined) writer.u64(ttlSeconds);
   if (context !== undefined) writeContext(writer, context);
   if (condition !== undefined) writeCondition(writer, condition);
   if (content !== undefined) writer.bytes(content.value);
-  writeChecksum(writer, mint.key, start);
+  writeChecksum(writer, request.key, start);
 }
 
 /** @throws DecodeError */
@@ -116,9 +116,9 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const contentEncoding = flags & FLAG_CONTENT_ENCODING ? reader.shortText() : undefined;
   const ttlSeconds = flags & FLAG_TTL ? reader.u64() : undefined;
   const context = flags & FLAG_CONTEXT ? readContext(reader) : undefined;
-  const told = flags & FLAG_CONDITION ? readCondition(reader) : undefined;
-  const intent = told === undefined ? "write" : intentOf(told);
-  const condition = intent === "write" ? told : undefined;
+  const decoded = flags & FLAG_CONDITION ? readCondition(reader) : undefined;
+  const intent = decoded === undefined ? "write" : intentOf(decoded);
+  const condition = intent === "write" ? decoded : undefined;
   if (flags & FLAG_DELETE) reader.finish();
   const content =
     flags & FLAG_DELETE
@@ -129,21 +129,21 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   return { intent, key, identity, content, ttlSeconds, durability, w, context, condition };
 }
 
-export function encodeSequencerResult(writer: ByteWriter, answer: SequencerResponse): void {
-  if (answer.kind === "written") {
-    writer.u8(MINT_WRITTEN);
-    writer.u64(answer.stamp);
-    writer.u8(answer.acked);
-    return writeContext(writer, answer.context);
+export function encodeSequencerResult(writer: ByteWriter, response: SequencerResponse): void {
+  if (response.kind === "written") {
+    writer.u8(RESULT_WRITTEN);
+    writer.u64(response.stamp);
+    writer.u8(response.acked);
+    return writeContext(writer, response.context);
   }
-  if (answer.kind === "unmet") {
-    writer.u8(MINT_UNMET);
-    writer.u8(answer.acked);
-    if (answer.record !== undefined) writer.bytes(answer.record.bytes);
+  if (response.kind === "unmet") {
+    writer.u8(RESULT_UNMET);
+    writer.u8(response.acked);
+    if (response.record !== undefined) writer.bytes(response.record.bytes);
     return;
   }
-  writer.u8(MINT_FAILED);
-  writer.bytes(errorBytes(answer.error));
+  writer.u8(RESULT_FAILED);
+  writer.bytes(errorBytes(response.error));
 }
 
 /** @throws DecodeError */
@@ -153,18 +153,18 @@ export function decodeSequencerResult(
   decodeFailure: (reader: ByteReader, kind: number) => Failure,
 ): ReplicaResponse<SequencerResponse> {
   const kind = reader.u8();
-  if (kind === MINT_WRITTEN) {
+  if (kind === RESULT_WRITTEN) {
     const stamp = reader.u64() as HlcTimestamp;
     const acked = reader.u8();
     const context = readContext(reader);
     reader.finish();
     return { kind: "ok", value: { kind: "written", stamp, acked, context } };
   }
-  if (kind === MINT_UNMET) {
+  if (kind === RESULT_UNMET) {
     const acked = reader.u8();
     return { kind: "ok", value: { kind: "unmet", acked, record: lastRegister(reader, key) } };
   }
-  if (kind !== MINT_FAILED) return decodeFailure(reader, kind);
+  if (kind !== RESULT_FAILED) return decodeFailure(reader, kind);
   return { kind: "ok", value: { kind: "failed", error: parseError(reader.rest()) } };
 }
 

@@ -17,11 +17,11 @@ export type Vote =
   | { readonly kind: "outbid"; readonly promised: Ballot };
 
 const VOTE_GRANTED = 3;
-const VOTE_OUTBID = 5;
+const VOTE_PREEMPTED = 5;
 
 export function encodeVote(writer: ByteWriter, vote: Vote): void {
   if (vote.kind === "outbid") {
-    writer.u8(VOTE_OUTBID);
+    writer.u8(VOTE_PREEMPTED);
     return writeBallot(writer, vote.promised);
   }
   writer.u8(VOTE_GRANTED);
@@ -39,7 +39,7 @@ export function decodeVote(
   if (kind === VOTE_GRANTED) {
     return { kind: "ok", value: { kind: "granted", record: lastRegister(reader, key) } };
   }
-  if (kind !== VOTE_OUTBID) return decodeFailure(reader, kind);
+  if (kind !== VOTE_PREEMPTED) return decodeFailure(reader, kind);
   const promised = readBallot(reader);
   reader.finish();
   return { kind: "ok", value: { kind: "outbid", promised } };

@@ -15,9 +15,9 @@ export class ListQuorum {
     this.#tally = new Tally(size);
   }
 
-  add(node: NodeId, answer: ReplicaResponse<ListResponse>): void {
-    this.#tally.add(node, answer.kind);
-    if (answer.kind === "ok") this.#pages.push(answer.value);
+  add(node: NodeId, response: ReplicaResponse<ListResponse>): void {
+    this.#tally.add(node, response.kind);
+    if (response.kind === "ok") this.#pages.push(response.value);
   }
 
   verdict(): Verdict {

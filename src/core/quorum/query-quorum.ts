@@ -36,10 +36,10 @@ export class QueryQuorum {
     this.#least = least;
   }
 
-  add(node: NodeId, answer: ReplicaResponse<TimestampQueryResponse>): void {
-    this.#tally.add(node, answer.kind);
-    if (answer.kind !== "ok") return;
-    const { newest, known, seen, recent } = answer.value;
+  add(node: NodeId, response: ReplicaResponse<TimestampQueryResponse>): void {
+    this.#tally.add(node, response.kind);
+    if (response.kind !== "ok") return;
+    const { newest, known, seen, recent } = response.value;
     if (newest > this.#newest) this.#newest = newest;
     if (seen !== undefined) this.#seen = joinContexts(this.#seen, seen);
     if (recent !== undefined) this.#recent = recent;

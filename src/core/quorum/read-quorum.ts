@@ -67,10 +67,10 @@ export class ReadQuorum {
     this.#tally = new Tally(size);
   }
 
-  add(node: NodeId, answer: ReplicaResponse<ReadResponse | DigestResponse>): void {
-    this.#tally.add(node, answer.kind);
-    if (answer.kind !== "ok") return;
-    const { value } = answer;
+  add(node: NodeId, response: ReplicaResponse<ReadResponse | DigestResponse>): void {
+    this.#tally.add(node, response.kind);
+    if (response.kind !== "ok") return;
+    const { value } = response;
     if (value.clock > this.#clock) this.#clock = value.clock;
     if ("digest" in value) this.#held.push({ node, digest: value.digest });
     else this.#hold(node, digestOf(value.record), value.record);

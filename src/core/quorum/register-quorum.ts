@@ -33,21 +33,21 @@ export class RegisterQuorum {
 
   /** A replica outside the largest group counts as failed, so that the round queries another one. */
   judge(
-    answer: ReplicaResponse<ReadResponse | DigestResponse>,
+    response: ReplicaResponse<ReadResponse | DigestResponse>,
   ): ReplicaResponse<ReadResponse | DigestResponse> {
-    if (answer.kind !== "ok") return answer;
-    const { value } = answer;
+    if (response.kind !== "ok") return response;
+    const { value } = response;
     if (value.clock > this.#clock) this.#clock = value.clock;
     const digest = "digest" in value ? value.digest : digestOf(value.record);
     let group = this.#groups.find((other) => other.digest === digest);
     if (group === undefined) this.#groups.push((group = { digest, size: 0, found: undefined }));
     group.size += 1;
     if (!("digest" in value)) group.found ??= value;
-    return group === this.#largest ? answer : { kind: "refused", reason: "outbid" };
+    return group === this.#largest ? response : { kind: "refused", reason: "outbid" };
   }
 
-  add(node: NodeId, answer: ReplicaResponse<unknown>): void {
-    this.#tally.add(node, answer.kind);
+  add(node: NodeId, response: ReplicaResponse<unknown>): void {
+    this.#tally.add(node, response.kind);
   }
 
   /** Called when responses are long overdue: if those received differ, a proposal is faster than waiting. */

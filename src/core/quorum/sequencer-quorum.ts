@@ -7,7 +7,7 @@ import type { Verdict } from "./tally.ts";
 /** A quorum of one: the replica to which a write was forwarded for sequencing. */
 export class SequencerQuorum {
   #isSent = false;
-  #answer: ReplicaResponse<SequencerResponse> | undefined;
+  #response: ReplicaResponse<SequencerResponse> | undefined;
   #refusal: KvError | undefined;
 
   send(): void {
@@ -15,25 +15,25 @@ export class SequencerQuorum {
   }
 
   /** Converts a failure to a rejection if nothing was applied and another replica might succeed. */
-  judge(answer: ReplicaResponse<SequencerResponse>): ReplicaResponse<SequencerResponse> {
-    if (answer.kind !== "ok" || answer.value.kind !== "failed") return answer;
-    const { error } = answer.value;
-    if (error.retry !== "after" || error.outcome !== "not-applied") return answer;
+  judge(response: ReplicaResponse<SequencerResponse>): ReplicaResponse<SequencerResponse> {
+    if (response.kind !== "ok" || response.value.kind !== "failed") return response;
+    const { error } = response.value;
+    if (error.retry !== "after" || error.outcome !== "not-applied") return response;
     this.#refusal = error;
     return { kind: "refused", reason: "not-minted" };
   }
 
-  add(_node: NodeId, answer: ReplicaResponse<SequencerResponse>): void {
-    this.#answer = answer;
+  add(_node: NodeId, response: ReplicaResponse<SequencerResponse>): void {
+    this.#response = response;
   }
 
   verdict(): Verdict {
-    if (this.#answer === undefined) return "pending";
-    return this.#answer.kind === "ok" ? "met" : "unreachable";
+    if (this.#response === undefined) return "pending";
+    return this.#response.kind === "ok" ? "met" : "unreachable";
   }
 
   get end(): SequencerResponse | undefined {
-    return this.#answer?.kind === "ok" ? this.#answer.value : undefined;
+    return this.#response?.kind === "ok" ? this.#response.value : undefined;
   }
 
   /** The error with which the replica rejected the write, if it sent more than a reason code. */
@@ -43,6 +43,6 @@ export class SequencerQuorum {
 
   /** The write's outcome if there is no {@link end}: an unresponsive replica may still perform it. */
   failedOutcome(): Outcome {
-    return this.#isSent && this.#answer?.kind !== "refused" ? "unknown" : "not-applied";
+    return this.#isSent && this.#response?.kind !== "refused" ? "unknown" : "not-applied";
   }
 }

@@ -19,7 +19,7 @@ export class Tally {
   readonly #replicas: readonly NodeId[];
   readonly #needed: number;
   /** An array, because searching a handful is faster than making a Set. */
-  readonly #answered: NodeId[] = [];
+  readonly #responded: NodeId[] = [];
   #yes = 0;
   #refused = 0;
 
@@ -40,13 +40,13 @@ export class Tally {
 
   /** Replicas that have not responded, including those not yet contacted. */
   get outstanding(): number {
-    return this.#replicas.length - this.#answered.length;
+    return this.#replicas.length - this.#responded.length;
   }
 
   add(node: NodeId, kind: ReplicaResponse<unknown>["kind"]): void {
     assert(this.#replicas.includes(node), "who answers is in the preference list");
-    assert(!this.#answered.includes(node), "each replica answers once");
-    this.#answered.push(node);
+    assert(!this.#responded.includes(node), "each replica answers once");
+    this.#responded.push(node);
     if (kind === "ok") this.#yes += 1;
     if (kind === "refused") this.#refused += 1;
   }
@@ -57,7 +57,7 @@ export class Tally {
 
   /** All responses so far, successful or not. */
   get answered(): number {
-    return this.#answered.length;
+    return this.#responded.length;
   }
 
   verdict(): Verdict {

@@ -9,20 +9,21 @@ import { WriteQuorum } from "./write-quorum.ts";
 
 /** The quorum of one Paxos phase. A replica that has promised a higher ballot counts as rejecting. */
 export class VoteQuorum extends WriteQuorum {
-  #outbid: Ballot = NO_BALLOT;
+  #preemptedBy: Ballot = NO_BALLOT;
   #hurried = false;
   #newest: StrongRecord | undefined;
 
-  judge(answer: ReplicaResponse<Vote>): ReplicaResponse<Vote> {
-    if (answer.kind !== "ok" || answer.value.kind === "granted") return answer;
-    const { promised } = answer.value;
-    if (promised > this.#outbid) this.#outbid = promised;
+  judge(response: ReplicaResponse<Vote>): ReplicaResponse<Vote> {
+    if (response.kind !== "ok" || response.value.kind === "granted") return response;
+    const { promised } = response.value;
+    if (promised > this.#preemptedBy) this.#preemptedBy = promised;
     return { kind: "refused", reason: "outbid" };
   }
 
-  override add(node: NodeId, answer: ReplicaResponse<Vote>): void {
-    super.add(node, answer);
-    const record = answer.kind === "ok" && answer.value.kind === "granted" && answer.value.record;
+  override add(node: NodeId, response: ReplicaResponse<Vote>): void {
+    super.add(node, response);
+    const record =
+      response.kind === "ok" && response.value.kind === "granted" && response.value.record;
     if (!record) return;
     if (this.#newest === undefined || record.accepted > this.#newest.accepted) {
       this.#newest = record;
@@ -40,13 +41,13 @@ export class VoteQuorum extends WriteQuorum {
    */
   override verdict(): Verdict {
     const verdict = super.verdict();
-    const isOver = this.#hurried && this.#outbid !== NO_BALLOT;
+    const isOver = this.#hurried && this.#preemptedBy !== NO_BALLOT;
     return verdict === "pending" && isOver ? "unreachable" : verdict;
   }
 
   /** The highest ballot that preempted this one; {@link NO_BALLOT} if none did. */
   get outbid(): Ballot {
-    return this.#outbid;
+    return this.#preemptedBy;
   }
 
   /** The newest proposal that any of the promising replicas had accepted: the next proposal builds on it. */

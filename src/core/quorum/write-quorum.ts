@@ -19,9 +19,9 @@ export class WriteQuorum {
     this.#sent += 1;
   }
 
-  add(node: NodeId, answer: ReplicaResponse<unknown>): void {
-    this.#tally.add(node, answer.kind);
-    if (answer.kind === "refused" && answer.reason === "no-space") this.#lacksSpace = true;
+  add(node: NodeId, response: ReplicaResponse<unknown>): void {
+    this.#tally.add(node, response.kind);
+    if (response.kind === "refused" && response.reason === "no-space") this.#lacksSpace = true;
   }
 
   /** Whether a replica rejected the write for lack of disk space. */

@@ -138,11 +138,11 @@ export class Session {
     // Evict the oldest of the most widely replicated keys, because its `lacking` then applies to every untracked key.
     // Values up to the session's current `lacking` add no cost.
     const costOf = ({ lacking }: Seen): number => Math.max(lacking, this.state.lacking);
-    const forgotten = others.reduce((least, it) => (costOf(it) < costOf(least) ? it : least));
+    const evicted = others.reduce((least, it) => (costOf(it) < costOf(least) ? it : least));
     return new Session({
-      clock: this.at(forgotten.stamp).state.clock,
-      lacking: Math.max(this.state.lacking, forgotten.lacking),
-      seen: [...others.filter((it) => it !== forgotten), seen],
+      clock: this.at(evicted.stamp).state.clock,
+      lacking: Math.max(this.state.lacking, evicted.lacking),
+      seen: [...others.filter((it) => it !== evicted), seen],
     });
   }
 

@@ -64,12 +64,12 @@ export class MetadataRecord {
 
 /** Encodes the entry stored under the key of a record whose values are stored separately. */
 export function metadataBytes(key: RecordKey, record: KvRecord): Uint8Array {
-  const outline = metadataOf(key, record, true);
-  const writer = new ByteWriter(HEAD_BYTES + outline.bytes.length + CHECKSUM_BYTES);
+  const metadata = metadataOf(key, record, true);
+  const writer = new ByteWriter(HEAD_BYTES + metadata.bytes.length + CHECKSUM_BYTES);
   writer.u8(MARK);
   writer.u32(record.bytes.length);
   writer.bytes(checksumOf(record.bytes));
-  writer.bytes(outline.bytes);
+  writer.bytes(metadata.bytes);
   writeChecksum(writer, key);
   return writer.written();
 }
@@ -94,8 +94,8 @@ export function decodeMetadataRecord(
   const reader = new ByteReader(bytes, 1, end);
   const recordBytes = reader.u32();
   const checksum = reader.bytes(CHECKSUM_BYTES);
-  const outline = decodeRecord(key, reader.rest());
-  return outline.kind === "record"
-    ? new MetadataRecord(outline, { recordBytes, checksum })
-    : outline;
+  const metadata = decodeRecord(key, reader.rest());
+  return metadata.kind === "record"
+    ? new MetadataRecord(metadata, { recordBytes, checksum })
+    : metadata;
 }

@@ -24,7 +24,7 @@ export interface KnownWrite {
 export const RECENT_MAX = 16;
 export const RECENT_MS = 10 * 60 * 1000;
 export const RECENT_ENTRY_BYTES = 20;
-const STAMP_BYTES = 8;
+const TIMESTAMP_BYTES = 8;
 const ID_HASH_BYTES = 8;
 
 /** The single entry for a newly created version. */
@@ -51,7 +51,7 @@ export function mergeRecent(a: RecentWrites, b: RecentWrites): RecentWrites {
 export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | undefined {
   const firstByte = Number.parseInt(id.slice(0, 2), 16);
   for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {
-    const idAt = at + STAMP_BYTES;
+    const idAt = at + TIMESTAMP_BYTES;
     // This byte rules out nearly every entry, without making a text of its hash.
     if (recent[idAt] !== firstByte) continue;
     if (hex(recent.subarray(idAt, idAt + ID_HASH_BYTES)) !== id) continue;

@@ -18,8 +18,8 @@ export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false)
   if (record.mode === "lww") return encodeRecord(key, withoutValue(record.version), recent);
   if (record.mode === "strong") {
     const { promised, accepted, held } = record;
-    const outline = held && encodeRecord(key, withoutValue(held.version), recent);
-    return encodeStrong(key, { promised, accepted, held: outline });
+    const metadata = held && encodeRecord(key, withoutValue(held.version), recent);
+    return encodeStrong(key, { promised, accepted, held: metadata });
   }
   const entries = record.entries.map((entry) => ({
     ...entry,

@@ -56,9 +56,9 @@ export function isLive({ versions }: KvRecord, clock: HlcTimestamp): boolean {
 }
 
 /** Whether metadata is not enough to determine the view, because only values distinguish versions with one write id. */
-export function needsValues(outline: KvRecord | undefined, clock: HlcTimestamp): boolean {
-  if (outline?.mode !== "siblings") return false;
-  const alive = outline.versions.filter((version) => isAlive(version, clock));
+export function needsValues(metadata: KvRecord | undefined, clock: HlcTimestamp): boolean {
+  if (metadata?.mode !== "siblings") return false;
+  const alive = metadata.versions.filter((version) => isAlive(version, clock));
   return new Set(alive.map(({ writeId }) => writeId)).size < alive.length;
 }
 

@@ -142,7 +142,7 @@ export class LivenessMonitor {
       const standing = member.judge(now);
       if (standing === "silent" && before !== standing) {
         telemetry.metrics.suspicions.with(peer).add();
-        telemetry.log.info({ peer, patienceMs: suspicion.patienceMs() }, "peer is suspect");
+        telemetry.log.info({ peer, patienceMs: suspicion.overdueAfterMs() }, "peer is suspect");
       }
       telemetry.metrics.peerSuspect.with(peer).set(standing === "prompt" ? 0 : 1);
       if (roundTripMs !== undefined) {

@@ -51,7 +51,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     workload: "followers",
     checkers: ["followers"],
     file: "src/core/changes/replica-versions",
-    find: "return held.outlines.filter((outline) => digestOf(outline) === digest).length >= holders;",
+    find: "return held.records.filter((outline) => digestOf(outline) === digest).length >= holders;",
     replace: "return true;",
   },
 };

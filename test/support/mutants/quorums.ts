@@ -25,7 +25,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/rounds/round",
     find: "this.#plan.ask(this.#modules.replicas.of(node),",
     replace:
-      "const asked = isBeside ? (this.#silent()[0]?.node ?? node) : node; this.#plan.ask(this.#modules.replicas.of(asked),",
+      "const asked = isHedge ? (this.#silent()[0]?.node ?? node) : node; this.#plan.ask(this.#modules.replicas.of(asked),",
   },
   "suspicion-changes-quorum": {
     breaks:

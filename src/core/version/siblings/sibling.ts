@@ -14,11 +14,11 @@ import {
 import { isExpired } from "../version.ts";
 import type { Version } from "../version.ts";
 
-const STAMP_BYTES = 8;
+const TIMESTAMP_BYTES = 8;
 /** The offset of the expiry, after flags and timestamp. */
-const EXPIRY_AT = 1 + STAMP_BYTES;
+const EXPIRY_AT = 1 + TIMESTAMP_BYTES;
 /** Flags, timestamp and value length. */
-const FIXED_BYTES = 1 + STAMP_BYTES + 4;
+const FIXED_BYTES = 1 + TIMESTAMP_BYTES + 4;
 
 /**
  * One of the versions of a siblings record. Its bytes are merged and passed on as they are; the other fields
@@ -73,7 +73,7 @@ export class Sibling {
     const reader = new ByteReader(this.bytes);
     const flags = reader.u8();
     if (flags & FLAG_TOMBSTONE) return this;
-    reader.skip(STAMP_BYTES);
+    reader.skip(TIMESTAMP_BYTES);
     skipFields(reader, flags);
     const bytes = Uint8Array.from(this.bytes.subarray(0, reader.at));
     bytes[0] = flags | FLAG_TOMBSTONE;

@@ -27,11 +27,11 @@ export const MERGED_SIBLINGS_BYTES_MAX = REPLICAS_MOST * SIBLINGS_BYTES_MAX;
 
 /** The key's highest timestamp from any source. A new version's timestamp must be above it. */
 export function newestKnown(
-  learned: HlcTimestamp,
+  queried: HlcTimestamp,
   before: SiblingsRecord | undefined,
   context: CausalContext,
 ): HlcTimestamp {
-  let newest = learned;
+  let newest = queried;
   for (const stamp of [before?.stamp ?? NO_TIMESTAMP, ...context.values()]) {
     if (stamp > newest) newest = stamp;
   }

@@ -27,10 +27,10 @@ export function isRepair({ ifMatch = [] }: Condition = {}): boolean {
   return ifMatch.length > 0 && ifMatch.every(isImpossible);
 }
 
-/** @param present undefined: never written, deleted or expired */
-export function isMet(condition: Condition | undefined, present: Version | undefined): boolean {
+/** @param current undefined: never written, deleted or expired */
+export function isMet(condition: Condition | undefined, current: Version | undefined): boolean {
   if (condition === undefined) return true;
-  const etag = present && etagOf(present);
+  const etag = current && etagOf(current);
   const isAmong = (etags: readonly string[]): boolean =>
     etag !== undefined && etags.some((candidate) => candidate === "*" || candidate === etag);
   const { ifMatch, ifNoneMatch } = condition;

@@ -13,7 +13,7 @@ test.each([
   const clock = time.clock();
   const telemetry = new RecordingTelemetry();
   const room = new ResponseBudget({ requestTimeoutMaxMs: 30_000 }, { clock, telemetry });
-  for (let read = 0; read < 100; read++) room.learn(bytes);
+  for (let read = 0; read < 100; read++) room.observe(bytes);
   let [running, peak] = [0, 0];
   const batch = () =>
     room.run({ reads: 100, timeoutMs: undefined, refused: "not-applied" }, async () => {

@@ -5,7 +5,7 @@ import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import type { Key } from "../../../../src/core/ids.ts";
-import { mergeLive, clearDoubts } from "../../../../src/core/listing/merge-live.ts";
+import { mergeLive, resolveDoubtful } from "../../../../src/core/listing/merge-live.ts";
 import { mergePages } from "../../../../src/core/listing/merge-pages.ts";
 import type { OrderedPage, PageEntry } from "../../../../src/core/listing/merge-pages.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
@@ -111,7 +111,7 @@ describe("live keys that replicas tell", () => {
         const told = mergeLive(pagesOf(live, first));
         const doubtful = new Set(told.doubtful.map(hex));
         const asked = holdings.map((each) => each.filter(({ key }) => doubtful.has(hex(key))));
-        const { entries, through } = clearDoubts(told, mergePages(pagesOf(asked, second)));
+        const { entries, through } = resolveDoubtful(told, mergePages(pagesOf(asked, second)));
 
         const listed = entries.filter(({ key, values }) => {
           const record = merged(key, values);
