@@ -58,7 +58,6 @@ export class ReadQuorum {
   #clock: HlcTimestamp = NO_TIMESTAMP;
 
   /**
-   * @param horizon replicas drop deletes up to this stamp, each in its own time
    * @param clusterWatermark replicas remove tombstones up to this timestamp, each at its own pace
    */
   constructor(key: RecordKey, size: QuorumSize, clusterWatermark = NO_TIMESTAMP) {

@@ -83,7 +83,6 @@ export class Session {
   /**
    * Whether the session has seen something newer than this record. If enough replicas were read, it was lost from disk.
    *
-   * @param horizon an absent record may have been a delete up to this stamp, which replicas have dropped since
    * @param clusterWatermark a missing record may be a garbage-collected tombstone up to this timestamp
    */
   hasSeenNewer(
