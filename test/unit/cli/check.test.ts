@@ -105,7 +105,7 @@ describe("the exit code", () => {
   test("2: a file that is not there, is empty, or is no UTF-8", async () => {
     const missing = await kv(["check", join(folder, "nowhere")]);
     expect(missing).toMatchObject({ exitCode: 2 });
-    expect(missing.stderr).toContain("there is no such file or folder");
+    expect(missing.stderr).toContain("there is no such file or directory");
     const empty = saved("empty", []);
     expect((await kv(["check", empty])).stderr).toContain(`kv: ${empty}: the file is empty`);
     const bytes = join(folder, "bytes");
