@@ -137,7 +137,7 @@ describe("kv member rm --dead", () => {
     const refused = await kv(argv);
     expect([refused.exitCode, refused.stderr]).toEqual([
       4,
-      expect.stringMatching(/n2, n4 acknowledged .*'default' \(w=2\) in \d+ partitions/),
+      expect.stringMatching(/acknowledged only by n2, n4 .*'default' \(w=2\) in \d+ partitions/),
     ]);
     expect(cluster.asked).toEqual([]);
     expect((await kv([...argv, "--accept-data-loss"])).exitCode).toBe(0);
