@@ -1,6 +1,6 @@
-// Makes the client a package of its own in dist/client, which depends on undici alone: `npm pack ./dist/client`
-// packs it as `quorate-client`, and `quorate` exports the same files.
-// It is a package of its own because npm cannot leave out a part of one: optional dependencies are installed too.
+// Builds the client in dist/client as a separate package that depends only on undici. `npm pack
+// ./dist/client` packs it as `quorate-client`, and `quorate` exports the same files. It is separate
+// because npm cannot install part of a package: even optional dependencies are installed.
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";

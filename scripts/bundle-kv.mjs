@@ -1,6 +1,6 @@
-// Bundles the command line into dist/kv: Node finds, reads and links a few files instead of hundreds, so
-// that `kv` and its nodes start in two thirds of the time (`time ./kv --version`, and the same of
-// dist/src/cli/main.js). It is the code of dist/src and its packages.
+// Bundles the CLI (dist/src and its dependencies) into dist/kv. Node then loads a few files instead
+// of hundreds, so `kv` and its nodes start in two thirds of the time (compare `time ./kv --version`
+// with dist/src/cli/main.js).
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
@@ -10,9 +10,9 @@ import { partsOfUndici } from "./bundle/undici.mjs";
 
 const root = join(import.meta.dirname, "..");
 const outdir = join(root, "dist", "kv");
-// The parts are named after their content, so those of earlier builds would stay.
+// Chunk names are content hashes, so chunks of earlier builds would accumulate.
 rmSync(outdir, { recursive: true, force: true });
-// Tests make broken builds of this one, and keep them.
+// Tests cache mutants of the build here, and these are now stale.
 rmSync(join(root, "dist", "mutants"), { recursive: true, force: true });
 const { metafile } = await build({
   absWorkingDir: root,
@@ -23,10 +23,10 @@ const { metafile } = await build({
   splitting: true,
   platform: "node",
   format: "esm",
-  // It finds its native part relative to where it is installed.
+  // It locates its native addon relative to its install directory.
   external: ["level"],
   plugins: [partsOfUndici],
-  // Packages that are not ES modules call `require` for modules of Node.
+  // CommonJS packages call `require` for Node's built-in modules.
   banner: {
     js: 'import { createRequire as requireFrom } from "node:module";\nconst require = requireFrom(import.meta.url);',
   },

@@ -1,5 +1,5 @@
-// Bundles what a browser shows: the console into dist/console, and the playground into dist/playground. Each is a folder
-// of static files with relative addresses, so that any web server can have it.
+// Bundles the console into dist/console and the playground into dist/playground. Each is a
+// directory of static files with relative URLs, so any web server can host it.
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { build } from "esbuild";
@@ -11,7 +11,7 @@ const root = join(import.meta.dirname, "..");
 for (const page of ["console", "playground"]) {
   const source = join(root, "src", "pages", page);
   const outdir = join(root, "dist", page);
-  // The files are named after their content, so those of earlier builds would stay.
+  // File names are content hashes, so files of earlier builds would accumulate.
   rmSync(outdir, { recursive: true, force: true });
   mkdirSync(outdir, { recursive: true });
   const { metafile } = await build({

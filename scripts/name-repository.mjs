@@ -1,10 +1,11 @@
-// npm runs this before `npm publish`. A published package names its repository, by which npm's page resolves the links
-// of the README. Nothing in the sources knows where they are kept, so it is the place from which they were cloned.
+// Runs before `npm publish` and sets the package's repository, which npm uses to resolve the
+// README's links. The sources do not name their repository, so the URL that they were cloned from
+// is used.
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
 
-/** `https://HOST/PATH` and `git@HOST:PATH`. What stands before HOST may be a password. */
+/** Matches `https://HOST/PATH` and `git@HOST:PATH`. The part before HOST may contain a password. */
 const PUBLIC = /^(?:https:\/\/(?:[^/@]*@)?|(?:ssh:\/\/)?git@)([^/:]+)[/:](.+?)(?:\.git)?$/;
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));

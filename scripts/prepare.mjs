@@ -1,5 +1,5 @@
-// npm runs this after `npm ci` or `npm install` in a checkout. It also does so in a clone of its own when somebody
-// installs Quorate from a git address: what is built here is then what they get.
+// npm runs this after `npm ci` or `npm install` in a checkout. It also runs it in a temporary clone
+// when a user installs Quorate from a git URL, and then installs what is built here.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";

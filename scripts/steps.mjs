@@ -1,4 +1,4 @@
-// The two steps that make a checkout runnable. Each is done only when what it depends on has changed.
+// The two steps that make a checkout runnable. Each runs only if its inputs have changed.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -14,7 +14,7 @@ const filesUnder = (folder, ending) =>
 
 const INSTALL = {
   stamp: "node_modules/.quorate-install",
-  // `npm ci` refuses a lockfile that does not fit package.json.
+  // `npm ci` rejects a lockfile that does not match package.json.
   inputs: () => ["package-lock.json"],
   run() {
     console.error("installing packages…");
@@ -43,10 +43,10 @@ const BUILD = {
 
 export const install = () => once(INSTALL);
 export const build = () => once(BUILD);
-/** For whoever knows that npm has just installed everything. */
+/** Marks the install step as done, for callers that know that npm has just run it. */
 export const noteInstalled = () => note(INSTALL, hashOf(INSTALL.inputs()));
 
-/** Does the step unless its stamp says that it was done for exactly these inputs. */
+/** Runs the step unless its stamp file shows that it already ran with the same inputs. */
 function once(step) {
   const stamp = join(root, step.stamp);
   const hash = hashOf(step.inputs());

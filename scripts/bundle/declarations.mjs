@@ -8,8 +8,8 @@ const IMPORT = /^import (?:type )?\{ ([^}]+) \} from "([^"]+)";\n/gm;
 const SPECIFIER = /(?<=\bfrom ")[^"]+(?=";)/g;
 
 /**
- * Copies the declarations of the module `entry`, and all that they refer to, as those of CommonJS modules. The ES module
- * refers to the same ones, so a client that is made in one kind of file may be used in the other.
+ * Copies the type declarations of `entry`, and all that they import, as CommonJS declarations. The
+ * ES module uses the same ones, so a client created in one module format can be used in the other.
  */
 export function writeDeclarations(entry, folder) {
   const top = join(dirname(entry), "..");
@@ -31,12 +31,12 @@ export function writeDeclarations(entry, folder) {
   };
   copy(entry);
   const types = relative(top, entry).replace(/\.d\.ts$/, ".cjs");
-  // A client closes itself at the end of `await using`, which the default libraries of TypeScript do not know.
+  // The client supports `await using`, which TypeScript's default libraries do not declare.
   const all = `/// <reference lib="esnext.disposable" />\nexport * from "./types/${types}";\n`;
   for (const name of ["client.d.cts", "client.d.mts"]) writeFileSync(join(folder, name), all);
 }
 
-/** Leaves out the functions that the modules of the client offer only each other, and what only these import. */
+/** Removes the client's internal functions, and the imports that only they use. */
 function withoutHidden(text, offered) {
   const mentions = (where, name) => where.split(new RegExp(`\\b${name}\\b`)).length - 1;
   const rest = text.replaceAll(VALUE, (statement, name) =>

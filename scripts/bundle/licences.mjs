@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 const PACKAGE = /^node_modules\/(?:@[^/]+\/)?[^/]+/;
 
-/** Writes down the licences of the packages whose code is in a bundle, as they demand. */
+/** Writes the licences of the packages included in a bundle, as those licences require. */
 export function writeLicences(metafile, folder) {
   const used = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
   const packages = new Set(used.flatMap((path) => PACKAGE.exec(path) ?? []));

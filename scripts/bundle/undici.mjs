@@ -1,6 +1,9 @@
 import { join } from "node:path";
 
-/** Half of undici is its fetch, caches and mocks. Its entry would load them at every start, and Quorate uses none of them. */
+/**
+ * Half of undici is fetch, caches and mocks. Its entry point would load them at every start, and
+ * Quorate uses none of them.
+ */
 export const partsOfUndici = {
   name: "parts-of-undici",
   setup({ onResolve, onLoad }) {

@@ -3,10 +3,12 @@ import axe from "axe-core";
 import { chromium } from "playwright-core";
 import type { Browser, Page } from "playwright-core";
 
-/** Debian's Chromium, which asks nobody for anything by itself. Ask `needs("chromium")` first. */
+/**
+ * Debian's Chromium, with background network requests disabled. Check `needs("chromium")` first.
+ */
 export const CHROMIUM: { readonly executablePath: string; readonly args: readonly string[] } = {
   executablePath: "/usr/bin/chromium",
-  // Root, as in a container, has no sandbox there.
+  // Chromium's sandbox does not work as root, e.g. in a container.
   args: [
     ...(process.getuid?.() === 0 ? ["--no-sandbox"] : []),
     "--disable-gpu",
@@ -18,9 +20,9 @@ export function openBrowser(): Promise<Browser> {
   return chromium.launch({ ...CHROMIUM, args: [...CHROMIUM.args] });
 }
 
-/** What axe finds on the page that keeps people out: rules, each with the elements that break it. */
+/** The accessibility violations that axe finds: each rule with the elements that violate it. */
 export async function barriersOn(page: Page): Promise<readonly unknown[]> {
-  // By the tools of the browser, which no policy of the page concerns.
+  // Injected through the DevTools protocol, which the page's CSP does not restrict.
   await page.evaluate(axe.source);
   return page.evaluate(
     "axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes.map(({ html }) => html)]))",

@@ -18,13 +18,16 @@ const BUILD = join(PROJECT, "dist");
 /** `npm run build` removes it. */
 const BROKEN_BUILDS = join(BUILD, "mutants");
 
-/** What `node` runs as `kv`: what users start or, with the name of a mutant, a program that is broken on purpose. */
+/** The entry point of `kv`: the normal build, or the build of the named mutant. */
 export function kvMain(mutant: string | undefined): string {
   if (mutant === undefined) return join(BUILD, "kv/main.js");
   return join(buildOf(mutant), "src/cli/main.js");
 }
 
-/** The folder of the built modules. That of a mutant has links to the sound ones, and of those that it edits its own. */
+/**
+ * The directory of the built modules. A mutant's directory has its edited modules and links to all
+ * others.
+ */
 export function buildOf(mutant: string | undefined): string {
   if (mutant === undefined) return BUILD;
   const folder = join(BROKEN_BUILDS, mutant);
@@ -43,15 +46,17 @@ export function buildOf(mutant: string | undefined): string {
     renameSync(draft, folder);
   } catch (error) {
     rmSync(draft, { recursive: true });
-    // Otherwise another process was faster.
+    // If the directory exists, another process created it first.
     if (!existsSync(folder)) throw error;
   }
   return folder;
 }
 
 /**
- * The sources of the modules that a mutant breaks, by their paths in the build without `.js`.
- * @throws if the text that an edit replaces does not occur exactly once. A mutant that changes nothing proves nothing.
+ * The edited sources of the modules that a mutant changes, by build path without `.js`.
+ *
+ * @throws if the text that an edit replaces does not occur exactly once. A mutant that changes
+ * nothing proves nothing.
  */
 export function editedModules(mutant: string): ReadonlyMap<string, string> {
   const broken = MUTANTS.get(mutant);

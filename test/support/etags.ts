@@ -5,10 +5,10 @@ import { etagOf } from "../../src/core/version/etag.ts";
 import type { Version } from "../../src/core/version/version.ts";
 import { identityOf } from "./identity.ts";
 
-/** No version, as a history has it. */
+/** How a history represents an absent version. */
 export const NO_VERSION: Present = { version: undefined, stamp: undefined };
 
-/** A version as readers of a strong bucket know it. */
+/** A version as readers of a strong bucket see it. */
 interface Shown {
   readonly identity: string | undefined;
   readonly stamp: number | undefined;
@@ -16,11 +16,11 @@ interface Shown {
 }
 
 /**
- * Who wrote what in a run. An ETag is a stamp and a hash of the write id; this finds the version of the history that it
- * names.
+ * Maps ETags to the versions of a run's history. An ETag consists of a timestamp and a hash of the
+ * write id.
  */
 export class Etags {
-  /** By key and hash of the write id; null: several versions share the hash and cannot be told apart. */
+  /** By key and write id hash. Null if several versions share the hash. */
   readonly #identities = new Map<string, string | null>();
   readonly #writeIds = new Map<string, WriteId>();
 
@@ -34,7 +34,7 @@ export class Etags {
     this.#writeIds.set(identity, writeId);
   }
 
-  /** @returns undefined: its writer cannot be identified. */
+  /** @returns undefined if the writer cannot be identified. */
   presentOf(key: string, etag: string | undefined): Present | undefined {
     if (etag === undefined) return NO_VERSION;
     const [stamp = "", hash = ""] = etag.slice(1, -1).split("-");
@@ -42,7 +42,7 @@ export class Etags {
     return version === undefined ? undefined : { version, stamp: Number.parseInt(stamp, 36) };
   }
 
-  /** The condition under which a request takes place only if the key holds this. */
+  /** The precondition that holds only while the key has this version. */
   conditionOf({ version, stamp }: Present): Condition {
     if (version === undefined) return { ifNoneMatch: ["*"] };
     const writeId = this.#writeIds.get(version);
@@ -50,7 +50,7 @@ export class Etags {
     return { ifMatch: [etagOf({ stamp, writeId } as Version)] };
   }
 
-  /** An expired version is stored as a delete under its own write id, one stamp later. */
+  /** An expired version is stored as a tombstone with the same write id and the next timestamp. */
   shown(key: string, version: Version | undefined): Shown {
     const identity = identityOf(version);
     if (version === undefined || version.content !== undefined) {

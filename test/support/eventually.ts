@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 const POLL_MS = 2;
-/** Counts polls, not time: a machine that stalls uses none of them up. */
+/** Limits polls rather than time, so a stalled machine does not cause a failure. */
 const POLLS_MAX = 6_000;
 
 /** Retries an assertion until it passes. The limit only ends a hang, with the assertion's own message. */

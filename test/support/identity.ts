@@ -3,7 +3,7 @@ import type { Version } from "../../src/core/version/version.ts";
 
 const DELETED = " deleted";
 
-/** What tells the writes of a history apart: the value of a put, the write id of a delete. */
+/** Identifies a write in a history: a put by its value, a delete by its write id. */
 export function identityOf(
   version: Pick<Version, "writeId" | "content"> | undefined,
 ): string | undefined {
@@ -12,7 +12,10 @@ export function identityOf(
   return content === undefined ? `${writeId}${DELETED}` : utf8Text(content.value);
 }
 
-/** Whether a replica can still tell which write it is: of an expired value among siblings it may keep the place alone. */
+/**
+ * Whether the write can still be identified. A replica may keep only a placeholder for an expired
+ * sibling.
+ */
 export function isKnown({ content, expiresAt }: Pick<Version, "content" | "expiresAt">): boolean {
   return content !== undefined || expiresAt === undefined;
 }

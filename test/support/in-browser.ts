@@ -2,7 +2,7 @@ import { createContext, runInContext } from "node:vm";
 import { build } from "esbuild";
 import { PROJECT } from "./project.ts";
 
-/** What browsers have beside the language, as far as the code needs it. */
+/** The browser globals that the code under test needs. */
 const WEB = { atob, btoa, TextDecoder, TextEncoder };
 
 /**

@@ -26,7 +26,10 @@ export async function manualClock(): Promise<ManualClock> {
   };
 }
 
-/** undici creates one timer on its first request and keeps it for good. A frozen one would affect later tests. */
+/**
+ * undici creates one timer on its first request and keeps it permanently. A frozen one would affect
+ * later tests.
+ */
 async function startUndiciTimer(): Promise<void> {
   await using node = await FakeNode.open(() => WRITTEN);
   await using client = new KvClient({ endpoints: node.url });

@@ -1,11 +1,11 @@
 const COMPACT = { notation: "compact", maximumFractionDigits: 1 } as const;
 
-/** Text that may stand in an element or in an attribute. */
+/** Escapes text for use in an element or an attribute. */
 export function escapeMarkup(text: string): string {
   return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
-/** At least three digits, written for people; millions are abbreviated. */
+/** A readable number with at least three digits; millions are abbreviated. */
 export function shortNumber(value: number): string {
   if (value >= 1e6) return value.toLocaleString("en", COMPACT);
   return value >= 100 ? Math.round(value).toLocaleString("en") : value.toPrecision(3);
@@ -27,7 +27,7 @@ td:first-child,th:first-child,td:nth-child(2),th:nth-child(2){text-align:left}sv
 svg text{font:12px system-ui,sans-serif;fill:#222}svg .title{font-weight:600}rect{fill:#4c78a8}.whisker{stroke:#222;fill:none}
 .axis{stroke:#999;fill:none}.mark{stroke:#d62728;stroke-dasharray:3 3}.line{fill:none;stroke-width:1.5}`;
 
-/** One file that needs nothing else: no script, no font, no request to anywhere. */
+/** A self-contained HTML page: no scripts, fonts or network requests. */
 export function htmlPage(title: string, parts: readonly string[]): string {
   return [
     `<!doctype html><html lang="en"><head><meta charset="utf-8"><title>${escapeMarkup(title)}</title>`,

@@ -2,14 +2,14 @@ import { spawnSync } from "node:child_process";
 import process from "node:process";
 import { PROJECT } from "./project.ts";
 
-/** Debian keeps the programs that administer a machine in folders that only root's PATH includes. */
+/** Debian keeps administration tools in directories that only root's PATH includes. */
 const ADMINISTRATION = ":/usr/local/sbin:/usr/sbin:/sbin";
 
 /**
- * Asks the machine for a program that a test drives. In CI (CI=true) a missing one fails the test,
- * elsewhere the suite is skipped under a name that says what is lacking.
+ * Checks that a program that a test runs is installed. If it is missing, the test fails in CI
+ * (CI=true); elsewhere the suite is skipped under a name that says what is missing.
  *
- * Use: `describe.skipIf(!needs("nginx"))(…)`.
+ * Usage: `describe.skipIf(!needs("nginx"))(…)`.
  */
 export function needs(program: string): boolean {
   if (process.env["PATH"]?.endsWith(ADMINISTRATION) !== true) {
@@ -21,9 +21,9 @@ export function needs(program: string): boolean {
 }
 
 /**
- * Asks for a commit of this project's history, from which a test builds a former release. A shallow clone and a
- * downloaded archive have none. CI may be given such a clone too, so the suite is skipped everywhere, under a name that
- * says how to mend it.
+ * Checks for the commit from which a test builds a previous release. Shallow clones and downloaded
+ * archives lack it. CI may use such a clone too, so the suite is skipped everywhere, under a name
+ * that says how to fix it.
  */
 export function needsCommit(commit: string): boolean {
   if (!needs("git")) return false;
@@ -43,8 +43,8 @@ function lacks(what: string): false {
 }
 
 /**
- * Asks the machine for what no package brings: rights, or a feature of the kernel. CI may lack it too, so the suite is
- * skipped everywhere, under a name that says what is lacking.
+ * Checks for a privilege or kernel feature, which no package can provide. CI may lack it too, so
+ * the suite is skipped everywhere, under a name that says what is missing.
  */
 export function needsFeature(feature: string, probe: () => void): boolean {
   try {

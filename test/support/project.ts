@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** The top of the project, whether this file runs from the sources or from the build. */
+/** The project root, whether this file runs from the sources or from the build. */
 export const PROJECT = above(import.meta.dirname);
 
 function above(folder: string): string {

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach } from "vitest";
 
-/** An empty folder for each test of the file that calls this, and where a file of rows goes there. */
+/** Gives each test of the calling file an empty directory, and a path in it for a file of rows. */
 export function rowsFolder(): { readonly folder: string; readonly file: string } {
   const folder = join(tmpdir(), `kv-rows-${crypto.randomUUID()}`);
   beforeEach(() => mkdir(folder));

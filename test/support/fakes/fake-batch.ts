@@ -15,14 +15,17 @@ const HEADERS = {
   writeId: "kv-write-id",
 };
 
-/** The requests that say what the operations of a batch say; any other request by itself. */
+/** Splits a batch into the equivalent single requests. Any other request is returned unchanged. */
 export function apart(request: SeenRequest): readonly SeenRequest[] {
   if (request.path !== "/v1/batch") return [request];
   const { operations } = JSON.parse(request.body.toString()) as { operations: Operation[] };
   return operations.map(requestOf);
 }
 
-/** Answers a batch with what the behaviour answers to each operation; without an answer to one, the batch has none. */
+/**
+ * Handles a batch by applying the behaviour to each operation. If one gets no response, neither
+ * does the batch.
+ */
 export function takesBatches(behave: Behaviour): Behaviour {
   return async (request) => {
     if (request.path !== "/v1/batch") return behave(request);

@@ -22,7 +22,7 @@ export interface Reply {
   readonly body?: string | Uint8Array;
 }
 
-/** `reset` cuts the connection after the request arrived, `hang` never answers. */
+/** `reset` closes the connection after the request has arrived; `hang` never responds. */
 export type Behaviour = (request: SeenRequest) => Answered | Promise<Answered>;
 type Answered = Reply | "reset" | "hang";
 
@@ -36,7 +36,7 @@ export function found(
   return { status: 200, headers: { ...QUORUM, etag: '"e1"', ...headers }, body };
 }
 
-/** The answer for a key with several siblings. */
+/** The response for a key with several siblings. */
 export function siblings(context: string, items: readonly unknown[]): Reply {
   return {
     status: 300,
@@ -55,7 +55,7 @@ export function problem(code: ErrorCode, fields: Readonly<Record<string, unknown
   };
 }
 
-/** Stores what is put, as a cluster without faults would. */
+/** Stores written values, like a healthy cluster. */
 export function keepsValues(): Behaviour {
   const stored = new Map<string, Reply>();
   return ({ method, path, headers, body }) => {
@@ -76,10 +76,10 @@ export function keepsValues(): Behaviour {
   };
 }
 
-/** An HTTP server on loopback that behaves as a test says, and remembers what it was asked. */
+/** A scripted HTTP server on loopback that records the requests that it receives. */
 export class FakeNode implements AsyncDisposable {
   readonly requests: SeenRequest[] = [];
-  /** How many were opened. */
+  /** The number of connections opened so far. */
   connections = 0;
   readonly url: string;
   readonly #server: Server;
@@ -89,7 +89,7 @@ export class FakeNode implements AsyncDisposable {
     this.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  /** Each request uses the next behaviour; the last one stays. */
+  /** Each request uses the next behaviour; the last one repeats. */
   static async open(...behaviours: [Behaviour, ...Behaviour[]]): Promise<FakeNode> {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

@@ -2,13 +2,15 @@ import { apart, takesBatches } from "./fake-batch.ts";
 import { problem } from "./fake-node.ts";
 import type { Behaviour, FakeNode, SeenRequest } from "./fake-node.ts";
 
-/** Answers /readyz, by which a command finds out that somebody is there, and each operation of a batch. */
+/**
+ * Responds to /readyz, which commands use to find a live node, and to each operation of a batch.
+ */
 export function alive(behave: Behaviour): Behaviour {
   const answer = takesBatches(behave);
   return (request) => (request.path === "/readyz" ? { status: 200 } : answer(request));
 }
 
-/** An import reads first, to learn what a bucket that keeps siblings has: this one keeps none. */
+/** An import first reads each key to look for existing siblings. This fake has none. */
 export function takes(behave: Behaviour): Behaviour {
   return alive((request) =>
     request.method === "GET" ? problem("key-not-found") : behave(request),

@@ -4,14 +4,14 @@ import type { Behaviour, Reply, SeenRequest } from "./fake-node.ts";
 
 interface Item {
   readonly version: string;
-  /** Base64, as an answer has it. */
+  /** Base64, as in a response. */
   readonly value: string | null;
   readonly contentType: string | undefined;
   readonly writeId: string;
   readonly lastModified: string;
 }
 
-/** Keeps what is put as a bucket of mode `siblings` would. A context lists the versions that a read has shown. */
+/** Stores writes like a `siblings` bucket. A context lists the versions that a read returned. */
 export function keepsSiblings({
   blindWrites,
   siblingsMax = 32,

@@ -7,7 +7,7 @@ import type { KvRecord } from "../../../src/core/version/record.ts";
 const FORMAT = 200;
 const CHECKSUM_BYTES = 4;
 
-/** The bytes as a later release might store them: of another format, under a right checksum. */
+/** The bytes as a later release might store them: an unknown format with a valid checksum. */
 export function newerBytes(key: RecordKey, bytes: Uint8Array): Uint8Array {
   const writer = new ByteWriter(bytes.length);
   writer.u8(FORMAT);

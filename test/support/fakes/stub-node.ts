@@ -19,19 +19,19 @@ export interface Answer {
   readonly body?: string;
 }
 
-/** `hang`: never answer. `reset`: close the connection instead of answering. */
+/** `hang`: never respond. `reset`: close the connection instead of responding. */
 export type Behaviour = Fate | Promise<Fate>;
 type Fate = Answer | "hang" | "reset";
 
 export interface StubNode {
   /** `host:port` */
   readonly address: string;
-  /** How many connections brought a request other than a readiness probe. */
+  /** The number of connections that carried a request other than a readiness probe. */
   readonly connectionsUsed: () => number;
   close(): Promise<void>;
 }
 
-/** An HTTP server in the place of a node: it hands each whole request to `behave`. */
+/** An HTTP server that stands in for a node and passes each complete request to `behave`. */
 export async function startStubNode(behave: (delivery: Delivery) => Behaviour): Promise<StubNode> {
   const connections = new Set<Socket>();
   let address = "";

@@ -19,7 +19,7 @@ interface FormerModule {
   readonly StorageError: typeof StorageError;
 }
 
-/** The nodes of the former release, for whoever drives those of the present one on the same ports. */
+/** The previous release's node, adapted to run on the same port interfaces as the current one. */
 export async function formerNode(): Promise<Program> {
   const path = pathToFileURL(formerRelease().node).href;
   const former = (await import(path)) as FormerModule;
@@ -36,8 +36,8 @@ export async function formerNode(): Promise<Program> {
 }
 
 /**
- * The ports reject with errors of the present program, which the former one must know from bugs, and the other way
- * round.
+ * The ports throw the current release's error classes. The previous release must recognise them, or
+ * it treats them as bugs, and vice versa.
  */
 function shareErrors(former: FormerModule): void {
   Object.setPrototypeOf(former.KvError.prototype, KvError.prototype);
@@ -49,8 +49,8 @@ function shareErrors(former: FormerModule): void {
 }
 
 /**
- * Its documents lack what buckets have got since, and their layout is of a class of its own, whose methods may have other
- * names.
+ * The previous release's configurations lack newer bucket properties, and use its own layout class,
+ * whose methods may have other names.
  */
 function asPresent(
   node: ServedNode,

@@ -15,16 +15,16 @@ export interface LoadOptions {
 }
 
 /**
- * Clients of one address, each on a kept connection. They write a key twice and read it, then the next one, until they
- * are stopped. They never retry.
+ * Load against one address, from clients with a keep-alive connection each. A client writes a key
+ * twice, reads it and moves to the next key, until stopped. It never retries.
  */
 export class FrontLoad {
   /** Keys whose second write was acknowledged. */
   readonly keys: string[] = [];
-  /** Requests that got no answer, or another one than a cluster without faults gives. */
+  /** Requests that got no response, or not the one that a healthy cluster gives. */
   readonly failures: string[] = [];
   requests = 0;
-  /** Keeps its keys apart from those of other loads. */
+  /** Keeps this load's keys distinct from those of other loads. */
   readonly #name = randomUUID();
   readonly #port: number;
   readonly #clients: readonly Promise<void>[];
@@ -36,14 +36,14 @@ export class FrontLoad {
     this.#clients = Array.from({ length: clients }, (_, client) => this.#run(client));
   }
 
-  /** Resolves when `count` more requests have been answered, well or not. */
+  /** Resolves after `count` more requests have finished, successfully or not. */
   more(count: number): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.push({ until: this.requests + count, resolve });
     });
   }
 
-  /** Resolves when the last request has its answer. */
+  /** Resolves when the last request has finished. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await Promise.all(this.#clients);
@@ -77,7 +77,7 @@ export class FrontLoad {
     return this.#request({ port: this.#port, method, target: targetOf(key), body, agent }, "");
   }
 
-  /** @returns whether it was answered as it should. */
+  /** @returns whether the response was the expected one. */
   async #request(request: Parameters<typeof send>[0], expected: string): Promise<boolean> {
     const answer = await send(request).catch((error: unknown) => String(error));
     const well = typeof answer !== "string" && answer.status < 300 && answer.body === expected;

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { FrontProgram } from "./front.ts";
 
-/** In its access log, entries of several tries are joined by " : ". */
+/** In nginx's access log, the entries of several attempts are joined by " : ". */
 export const NGINX: FrontProgram = {
   name: "nginx",
   program: "nginx",
@@ -38,7 +38,7 @@ export const HAPROXY: FrontProgram = {
     logPort,
   ) => [
     ["timeout http-request 10s ", 1, `timeout http-request ${headersTimeoutMs}ms `],
-    // On stdout HAProxy drops a line instead of waiting for that of another thread.
+    // On stdout HAProxy drops a log line if another thread is writing one.
     ["log stdout format raw ", 1, `log 127.0.0.1:${logPort} len 8192 format raw `],
     ["bind :8080 ", 1, `bind 127.0.0.1:${port} `],
     ["timeout server 2500ms ", 1, `timeout server ${readTimeoutMs}ms `],

@@ -21,23 +21,26 @@ export interface FrontOptions {
   readonly longReadTimeoutMs?: number;
   /** Instead of HAProxy's 10 s for the headers of a request. */
   readonly headersTimeoutMs?: number;
-  /** What an operator changes besides. */
+  /** Additional edits to the configuration. */
   readonly edits?: readonly Edit[];
 }
 
 /** A text that must occur exactly `times` times in the file, and what an operator would write instead. */
 export type Edit = readonly [text: string, times: number, replacement: string];
 
-/** A program that stands in front of the nodes, with the project's own configuration of it. */
+/** A reverse proxy, with the configuration that the project ships for it. */
 export interface FrontProgram {
   readonly name: string;
   readonly program: string;
-  /** Its configuration, from the top of the project. */
+  /** The configuration file, relative to the project root. */
   readonly conf: string;
   readonly edits: (port: number, options: FrontOptions, logPort: number) => readonly Edit[];
   /** Runs the edited file, which has the same name in `directory`. */
   readonly args: (directory: string, conf: string) => readonly string[];
-  /** Where it writes one line for each request, below `directory`; undefined: as a datagram to `logPort`. */
+  /**
+   * The access log, relative to `directory`. If undefined, lines are sent as datagrams to
+   * `logPort`.
+   */
   readonly accessLog?: string;
 }
 
@@ -47,23 +50,24 @@ type AccessLogEntry = Readonly<Record<string, string | number>>;
 export interface Front {
   readonly url: string;
   readonly port: number;
-  /** A line is written after the client has its answer, so this waits for `count` of them. */
+  /** Waits for `count` lines, because a line is written after the client has its response. */
   accessLog(count: number): Promise<readonly AccessLogEntry[]>;
-  /** Changes the configuration further and has the program take it up. Only nginx does so on SIGHUP. */
+  /** Applies more edits and reloads the configuration. Only nginx reloads on SIGHUP. */
   reload(edits: readonly Edit[]): Promise<void>;
   stop(): Promise<void>;
 }
 
 /**
- * Runs the real program with the project's own configuration, in a directory of its own.
- * @throws with the program's own words if it does not start.
+ * Runs the real proxy with the shipped configuration, in its own directory.
+ *
+ * @throws with the proxy's error output if it does not start.
  */
 export async function startFront(program: FrontProgram, options: FrontOptions): Promise<Front> {
   for (let portTry = 1; ; portTry += 1) {
     try {
       return await startOn(await freePort(), program, options);
     } catch (error) {
-      // Another process may take the port between our look and the program's bind.
+      // Another process may take the port between our check and the proxy's bind.
       const taken = error instanceof Error && /already in use/i.test(error.message);
       if (!taken || portTry === PORT_TRIES_MAX) throw error;
     }
@@ -152,7 +156,7 @@ async function freePort(): Promise<number> {
   return address.port;
 }
 
-/** Keeps the lines that are an object: HAProxy also logs servers that go up and down. */
+/** Keeps only the lines that are JSON objects: HAProxy also logs servers going up and down. */
 function parseLog(text: string): readonly AccessLogEntry[] {
   return text
     .split("\n")

@@ -13,7 +13,7 @@ const READY: Answer = { status: 200 };
 const NOT_READY: Answer = { status: 503 };
 
 interface StubOptions extends Omit<FrontOptions, "upstreams"> {
-  /** What all nodes say of themselves on `/readyz`. */
+  /** What every node reports on `/readyz`. */
   readonly isReady?: boolean;
 }
 
@@ -25,10 +25,10 @@ export interface FrontedStubs {
   readonly deliveries: readonly Delivery[];
 }
 
-/** `nth` counts the deliveries of one request: 1 is the first try, 2 the second. */
+/** `nth` counts the deliveries of one request: 1 is the first attempt, 2 the second. */
 export type Behave = (delivery: Delivery, nth: number) => Behaviour;
 
-/** Runs the real proxy in front of three stub nodes that all answer by `behave`, until the test ends. */
+/** Runs the real proxy in front of three stub nodes that use `behave`, until the test ends. */
 export async function frontStubs(
   program: FrontProgram,
   behave: Behave,
@@ -61,7 +61,7 @@ export async function frontStubs(
   return { front, port: front.port, nodes, deliveries };
 }
 
-/** Expects the proxy's own problem document for `code`, in agreement with the table of errors. */
+/** Expects the proxy's own problem document for `code`, consistent with the error table. */
 export function expectProblem(
   response: RawResponse,
   code: ErrorCode,

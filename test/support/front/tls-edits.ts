@@ -5,15 +5,15 @@ import { PROJECT } from "../project.ts";
 import type { Edit, FrontProgram } from "./front.ts";
 import { NGINX } from "./front-programs.ts";
 
-/** What the certificate of a node on loopback has to name, so that clients and proxies accept it. */
+/** The subject alternative names that clients and proxies require of a node on loopback. */
 export const NODE_NAMES = "IP:127.0.0.1,DNS:quorate";
 
-/** The paths of the proxy's own certificate and key, and of the authority of the nodes. */
+/** The paths of the proxy's certificate and key, and of the nodes' CA certificate. */
 export interface ProxyFiles extends Issued {
   readonly ca: string;
 }
 
-/** What the operations manual has an operator change so that the proxy speaks TLS to the nodes. */
+/** The edits that the manual prescribes for TLS between the proxy and the nodes. */
 export function tlsEdits(program: FrontProgram, files: ProxyFiles): readonly Edit[] {
   return program === NGINX ? nginxEdits(files) : haproxyEdits(files);
 }
@@ -34,7 +34,7 @@ function haproxyEdits({ ca, cert, key }: ProxyFiles): readonly Edit[] {
   return heads.map((head) => [head, 1, `${head}${lines}`]);
 }
 
-/** Taken from the manual itself, so that tests try what operators copy. */
+/** Read from the manual, so that tests use exactly what operators copy. */
 function manualLines(language: string, paths: Readonly<Record<string, string>>): string {
   const manual = readFileSync(join(PROJECT, "docs/operate/proxies.md"), "utf8");
   const lines = new RegExp(`^\`\`\`${language}\n([^\`]+)`, "m").exec(manual)?.[1];

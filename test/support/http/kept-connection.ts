@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import type { Socket } from "node:net";
 
-/** The node asks for the body when it begins to wait for it. */
+/** The node sends 100 Continue when it starts to wait for the body. */
 const PUT_WITHOUT_BODY =
   "PUT /v1/kv/default/k HTTP/1.1\r\nHost: kv\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
 
@@ -13,7 +13,7 @@ export interface KeptAnswer {
   readonly body: string;
 }
 
-/** One connection that a client keeps between its requests, under control down to the byte. */
+/** A keep-alive client connection with byte-level control. */
 export class KeptConnection {
   readonly #socket: Socket;
   #received = "";
@@ -25,7 +25,7 @@ export class KeptConnection {
       this.#received += text;
       this.#wake();
     });
-    // After a reset, what matters is what had come before it.
+    // After a reset, only the data received before it matters.
     socket.on("error", () => undefined).on("close", () => this.#wake());
   }
 
@@ -35,7 +35,7 @@ export class KeptConnection {
     return new KeptConnection(socket);
   }
 
-  /** Resolves when the other side, or {@link close}, has ended it. */
+  /** Resolves when the server, or {@link close}, has closed the connection. */
   async closed(): Promise<void> {
     while (!this.#socket.closed) await this.#somethingHappens();
   }
@@ -45,7 +45,7 @@ export class KeptConnection {
     this.#socket.write(bytes, "latin1");
   }
 
-  /** Begins a request that never comes whole. Resolves when the node waits for the rest of it. */
+  /** Starts a request and never completes it. Resolves when the node is waiting for the rest. */
   async holdNode(): Promise<void> {
     this.send(PUT_WITHOUT_BODY);
     while (!this.#received.includes(" 100 Continue")) {
@@ -56,8 +56,10 @@ export class KeptConnection {
   }
 
   /**
-   * The whole answer to what was sent last; undefined if the connection was closed before a byte of it.
-   * @throws if the connection was closed in the middle of the answer.
+   * The complete response to the last request, or undefined if the connection closed before its
+   * first byte.
+   *
+   * @throws if the connection closed in the middle of the response.
    */
   async answer(): Promise<KeptAnswer | undefined> {
     for (;;) {
@@ -75,7 +77,7 @@ export class KeptConnection {
     return this.answer();
   }
 
-  /** Stops reading, so that the other side cannot finish an answer that exceeds the buffers between them. */
+  /** Stops reading, so that the server cannot finish a response larger than the socket buffers. */
   pause(): void {
     this.#socket.pause();
   }
@@ -84,7 +86,7 @@ export class KeptConnection {
     this.#socket.resume();
   }
 
-  /** All that came since the last {@link send}. */
+  /** Everything received since the last {@link send}. */
   get received(): string {
     return this.#received;
   }

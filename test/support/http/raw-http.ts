@@ -12,11 +12,11 @@ export interface RawResponse {
 export interface RawRequest {
   readonly port: number;
   readonly method?: string;
-  /** Sent as it stands: `fetch` and `URL` would rewrite `..` and `//`. */
+  /** Sent verbatim: `fetch` and `URL` would normalise `..` and `//`. */
   readonly target: string;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: string | Uint8Array;
-  /** Without one, the request has a connection of its own. */
+  /** Without an agent, the request uses its own connection. */
   readonly agent?: Agent;
   readonly signal?: AbortSignal;
 }
@@ -37,7 +37,7 @@ export async function send(options: RawRequest): Promise<RawResponse> {
   };
 }
 
-/** Writes bytes that need not be HTTP and collects everything until the other side closes. */
+/** Writes arbitrary bytes and collects everything received until the server closes. */
 export async function sendBytes({
   port,
   bytes,
@@ -50,7 +50,7 @@ export async function sendBytes({
   return parseRaw(await text(socket));
 }
 
-/** One answer, as it came. */
+/** Parses one raw response. */
 export function parseRaw(answer: string): RawResponse {
   const [head = "", body = ""] = answer.split("\r\n\r\n", 2);
   const [statusLine = "", ...lines] = head.split("\r\n");

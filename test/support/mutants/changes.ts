@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** What followers of a bucket are told. */
+/** Mutants of the change feed. */
 export const CHANGES: Readonly<Record<string, Mutant>> = {
   "position-in-another-directory": {
     breaks: "a change feed position from a lost data directory is accepted by its replacement",
@@ -9,7 +9,8 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     replace: "position !== undefined",
     also: [
       {
-        // Numbers begin at the present time, which alone would tell most directories apart.
+        // Sequence numbers start at the current time, which alone would distinguish most data
+        // directories.
         file: "src/node/store/change-log",
         find: "const lease = modules.clock.wallMs();",
         replace: "const lease = 0;",

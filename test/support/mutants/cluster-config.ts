@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** How a majority decides the cluster document, and who may act by it. */
+/** Mutants of the consensus on the cluster configuration, and of the configuration lease. */
 export const DOCUMENTS: Readonly<Record<string, Mutant>> = {
   "document-decided-by-one": {
     breaks: "a single vote decides the next cluster configuration",

@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** What members grant to nodes that coordinate only. */
+/** Mutants of coordinator-only nodes and their leases. */
 export const COORDINATORS: Readonly<Record<string, Mutant>> = {
   "coordinator-revives-the-forgotten": {
     breaks: "a coordinator resurrects a value that it had read before the delete",

@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** Which of them notices a delete that is gone depends on what replaced the key. */
+/** Which checker detects a lost tombstone depends on what replaced the key. */
 const OF_DELETES = [
   "no-resurrection",
   "regular",
@@ -11,7 +11,7 @@ const OF_DELETES = [
   "liveness",
 ];
 
-/** When something may be forgotten: deletes that all replicas have, and versions that have expired. */
+/** Mutants of tombstone garbage collection and expiry. */
 export const DELETES: Readonly<Record<string, Mutant>> = {
   "expiry-by-local-clock": {
     breaks: "a coordinator decides expiry by its own clock alone, and so revives versions",

@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** What a node says after its disk has lost, damaged or refused something. */
+/** Mutants of the handling of data loss, corruption and disk errors. */
 export const DISKS: Readonly<Record<string, Mutant>> = {
   "fsync-off": {
     breaks: "writes are acknowledged before they are on disk",

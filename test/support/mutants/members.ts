@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** Who belongs to the cluster, who is up, whose clock is right, and who holds what. */
+/** Mutants of membership, failure detection, clock checks and partition ownership. */
 export const MEMBERS: Readonly<Record<string, Mutant>> = {
   "clock-guard-off": {
     breaks: "a node coordinates although it knows that its clock is unsafe",

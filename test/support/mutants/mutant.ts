@@ -8,22 +8,25 @@ export interface Edit {
   readonly replace: string;
 }
 
-/** A build that is broken on purpose: its edit, what that breaks, and what must notice it. */
+/** A deliberately faulty build: the edit, what it breaks, and which checkers must detect it. */
 export interface Mutant extends Edit {
   readonly breaks: string;
-  /** Further edits that it takes. */
+  /** Additional edits that the mutant needs. */
   readonly also?: readonly Edit[];
   /**
-   * The budget of simulated seeds within which a checker must notice it, fixed before the mutant first ran. Without one
-   * the mutant is for the directed schedules that name it (`test/sim/directed`), because random search is too unlikely to
-   * notice it.
+   * The number of simulated seeds within which a checker must detect the mutant, fixed before its
+   * first run. If absent, the mutant is left to the directed schedules that name it
+   * (`test/sim/directed`), because random search is unlikely to detect it.
    */
   readonly seeds?: number;
-  /** The number, from 1, of the seed that caught it last. It is played before the others, which then need not run. */
+  /**
+   * The 1-based number of the seed that last caught the mutant. It runs first, so the others are
+   * usually skipped.
+   */
   readonly first?: number;
-  /** The mode of the buckets of its seeds; "lww" unless given. */
+  /** The bucket mode of its seeds. Default: "lww". */
   readonly mode?: Mode;
-  /** What the clients of its seeds do; "register" unless given. */
+  /** The workload of its seeds. Default: "register". */
   readonly workload?:
     | "register"
     | "sessions"
@@ -34,8 +37,8 @@ export interface Mutant extends Edit {
     | "followers"
     | "upgrade";
   /**
-   * At least one of them must notice it; unless given, the expectations of its schedules. "process" stands for a process
-   * that ends although nobody asked for it.
+   * At least one of these must detect the mutant. Default: the expectations of its schedules.
+   * "process" stands for an unexpected process exit.
    */
   readonly checkers?: readonly string[];
 }

@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** What reads and writes of last-write-wins buckets rest on: enough replicas, one order, one effect. */
+/** Mutants of last-write-wins reads and writes: quorum sizes, version order and idempotency. */
 export const QUORUMS: Readonly<Record<string, Mutant>> = {
   "learn-round-skipped": {
     breaks: "timestamps come from wall clocks alone, so clock skew reorders acknowledged writes",

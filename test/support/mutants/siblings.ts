@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** What keeps concurrent versions apart, and whom a new one supersedes. */
+/** Mutants of siblings: tracking concurrent versions, and which ones a write supersedes. */
 export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "actor-not-renewed": {
     breaks: "a node that may have lost versions that it created keeps its actor id",

@@ -1,6 +1,6 @@
 import type { Mutant } from "./mutant.ts";
 
-/** What makes each key of a strong bucket one register. */
+/** Mutants of the protocol that makes each key of a strong bucket a linearizable register. */
 export const STRONG: Readonly<Record<string, Mutant>> = {
   "lower-ballot-promised": {
     breaks: "a replica abandons its promise for a lower ballot",

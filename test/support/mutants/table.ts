@@ -9,7 +9,7 @@ import { QUORUMS } from "./quorums.ts";
 import { SIBLINGS } from "./siblings.ts";
 import { STRONG } from "./strong.ts";
 
-/** Deliberately broken builds. They are made of built files, so production code carries no flag for them. */
+/** All mutants. They are made by editing built files, so production code has no flags for them. */
 export const MUTANTS: ReadonlyMap<string, Mutant> = new Map(
   Object.entries({
     ...QUORUMS,

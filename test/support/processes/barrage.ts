@@ -9,14 +9,14 @@ const TRICKLE_MS = 20;
 const POLL_MS = 100;
 const TRIES_MAX = 200;
 
-/** One hostile conversation. */
+/** The malformed input to send on one connection. */
 export interface Strike {
   readonly kind: string;
   /** One character for each byte. */
   readonly bytes: string;
   /**
-   * `end`: nothing more will come. `hold`: the connection stays open until the other side gives up. `trickle`: byte by
-   * byte.
+   * `end`: half-close after sending. `hold`: stay open until the server gives up. `trickle`: send
+   * byte by byte.
    */
   readonly manner: "end" | "hold" | "trickle";
 }
@@ -30,7 +30,10 @@ export function draw<T>(arbitrary: fc.Arbitrary<T>, count: number): readonly T[]
   return fc.sample(arbitrary, { numRuns: count, seed: SEED });
 }
 
-/** Sends each strike on a connection of its own, many at a time. Resolves when the other side has ended them all. */
+/**
+ * Sends each input on its own connection, many concurrently. Resolves when the server has closed
+ * them all.
+ */
 export async function strikeAll(
   strikes: readonly Strike[],
   port: number,
@@ -46,7 +49,7 @@ export async function strikeAll(
   return struck;
 }
 
-/** Everything that comes until the other side ends the connection. */
+/** Everything received until the server closes the connection. */
 function responseTo({ bytes, manner }: Strike, port: number): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: manner === "end" });
@@ -76,10 +79,11 @@ export interface Answer {
   readonly body: string;
 }
 
-/** The answers of one connection, in order. @throws when they are not HTTP. */
+/** The responses on one connection, in order. @throws if they are not HTTP. */
 export function answersOf({ bytes, answer }: Struck): readonly Answer[] {
   const answers: Answer[] = [];
-  // A HEAD that the server cannot parse gets a problem with a body, because the server does not know that it is one.
+  // An unparsable HEAD request gets an error with a body, because the server cannot tell that it is
+  // a HEAD.
   const isHead = bytes.startsWith("HEAD ");
   let rest = answer;
   while (rest !== "") {
@@ -98,7 +102,7 @@ export function answersOf({ bytes, answer }: Struck): readonly Answer[] {
   return answers;
 }
 
-/** What is wrong with an answer, whatever was asked. */
+/** Why a response is invalid regardless of the request, or undefined if it is valid. */
 export function objectionTo({ status, head, body }: Answer): string | undefined {
   if (status < 400) return undefined;
   // HEAD has no body.
@@ -130,7 +134,7 @@ export async function heapOf(url: string): Promise<number> {
   return Number(/^nodejs_heap_size_used_bytes(?:\{.*\})? (\S+)$/m.exec(text)?.[1]);
 }
 
-/** Waits until a number has come down to the bound; what has leaked never does. */
+/** Waits until a number has dropped to the limit, which never happens after a leak. */
 export async function comesDown(
   what: string,
   bound: number,
@@ -145,7 +149,7 @@ export async function comesDown(
   throw new Error(`${what}: ${last} instead of at most ${bound}`);
 }
 
-/** How many cases of each kind, and which answers they got. */
+/** Counts the cases of each kind and the responses that they got. */
 export function tally(struck: readonly Struck[], resultsOf: (one: Struck) => readonly unknown[]) {
   const kinds = new Map<string, Map<string, number>>();
   for (const one of struck) {

@@ -9,9 +9,9 @@ export interface Issued {
   readonly key: string;
 }
 
-/** A certificate authority, which signs with openssl. Its files are in one folder. */
+/** A certificate authority (CA) that signs with openssl. Its files are in one directory. */
 export class Authority {
-  /** File of its own certificate. */
+  /** The path of the CA certificate. */
   readonly ca: string;
   readonly #key: string;
   #issued = 0;

@@ -10,10 +10,13 @@ const STOP_TIMEOUT_MS = 15_000;
 const POLL_MS = 25;
 const LOG_TAIL = 4_000;
 
-/** Marks a node's processes as owned by this process. `setup` in leftovers.ts ends those whose owner is dead. */
+/**
+ * Marks a node's processes as owned by this process. `setup` in leftovers.ts kills those whose
+ * owner is dead.
+ */
 export const OWNER_VARIABLE = "QUORATE_TEST_OWNER";
 
-/** Process groups that this process must not leave behind, however it ends. */
+/** Process groups to kill when this process exits, for whatever reason. */
 const groups = new Set<number>();
 process.on("exit", () => {
   for (const group of groups) signalGroup(group, "SIGKILL");
@@ -22,25 +25,25 @@ process.on("exit", () => {
 export interface ClusterNodeOptions {
   readonly id: string;
   readonly url: string;
-  /** Its directory. */
+  /** The data directory. */
   readonly data: string;
-  /** What follows `kv serve`. */
+  /** The arguments after `kv serve`. */
   readonly flags: readonly string[];
   readonly env: Readonly<Record<string, string>>;
   /** Command before `node`, e.g. `["faketime", "+60s"]`. */
   readonly wrap: readonly string[];
-  /** The program that `node` runs, asked at each start. */
+  /** Returns the script that `node` runs. Called at each start. */
   readonly main: () => string;
-  /** Further flags of `node` itself. */
+  /** Additional flags for `node` itself. */
   readonly execArgv: readonly string[];
   readonly logFile: string;
 }
 
-/** What one start may change. */
+/** Overrides for a single start. */
 export interface StartOptions {
-  /** A variable that is undefined here is removed, even if every start has it. */
+  /** A variable set to undefined is removed, even if the node's defaults include it. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** Command before `node`, instead of the one that every start has. */
+  /** Replaces the node's default wrapper command. */
   readonly wrap?: readonly string[];
 }
 
@@ -49,7 +52,7 @@ export interface Ending {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** One node, in a process group of its own. It outlives its process: it can be started again. */
+/** One node, run in its own process group. It can be restarted after its process exits. */
 export class ClusterNode {
   readonly id: string;
   readonly url: string;
@@ -58,9 +61,9 @@ export class ClusterNode {
   #child: ChildProcess | undefined;
   #ended: Promise<Ending> = Promise.resolve({ code: null, signal: null });
   #isEndExpected = false;
-  /** Whether its processes may end at any time, because its database is damaged. */
+  /** Whether the process may exit at any time, because its database is corrupt. */
   mayEnd = false;
-  /** Called when a process of the node has ended, with whether that was expected. */
+  /** Called when the node's process exits, with whether the exit was expected. */
   onEnd: (ending: Ending, how: { readonly expected: boolean }) => void = () => undefined;
 
   constructor(options: ClusterNodeOptions) {
@@ -81,7 +84,7 @@ export class ClusterNode {
     return child !== undefined && child.exitCode === null && child.signalCode === null;
   }
 
-  /** Resolves when the process that was started last has ended. */
+  /** Resolves when the most recently started process has exited. */
   ended(): Promise<Ending> {
     return this.#ended;
   }
@@ -99,7 +102,7 @@ export class ClusterNode {
       ...flags,
     ];
     const log = openSync(logFile, "a");
-    // Nothing is sent over the ipc channel. It lets a node stop by itself when this process is gone.
+    // Nothing is sent over the IPC channel. It lets the node shut down when this process dies.
     const child = spawn(command, args, {
       detached: true,
       stdio: ["ignore", log, log, "ipc"],
@@ -127,19 +130,19 @@ export class ClusterNode {
     });
   }
 
-  /** Signals the whole group, because a wrapper may stand before the node. */
+  /** Signals the whole process group, because the node may run under a wrapper. */
   signal(signal: NodeJS.Signals): void {
     if (!this.running) return;
     if (signal === "SIGKILL" || signal === "SIGTERM") this.expectEnd();
     signalGroup(this.pid, signal);
   }
 
-  /** Says that the process that runs now may end because of what is done to it. */
+  /** Marks the exit of the current process as expected. */
   expectEnd(): void {
     this.#isEndExpected = true;
   }
 
-  /** SIGKILL, and waits for the end. */
+  /** Sends SIGKILL and waits for the exit. */
   async kill(): Promise<void> {
     this.signal("SIGKILL");
     await this.#ended;
@@ -153,7 +156,7 @@ export class ClusterNode {
     this.signal("SIGCONT");
   }
 
-  /** SIGTERM, then SIGKILL. @returns how it ended. */
+  /** Sends SIGTERM, then SIGKILL. @returns how the process exited. */
   async stop(): Promise<Ending> {
     this.resume();
     this.signal("SIGTERM");
@@ -165,9 +168,12 @@ export class ClusterNode {
     return this.#ended;
   }
 
-  /** Stops what still runs, starts anew on the same directory and ports, waits until it is ready. */
+  /**
+   * Stops the node if it is running, starts it on the same data directory and ports, and waits
+   * until it is ready.
+   */
   async restart(options: StartOptions = {}): Promise<void> {
-    // A process that was killed a moment ago still has to end; one that runs is asked to.
+    // Wait for a process that was just killed, or stop one that is still running.
     await this.stop();
     this.start(options);
     await this.waitReady();
@@ -186,7 +192,7 @@ export class ClusterNode {
     }
   }
 
-  /** Everything that its processes have written so far. */
+  /** The output of all of the node's processes so far. */
   log(): string {
     return existsSync(this.#options.logFile) ? readFileSync(this.#options.logFile, "utf8") : "";
   }
@@ -200,11 +206,13 @@ function signalGroup(group: number, signal: NodeJS.Signals): void {
   try {
     process.kill(-group, signal);
   } catch {
-    // It has ended already.
+    // The process has already exited.
   }
 }
 
-/** A wrapper such as faketime ends by a signal at once, and leaves the node to end by itself. */
+/**
+ * A wrapper such as faketime exits immediately on a signal, while the node is still shutting down.
+ */
 async function groupEnded(group: number | undefined): Promise<void> {
   if (group === undefined) return;
   const deadline = performance.now() + STOP_TIMEOUT_MS;

@@ -1,6 +1,6 @@
 import type { ClusterStatus } from "../../../src/client/client.ts";
 
-/** The status that a node of three reports when nothing is wrong. */
+/** The status that a node reports in a healthy three-node cluster. */
 export function statusOf(node: string, fields: Partial<ClusterStatus> = {}): ClusterStatus {
   return {
     clusterId: "c1",

@@ -18,43 +18,47 @@ const NOWHERE = "127.0.0.1:1";
 
 export interface ClusterOptions {
   readonly nodes: number;
-  /** Further nodes, which know the members but are unknown to them. A test starts them and adds them. */
+  /** Extra nodes that know the members but have not joined. The test starts and adds them. */
   readonly joiners?: number;
-  /** Nodes without data: c1, c2, … A test starts them. They run on loopback, and reach the others directly. */
+  /**
+   * Coordinator-only nodes: c1, c2, … The test starts them. They run on loopback and connect to the
+   * others directly.
+   */
   readonly coordinators?: number;
-  /** Options of every node that has a use for them, by their names in the option table. */
+  /** Options for every node to which they apply, by their names in the option table. */
   readonly nodeOptions?: Readonly<Partial<Record<OptionName, string>>>;
-  /** Variables of one node. */
+  /** Environment variables for one node. */
   readonly nodeEnv?: (id: string) => Readonly<Record<string, string>>;
   /** Command before `node`, e.g. `["faketime", "+60s"]`. */
   readonly wrap?: (id: string) => readonly string[];
-  /** Runs this broken build instead of the sound one. */
+  /** Runs this mutant instead of the normal build. */
   readonly mutant?: string | undefined;
-  /** What `node` runs as `kv` at the next start of a node, e.g. a former release, instead of the present build. */
+  /**
+   * The script to run as `kv` at a node's next start instead of the current build, e.g. a previous
+   * release.
+   */
   readonly main?: ((id: string) => string) | undefined;
-  /** Further flags of `node` itself. */
+  /** Additional flags for `node` itself. */
   readonly execArgv?: readonly string[];
   /** Where a node listens, instead of loopback. */
   readonly host?: (id: string) => string;
-  /** The address at which a node dials another one, instead of the one on which that listens. */
+  /** The address that one node dials to reach another, instead of the other's listen address. */
   readonly dial?: (from: string, to: string, address: string) => string;
-  /** Where a node keeps its data, instead of the cluster's folder. */
+  /** A node's data directory. Default: inside the cluster's directory. */
   readonly data?: (id: string) => string | undefined;
 }
 
 export interface Cluster extends AsyncDisposable {
   /** By id: n1, n2, …, with the joiners last. */
   readonly nodes: Readonly<Record<string, ClusterNode>>;
-  /** @throws if there is none of this id */
+  /** @throws if no node has this id */
   node(id: string): ClusterNode;
   /** Client URLs of the members. */
   readonly urls: readonly string[];
   readonly folder: string;
-  /**
-   * Starts the members that do not run and resumes those that are paused. Resolves when all are ready and connected.
-   */
+  /** Starts stopped members and resumes paused ones. Resolves when all are ready and connected. */
   mend(): Promise<void>;
-  /** Ends all processes and removes their files. */
+  /** Stops all processes and removes their files. */
   stop(): Promise<void>;
 }
 
@@ -115,7 +119,8 @@ async function planNodes(folder: string, options: ClusterOptions): Promise<reado
     [...addresses]
       .filter(([id]) => (id === from && !coordinators.includes(id)) || members.has(id))
       .map(([id, { peer }]) => {
-        // A node says to others where it is by its own entry, which must lead nobody around what `dial` puts in between.
+        // A node advertises the address in its own entry, which must not let peers bypass what
+        // `dial` puts in between.
         const own = options.dial === undefined ? peer : NOWHERE;
         const dial = coordinators.includes(from) ? undefined : options.dial;
         const reached = id === from ? own : (dial?.(from, id, peer) ?? peer);
@@ -163,7 +168,7 @@ export interface MemberView {
 
 /** What a node reports about the members of its cluster. */
 export async function membersOf({ url }: ClusterNode): Promise<readonly MemberView[]> {
-  // A kept connection would count in tests that count the sockets of a node.
+  // A keep-alive connection would affect tests that count a node's sockets.
   const response = await fetch(`${url}/v1/cluster`, { headers: { connection: "close" } });
   const { members } = (await response.json()) as { members: MemberView[] };
   return members;

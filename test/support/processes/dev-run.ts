@@ -9,13 +9,13 @@ import { RealKv, waitFor } from "./real-kv.ts";
 
 export const DEV_IDS = ["n1", "n2", "n3"];
 
-/** A real `kv dev` of three nodes, in a folder and on ports of its own. */
+/** A real three-node `kv dev`, with its own directory and ports. */
 export class DevRun implements AsyncDisposable {
-  /** Where it was started. Its data is in the folder `data`. */
+  /** The working directory. The data is in its subdirectory `data`. */
   readonly home: string;
   readonly port: number;
   kv: RealKv;
-  /** The processes of its nodes, which a failed test must not leave behind. */
+  /** The pids of the nodes, which a failed test must not leave running. */
   nodes: readonly number[] = [];
 
   private constructor(home: string, port: number) {
@@ -31,13 +31,13 @@ export class DevRun implements AsyncDisposable {
     return run;
   }
 
-  /** Another one in the same place. */
+  /** Starts another `kv dev` in the same directory. */
   start(...flags: string[]): RealKv {
     const argv = ["dev", "--port", String(this.port), "--data", "data", ...flags];
     return new RealKv(argv, { cwd: this.home });
   }
 
-  /** Starts it anew unless all of its nodes serve. */
+  /** Restarts the cluster unless all of its nodes are serving. */
   async whole(): Promise<void> {
     if (!(await this.areServing()).includes(false)) return;
     await this.end();
@@ -73,7 +73,7 @@ export class DevRun implements AsyncDisposable {
     this.kv.child.kill("SIGTERM");
     await this.kv.ended;
     for (const pid of this.nodes) killIfStill(pid, this.home);
-    // Whoever has a pid file now was started by hand.
+    // Any node that still has a pid file was started by hand.
     for (const id of DEV_IDS) killIfStill(await this.pidOf(id).catch(() => 0), `${id}.json`);
   }
 

@@ -1,20 +1,17 @@
 import { createServer } from "node:net";
 import process from "node:process";
 
-/**
- * Below the range from which systems take the ports of outgoing connections, so that no client can take the ports of a
- * node that is down.
- */
+/** Below the ephemeral port range, so that no client can take the ports of a node that is down. */
 const PORT_MIN = 12_000;
 const PORT_MAX = 30_000;
 /**
- * Test files that run at the same time draw from separate parts, because nothing else reserves the ports of a node that
+ * Concurrent test files use separate ranges, because nothing else reserves the ports of a node that
  * is down.
  */
 const PARTS = 4;
 const TRIES_MAX = 1_000;
 
-/** Ports of loopback on which nobody listens now, drawn at random. */
+/** Random loopback ports that are currently free. */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const ports = new Set<number>();
   const part = (Number(process.env["VITEST_POOL_ID"] ?? 0) || process.pid) % PARTS;

@@ -2,8 +2,10 @@ import { waitFor } from "./real-kv.ts";
 import { kv } from "./shell.ts";
 
 /**
- * Waits until `kv status` finds nothing wrong. On a busy machine a peer may be suspect for a moment.
- * @returns what it printed
+ * Waits until `kv status` reports a healthy cluster. On a busy machine a peer may briefly be
+ * suspect.
+ *
+ * @returns the command's output
  */
 export async function healthyStatus(env: Readonly<Record<string, string>>): Promise<string> {
   return waitFor("a healthy cluster", async () => {

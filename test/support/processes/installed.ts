@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 
 const run = promisify(execFile);
 
-/** A project of somebody else, which has installed Quorate by what its users type behind `npm install`. */
+/** A user's project that has installed Quorate with `npm install`. */
 export class OtherProject implements AsyncDisposable {
   readonly folder: string;
 

@@ -5,13 +5,13 @@ import process from "node:process";
 import { OWNER_VARIABLE } from "./cluster-node.ts";
 import { attempt, run } from "./run.ts";
 
-/** Names contain the pid of the process that made the thing, so that a later run sees what has no owner any more. */
+/** Resource names contain the pid of their creator, so that a later run can find orphans. */
 const FOLDER = /^quorate-[a-z]+-(\d+)-/;
 const NETWORK = /\bqt(\d+)\b/g;
 
 const SIGNAL_EXIT_CODE = 128;
 
-/** @returns the beginning of the path of a temporary folder, for mkdtemp. */
+/** @returns the mkdtemp prefix of a temporary directory. */
 export function folderPrefix(kind: "clocks" | "disk" | "test"): string {
   return join(tmpdir(), `quorate-${kind}-${process.pid}-`);
 }
@@ -21,7 +21,7 @@ export function networkName(owner: number): string {
   return `qt${owner}`;
 }
 
-/** Vitest calls it once before the suites. Ends and removes what dead runs have left behind. */
+/** Vitest's global setup. Kills the processes and removes the resources left by dead runs. */
 export function setup(): void {
   if (!existsSync("/proc/self/mounts")) return;
   endNodesOf(isDead);
@@ -35,7 +35,8 @@ export function setup(): void {
 }
 
 /**
- * Ends the nodes of this process when it is interrupted. Mounts and networks go when it exits, but nodes would stay.
+ * Kills this process's nodes on an interrupt. Mounts and networks are removed on exit, but nodes
+ * would keep running.
  */
 export function exitOnSignals(): void {
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
@@ -53,7 +54,10 @@ function endNodesOf(isOne: (owner: number) => boolean): void {
   }
 }
 
-/** Unmounts what is mounted below it first: the image of a mounted file system must stay. */
+/**
+ * Unmounts everything below the directory first: the image of a mounted file system must not be
+ * deleted.
+ */
 export function removeFolder(folder: string): void {
   for (const path of mountsBelow(folder)) attempt(() => run("umount", "--lazy", path));
   rmSync(folder, { recursive: true, force: true });
@@ -62,7 +66,8 @@ export function removeFolder(folder: string): void {
 /** Removes the bridge, the namespaces, the links and the filters. */
 export function removeNetwork(owner: number): void {
   const name = networkName(owner);
-  // By name: the links of a deleted namespace go only some time later, and the next network needs their names.
+  // Delete links by name: those of a deleted namespace disappear only later, and the next network
+  // reuses the names.
   for (const [link] of run("ip", "-o", "link", "show").matchAll(
     new RegExp(`\\b${name}n\\w+`, "g"),
   )) {
@@ -83,7 +88,7 @@ function mountsBelow(folder: string): readonly string[] {
     .filter((path) => path.startsWith(`${folder}/`));
 }
 
-/** The process whose test started this one; NaN if it is no node of a test. */
+/** The pid of the test process that started this one, or NaN if it is not a test node. */
 function ownerOf(pid: number): number {
   try {
     const variables = readFileSync(`/proc/${pid}/environ`, "latin1").split("\0");

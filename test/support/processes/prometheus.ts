@@ -15,7 +15,7 @@ export interface PrometheusOptions {
   readonly ruleFiles: readonly string[];
 }
 
-/** One series of an instant query's answer. */
+/** One series in the result of an instant query. */
 interface Sample {
   readonly metric: Readonly<Record<string, string>>;
   readonly value: readonly [number, string];

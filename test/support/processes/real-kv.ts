@@ -30,7 +30,7 @@ process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
 });
 
-/** A `kv` in a process of its own, whose output can be read while it runs. */
+/** Runs `kv` in a child process, whose output can be read while it runs. */
 export class RealKv {
   readonly child: ChildProcessWithoutNullStreams;
   readonly ended: Promise<Ended>;
@@ -40,7 +40,7 @@ export class RealKv {
   constructor(argv: readonly string[], options: StartOptions = {}) {
     const { stdin = "", env = {}, cwd, command = KV } = options;
     const clean = Object.entries(process.env).filter(([name]) => !name.startsWith("KV_"));
-    // The profiles of whoever runs the tests must not count either.
+    // Also ignore the profiles of the user who runs the tests.
     this.child = spawn(command, argv, {
       cwd,
       env: { ...Object.fromEntries(clean), XDG_CONFIG_HOME: "/nowhere", ...env },
@@ -48,12 +48,12 @@ export class RealKv {
     running.add(this.child);
     this.child.stdout.on("data", (chunk: Buffer) => this.#stdout.push(chunk));
     this.child.stderr.on("data", (chunk: Buffer) => (this.#stderr += chunk.toString()));
-    // It may have ended, or refuse its arguments, before it reads.
+    // The process may exit, e.g. on bad arguments, before it reads stdin.
     this.child.stdin.on("error", () => undefined);
     if (stdin instanceof PassThrough) stdin.pipe(this.child.stdin);
     else this.child.stdin.end(stdin);
     this.ended = new Promise((resolve, reject) => {
-      // It could not be started, e.g. because there is no such file. Then `close` never comes.
+      // Spawning failed, e.g. because the file does not exist. `close` is then never emitted.
       this.child.once("error", reject);
       this.child.once("close", (exitCode) => {
         running.delete(this.child);
@@ -70,7 +70,7 @@ export class RealKv {
     return this.#stderr;
   }
 
-  /** Waits until either stream shows the pattern. */
+  /** Waits until stdout or stderr matches the pattern. */
   async shows(pattern: RegExp): Promise<RegExpExecArray> {
     return waitFor(`${String(pattern)} in the output`, () => {
       const match = pattern.exec(this.stdout) ?? pattern.exec(this.stderr);
@@ -86,7 +86,7 @@ export function kv(argv: readonly string[], options: StartOptions = {}): Promise
   return new RealKv(argv, options).ended;
 }
 
-/** Polls a condition within a bound. */
+/** Polls a condition, with a timeout. */
 export async function waitFor<T>(
   what: string,
   poll: () => Promise<T | undefined> | T | undefined,

@@ -1,6 +1,6 @@
 const SAMPLE = /^(\w+)(?:\{.*\})? (\S+)$/gm;
 
-/** What a node measures: the values of each sample, by its name, whatever their labels. */
+/** Scrapes a node's metrics: all sample values by metric name, ignoring labels. */
 export async function metricsOf(url: string): Promise<ReadonlyMap<string, readonly number[]>> {
   const response = await fetch(`${url}/metrics`, { headers: { connection: "close" } });
   const values = new Map<string, number[]>();

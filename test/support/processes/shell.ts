@@ -18,7 +18,7 @@ export interface RunOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Runs `kv …` inside the test's process, with streams of its own. */
+/** Runs `kv …` inside the test process, with its own streams. */
 export async function kv(argv: readonly string[], options: RunOptions = {}): Promise<Ran> {
   const { stdin = "", env = {}, terminal = false, signal } = options;
   const [stdout, stderr] = [new PassThrough(), new PassThrough()];

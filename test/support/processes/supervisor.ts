@@ -1,21 +1,21 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterNode } from "./cluster-node.ts";
 
-/** A pause as systemd and compose make one: a node that cannot start must not spin. */
+/** A restart delay as in systemd and Compose, so that a node that cannot start does not spin. */
 const RESTART_PAUSE_MS = 200;
-/** As with systemd's StartLimitBurst; a node that ends this often does not heal itself. */
+/** Like systemd's StartLimitBurst: a node that exits this often is not going to recover. */
 const RESTARTS_MAX = 20;
 
 /**
- * Starts a node again whenever it ended in failure, as systemd (`Restart=on-failure`) and compose do.
- * A node that ends with 0 was asked to.
+ * Restarts a node whenever it fails, like systemd (`Restart=on-failure`) and Compose. Exit code 0
+ * means a requested shutdown.
  */
 export class Supervisor implements AsyncDisposable {
   readonly #node: ClusterNode;
   readonly #stopped = new AbortController();
   readonly #watching: Promise<void>;
 
-  /** The node runs already. */
+  /** The node must already be running. */
   constructor(node: ClusterNode) {
     this.#node = node;
     this.#watching = this.#watch();

@@ -1,7 +1,7 @@
 import { CoordinatorNode, passingId } from "../../../src/node/coordinator-node.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 
-/** What a machine runs that coordinates only. */
+/** The program of a coordinator-only machine. */
 export const COORDINATOR: Program = {
   open: (options, modules) =>
     CoordinatorNode.open(

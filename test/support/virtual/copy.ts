@@ -3,10 +3,10 @@ import type { Change, ChangesResult } from "../../../src/ports/operations.ts";
 import type { VirtualCluster } from "./virtual-cluster.ts";
 import type { ChangesOptions, VirtualNode } from "./virtual-node.ts";
 
-/** A follower that keeps a copy of a bucket by what it is told. */
+/** A subscriber that maintains a copy of a bucket from its change feed. */
 export class Copy {
   readonly values = new Map<string, string>();
-  /** The keys that it was told, one after the other. */
+  /** The keys delivered so far, in order. */
   readonly told: string[] = [];
   cursor: string | undefined;
   readonly #cluster: VirtualCluster;
@@ -15,7 +15,7 @@ export class Copy {
     this.#cluster = cluster;
   }
 
-  /** Follows through one of the nodes after the other, until nothing has changed. */
+  /** Reads the change feed through each node in turn, until there are no more changes. */
   async follow(nodes: readonly VirtualNode[], options: ChangesOptions = {}): Promise<void> {
     for (let pages = 0; ; pages++) {
       const node = nodes[pages % nodes.length];

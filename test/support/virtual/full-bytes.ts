@@ -3,7 +3,10 @@ import type { RecordKey } from "../../../src/core/record-key.ts";
 import { valueKey } from "../../../src/core/value-key.ts";
 import { decodeMetadataRecord } from "../../../src/core/version/metadata-record.ts";
 
-/** The record that a disk holds for the key, whether it stands apart or not. No bytes: its value is lost. */
+/**
+ * The full record that a disk stores for the key, even if its value is stored separately. Has no
+ * bytes if the value is lost.
+ */
 export function fullBytes(
   disk: { get(key: Uint8Array): Uint8Array | undefined },
   address: RecordKey,

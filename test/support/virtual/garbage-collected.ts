@@ -11,15 +11,19 @@ import type { ReadResult } from "../../../src/ports/operations.ts";
 import { identityOf } from "../identity.ts";
 
 /**
- * The last delete or expired value of each key that replicas have dropped. In the history, a reader that finds nothing
- * of such a key was shown that version.
+ * The last tombstone or expired value of each key that replicas have garbage-collected. The history
+ * records a read that finds nothing as a read of that version.
  */
 export class Forgotten {
   readonly #last = new Map<string, Version>();
 
-  /** Notes what a disk has dropped. A value that does not expire was not forgotten, and is ignored. */
+  /**
+   * Records what a disk has dropped. A value without an expiry was not garbage-collected, and is
+   * ignored.
+   */
   note(key: Uint8Array, bytes: Uint8Array): void {
-    // What stands apart is dropped together with its outline, which says less.
+    // A separately stored value is dropped together with its metadata record, which has less
+    // information.
     const address = parseRecordKey(key[0] === VALUE_RANGE.after[0] ? key.subarray(1) : key);
     const record = address && decodeRecord(address, bytes);
     if (address === undefined || record?.kind !== "record" || record.mode !== "lww") return;
@@ -35,7 +39,7 @@ export class Forgotten {
     return this.#last.get(latin1Text(address));
   }
 
-  /** What a reader of the key was shown. If it found nothing, that is the version that was forgotten last. */
+  /** The version that a read returned or, if it found nothing, the last garbage-collected one. */
   shown(
     key: string,
     { version, expired }: Pick<ReadResult, "version" | "expired">,
@@ -46,7 +50,8 @@ export class Forgotten {
   }
 
   /**
-   * The state of a replica that holds what was forgotten last, or nothing since; undefined: it holds something else.
+   * The state of a replica that stores the last garbage-collected version or nothing. Undefined if
+   * it stores anything else.
    */
   state(address: RecordKey, bytes: Uint8Array | undefined): ReplicaRecord | undefined {
     const last = this.of(address);

@@ -32,23 +32,23 @@ export function drain(): Promise<void> {
 }
 
 /**
- * Unless a test is about these, wrong clocks stop no node, because promises hold under any skew, and replicas that
- * differ stay different until a client reads.
+ * Defaults that tests can override. Clock skew stops no node, because the guarantees hold under any
+ * skew, and anti-entropy is off, so replicas diverge until a client reads.
  */
 const QUIET = { clockOffsetMaxMs: 86_400_000, antiEntropyKeysPerSecond: 0 };
 
-/** How long a message takes unless a test says otherwise. */
+/** The default message latency. */
 export const LATENCY_MS = 1;
 
 export interface VirtualClusterOptions {
   readonly nodes?: number;
   /** Properties of the bucket `default`. */
   readonly bucket?: Partial<BucketProperties>;
-  /** Options of every node, beyond their defaults. */
+  /** Option overrides for every node. */
   readonly options?: Partial<Config>;
-  /** How far each node's wall clock is off, in the order of the nodes. */
+  /** Each node's wall clock offset, in node order. */
   readonly wallOffsetsMs?: readonly number[];
-  /** What the nodes with these numbers run instead of the present program. */
+  /** Programs to run instead of the current release, by node number. */
   readonly programs?: Readonly<Record<number, Program>>;
   readonly seed?: number | string;
 }
@@ -62,18 +62,18 @@ export interface SentRequest {
   readonly at: number;
 }
 
-/** A whole cluster of real nodes in one process, on virtual time, memory disks and no sockets. */
+/** A cluster of real nodes in one process, with virtual time, in-memory disks and no sockets. */
 export class VirtualCluster {
   readonly time = new VirtualTime({ drain });
   readonly network = new InProcessNetwork();
   readonly document: ClusterConfig;
   readonly rng: SeededRng;
   readonly nodes: VirtualNode[];
-  /** What any of the nodes has forgotten. */
+  /** What any node has garbage-collected. */
   readonly forgotten = new Forgotten();
-  /** What nodes have asked each other, heartbeats left out. */
+  /** All peer requests so far, except heartbeats. */
   readonly requests: SentRequest[] = [];
-  /** What becomes of messages; the network's own faults come on top. */
+  /** Decides how each message is delivered. The network's own faults apply in addition. */
   fate: Fate = () => [LATENCY_MS];
   readonly #silenced = new Set<NodeId>();
   readonly #options: Partial<Config>;
@@ -99,7 +99,10 @@ export class VirtualCluster {
     }
   }
 
-  /** Opens a cluster that is final unless a former release runs there, and whose nodes are all connected and whole. */
+  /**
+   * Opens a cluster whose nodes are all connected and in sync. It is finalised unless a node runs a
+   * previous release.
+   */
   static async open(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(opts);
     await cluster.time.settled(Promise.all(cluster.nodes.map((node) => node.start())));
@@ -145,7 +148,7 @@ export class VirtualCluster {
     return new VirtualNode({ ...QUIET, ...this.#options, id }, modules);
   }
 
-  /** Starts a further machine, which coordinates only. It is none of `nodes`. */
+  /** Starts a coordinator-only machine, which is not added to `nodes`. */
   async coordinator(name = "c1"): Promise<VirtualNode> {
     const machine = this.#machine(parseNodeId(name), this.document);
     machine.program = COORDINATOR;
@@ -156,7 +159,7 @@ export class VirtualCluster {
     return machine;
   }
 
-  /** Starts a further machine, which is asked to join. */
+  /** Starts another machine and requests that it joins. */
   async join(): Promise<VirtualNode> {
     const node = this.machine();
     await this.run(node.start());
@@ -165,8 +168,8 @@ export class VirtualCluster {
   }
 
   /**
-   * Lets time pass until no partition moves any more, and each member knows that and has dropped what it no longer
-   * owns.
+   * Advances time until the rebalance is complete, every member knows it, and each has dropped the
+   * partitions that it no longer owns.
    */
   steady(): Promise<void> {
     return this.time.runUntil(() => {
@@ -181,29 +184,32 @@ export class VirtualCluster {
     });
   }
 
-  /** Lets time pass until the promise settles. */
+  /** Advances time until the promise settles. */
   run<T>(promise: Promise<T>): Promise<T> {
     return this.time.settled(promise);
   }
 
-  /** Lets time pass until the operation ends, and returns its error. */
+  /** Advances time until the operation fails, and returns its error. */
   errorOf(operation: Promise<unknown>): Promise<KvError> {
     return this.run(failureOf(operation));
   }
 
-  /** Lets time pass until every node has a connection to every other. */
+  /** Advances time until every node is connected to every other. */
   connected(): Promise<void> {
     return this.time.runUntil(() =>
       this.nodes.every((node) => this.nodes.every((peer) => node === peer || node.sees(peer))),
     );
   }
 
-  /** Lets time pass until every node that runs holds what it acknowledged. */
+  /** Advances time until every running node is in sync. */
   whole(): Promise<void> {
     return this.time.runUntil(() => this.nodes.every((node) => node.isInSync));
   }
 
-  /** Lets time pass until every node knows that the cluster is final, and that all others know it. */
+  /**
+   * Advances time until every node knows that the cluster is finalised, and that all others know
+   * it.
+   */
   final(): Promise<void> {
     return this.time.runUntil(() =>
       this.nodes.every(
@@ -227,7 +233,7 @@ export class VirtualCluster {
     }
   }
 
-  /** Loses all messages to and from these nodes, and nobody is told. */
+  /** Silently drops all messages to and from these nodes. */
   silence(nodes: readonly VirtualNode[]): void {
     for (const { id } of nodes) this.#silenced.add(id);
   }
@@ -242,7 +248,7 @@ export class VirtualCluster {
     return layout.preferenceList(partitionOfRecordKey(addressOf(key)), n);
   }
 
-  /** The replicas of a key in the layout that the nodes follow now. */
+  /** The replicas of a key in the current layout. */
   holders(key: string): readonly NodeId[] {
     const { layout, buckets } = this.node(1).document;
     const n = buckets.get(DEFAULT_BUCKET)?.n ?? 0;
@@ -258,7 +264,7 @@ export class VirtualCluster {
     throw new Error(`no key has the preference list ${wanted}`);
   }
 
-  /** The values that the nodes' disks hold, in the order of the nodes. */
+  /** The value on each node's disk, in node order. */
   stored(key: string): readonly (string | undefined)[] {
     return this.nodes.map((node) => textOf(node.record(key)?.version.content?.value));
   }

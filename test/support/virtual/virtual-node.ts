@@ -36,7 +36,7 @@ import { fullBytes } from "./full-bytes.ts";
 
 interface VirtualNodeModules extends MachineModules {
   readonly document: ClusterConfig;
-  /** Hears of all that its disk drops. */
+  /** Is notified of everything that the disk drops. */
   readonly forgotten: Forgotten;
 }
 
@@ -48,16 +48,19 @@ export interface ChangesOptions extends Partial<Omit<ChangesRequest, "prefix">> 
   readonly prefix?: string;
 }
 
-/** A machine with the calls that tests need most. What asks for its node fails while none runs. */
+/** A machine with shortcuts for tests. Calls that need its node fail while the node is stopped. */
 export class VirtualNode extends Machine {
   readonly storageErrors: unknown[] = [];
-  /** What its next start runs: the present program, or one of a former release. */
+  /** What the next start runs: the current release or a previous one. */
   program: Program = Node;
-  /** The document that its next start is given, by default the cluster's; for example from another peer list. */
+  /**
+   * The initial configuration for the next start, e.g. from a different peer list. Default: the
+   * cluster's.
+   */
   toldDocument: ClusterConfig;
-  /** Plays a node of release 0.1.0, which says nothing of itself to its peers. */
+  /** Imitates release 0.1.0, which sends its peers no introduction. */
   isSilent = false;
-  /** What it says of itself instead of the truth, to play a node of a later release. */
+  /** Overrides fields of the node's introduction, to imitate a later release. */
   pretence: Partial<Introduction> = {};
   readonly #forgotten: Forgotten;
 
@@ -82,7 +85,7 @@ export class VirtualNode extends Machine {
     );
   }
 
-  /** Has the node say of itself what it pretends to be. */
+  /** Wraps the transport so that the node sends the faked introduction. */
   #disguised(transport: Transport): Transport {
     const open = transport.open.bind(transport);
     transport.open = ({ introduction, ...events }) => {
@@ -115,7 +118,7 @@ export class VirtualNode extends Machine {
     this.#running.endWatches();
   }
 
-  /** Resolves when no operation of a client is in flight here. */
+  /** Resolves when this node has no client operation in flight. */
   idle(): Promise<void> {
     return this.#running.idle();
   }
@@ -124,17 +127,17 @@ export class VirtualNode extends Machine {
     return this.#running.memberStatus?.resync;
   }
 
-  /** False while the node does not run. */
+  /** False while the node is stopped. */
   get isMember(): boolean {
     return this.node !== undefined && this.node.memberStatus?.isMember !== false;
   }
 
-  /** It has partitions to copy, or to drop, before the members can change again. */
+  /** Whether the node must copy or drop partitions before the membership can change again. */
   get isTransferring(): boolean {
     return this.#running.memberStatus?.isTransferring === true;
   }
 
-  /** Its node has heard from its cluster, so it can serve clients. */
+  /** Whether the node has made contact with its cluster and can serve clients. */
   get isReady(): boolean {
     return this.node?.isInformed === true;
   }
@@ -195,7 +198,7 @@ export class VirtualNode extends Machine {
     });
   }
 
-  /** What has changed in the bucket. */
+  /** Reads the bucket's change feed. */
   changes({ prefix = "", ...request }: ChangesOptions = {}): Promise<ChangesResult> {
     return this.operations.changes({
       bucket: DEFAULT_BUCKET,
@@ -218,21 +221,21 @@ export class VirtualNode extends Machine {
     });
   }
 
-  /** What this node's disk holds for the key, past all caches; the bucket is an lww bucket. */
+  /** The record on this node's disk, bypassing all caches. For an lww bucket. */
   record(key: string): LwwRecord | undefined {
     const record = this.#record(key);
     if (record !== undefined && record.mode !== "lww") throw new Error("the bucket is not lww");
     return record;
   }
 
-  /** As `record`; the bucket is a siblings bucket. */
+  /** Like `record`, for a siblings bucket. */
   siblings(key: string): SiblingsRecord | undefined {
     const record = this.#record(key);
     if (record !== undefined && record.mode !== "siblings") throw new Error("it keeps no siblings");
     return record;
   }
 
-  /** As `record`; the bucket is a strong one. */
+  /** Like `record`, for a strong bucket. */
   register(key: string): StrongRecord | undefined {
     const record = this.#record(key);
     if (record !== undefined && record.mode !== "strong") throw new Error("it is no register");
@@ -282,7 +285,7 @@ export class VirtualNode extends Machine {
   }
 }
 
-/** Where a key of the bucket `default` lives on a disk. */
+/** The storage key of a key in the bucket `default`. */
 export function addressOf(key: string): ReturnType<typeof recordKey> {
   return recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
 }
