@@ -1,6 +1,7 @@
 import { VERSION } from "../core/releases/build.ts";
 import type { ClusterSecret } from "../core/access/cluster-secret.ts";
 import type { Address } from "../core/address.ts";
+import { sharedAddresses } from "../core/config/config.ts";
 import type { Config } from "../core/config/config.ts";
 import { KvError } from "../core/errors.ts";
 import { firstClusterConfig } from "../core/layout/cluster-config.ts";
@@ -138,6 +139,7 @@ async function outsideOf(config: Config): Promise<Omit<Outside, "dev">> {
   });
   const certificates = await certificatesOf(config, telemetry);
   warnOfTransition(config, { secret, telemetry });
+  warnOfSharedAddresses(config, telemetry);
   const following = { clock: systemClock, telemetry, secret };
   const users =
     config.users === undefined ? undefined : await KnownUsers.open(config.users, following);
@@ -157,6 +159,16 @@ function warnOfTransition(
   if (secret.accepted.length > 1) log.warn({}, "the previous secret is still accepted");
   if (tlsOptional !== "none")
     log.warn({ tlsOptional }, "connections without TLS are still accepted");
+}
+
+/** Only a warning: a list that still names a dead member at its successor's address must not prevent a start. */
+function warnOfSharedAddresses({ peers }: Config, { log }: SystemTelemetry): void {
+  for (const shared of sharedAddresses(peers)) {
+    log.warn(
+      shared,
+      "--peers gives several members the same address, so at most one of them can be reached: give each the address of its --peer-listen",
+    );
+  }
 }
 
 async function openApi(

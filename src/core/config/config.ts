@@ -1,4 +1,4 @@
-import { parseAddress } from "../address.ts";
+import { addressText, parseAddress } from "../address.ts";
 import type { Address } from "../address.ts";
 import { KvError } from "../errors.ts";
 import { parseClusterId, parseNodeId, parseZone } from "../ids.ts";
@@ -221,4 +221,18 @@ export function parsePeers(text: string): readonly PeerEntry[] {
     throw new KvError("option-invalid", "a node id is given twice");
   }
   return peers;
+}
+
+/** The addresses that a peer list gives to more than one member. */
+export function sharedAddresses(
+  peers: readonly PeerEntry[],
+): readonly { readonly address: string; readonly members: readonly NodeId[] }[] {
+  const owners = new Map<string, readonly NodeId[]>();
+  for (const { address, id } of peers) {
+    const text = addressText(address);
+    owners.set(text, [...(owners.get(text) ?? []), id]);
+  }
+  return [...owners].flatMap(([address, members]) =>
+    members.length > 1 ? [{ address, members }] : [],
+  );
 }

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { addressText, parseAddress } from "../../../../src/core/address.ts";
-import { parsePeers } from "../../../../src/core/config/config.ts";
+import { parsePeers, sharedAddresses } from "../../../../src/core/config/config.ts";
 import { members } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import { thrownBy } from "../support/outcome.ts";
@@ -106,4 +106,11 @@ describe("parsePeers", () => {
   test("refuses a second zone rather than dropping it", () => {
     expect(thrownBy(() => parsePeers("n1@a@b=h:1"))).toMatchObject(REFUSED);
   });
+});
+
+test("a peer list may repeat an address, and sharedAddresses names the members that share it", () => {
+  expect(sharedAddresses(parsePeers("n1=a:1,n2=a:2,n3=b:1"))).toEqual([]);
+  expect(sharedAddresses(parsePeers("n1=a:1,n2=a:2,n3@z=a:1"))).toEqual([
+    { address: "a:1", members: ["n1", "n3"] },
+  ]);
 });
