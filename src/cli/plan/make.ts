@@ -1,6 +1,8 @@
-import type { KvClient, PlanGiven, PlanStatus } from "../../client/client.ts";
+import type { RequestOptions } from "../../client/calls/call-options.ts";
+import type { KvClient, Plan, PlanGiven, PlanStatus } from "../../client/client.ts";
 import { hasCode } from "../../core/errors.ts";
 import { toConfirm } from "../../health/plans/confirming.ts";
+import { weakenedBuckets } from "../../health/plans/lost-guarantees.ts";
 import { isReached } from "../../health/plans/reached.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { CHANGE_MS_MAX } from "../key-options.ts";
@@ -40,6 +42,7 @@ export async function makePlan(
   const isDry = flags.dryRun === true;
   // JSON output has only one document: the preview or the applied plan.
   if (isDry || !output.forPrograms) await showPlan(output, preview);
+  await warnOfLowerN(client, output, { plan: preview.plan, ...options });
   if (isDry) {
     const nothing = preview.plan === null ? "nothing would move, and " : "";
     await output.note(`${nothing}nothing was changed`);
@@ -85,6 +88,19 @@ export async function waitForPlan(
   const stop = left.length === 0 ? "" : `; ${left.join(", ")} can be stopped`;
   await output.note(`the change is complete${stop}`);
   return EXIT.ok;
+}
+
+/** Warns of the guarantees that buckets lose by a plan that lowers their N. */
+export async function warnOfLowerN(
+  client: KvClient,
+  output: Output,
+  { plan, ...options }: { readonly plan: Plan | null } & RequestOptions,
+): Promise<void> {
+  if (plan === null || !plan.holdings.some(({ n, nextN }) => nextN < n)) return;
+  const { buckets } = await client.buckets(options);
+  for (const { name, lost } of weakenedBuckets(plan, buckets)) {
+    await output.warn(`this weakens bucket '${name}'. ${lost.join(" ")}`);
+  }
 }
 
 function checkConfirmed(given: PlanGiven, { yes = false }: PlanFlags): void {

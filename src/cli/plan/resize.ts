@@ -2,7 +2,7 @@ import type { BucketGiven, KvClient } from "../../client/client.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { Output } from "../output/output.ts";
-import { makePlan } from "./make.ts";
+import { makePlan, warnOfLowerN } from "./make.ts";
 import type { PlanContext } from "./make.ts";
 import { printPlan } from "./show.ts";
 
@@ -27,6 +27,7 @@ export async function previewResize(
     const { plan } = await client.makePlan({ sizes: sizesOf(name, given), dryRun: true }, options);
     await printPlan(output, plan);
     if (plan !== null) await output.data("\n");
+    await warnOfLowerN(client, output, { plan, ...options });
   } catch (error) {
     if (!hasCode(error, "route-not-found", "upgrade-incomplete")) throw error;
   }

@@ -167,6 +167,20 @@ describe("kv bucket set --n", () => {
     ]);
     expect(lines(ran)[0]).toBe("bucket 'default' gets N=5");
     expect(ran.stderr).toContain("the rebalance has started");
+    expect(ran.stderr).not.toContain("weakens");
+  });
+
+  test.each([
+    "bucket set default --n 1",
+    "bucket set default --n 1 --dry-run",
+    "plan make --n default=1 -q",
+  ])("kv %s warns of the guarantees that a lower N loses", async (command) => {
+    await using cluster = await openDecided(FIVE);
+    const ran = await kv([...command.split(" "), "-e", cluster.url]);
+    expect(ran.exitCode).toBe(0);
+    expect(ran.stderr).toMatch(
+      /this weakens bucket 'default'.* from 3 to 1.* One lost disk permanently loses about 20% of the keys/,
+    );
   });
 
   test("--dry-run changes nothing; without --n it says nothing to anybody", async () => {

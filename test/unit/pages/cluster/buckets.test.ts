@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { Bucket } from "../../../../src/client/calls/bucket-calls.ts";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
 import { found } from "../../../../src/pages/console/cluster/buckets/found.ts";
-import { lostGuarantees } from "../../../../src/pages/console/cluster/guarantees/lost-guarantees.ts";
+import { lostGuarantees } from "../../../../src/health/plans/lost-guarantees.ts";
 import {
   givenBy,
   outcomeOf,

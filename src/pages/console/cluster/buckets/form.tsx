@@ -6,7 +6,7 @@ import { Dialog } from "../../../parts/dialog.tsx";
 import { leaveFor, linkTo } from "../../frame/place.ts";
 import { useUnsaved } from "../../frame/unsaved.ts";
 import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
-import { lostGuarantees } from "../guarantees/lost-guarantees.ts";
+import { lostGuarantees } from "../../../../health/plans/lost-guarantees.ts";
 import { newest } from "../known.ts";
 import { drafted } from "../plan/drafted.ts";
 import { putBucket } from "./bucket-list.ts";

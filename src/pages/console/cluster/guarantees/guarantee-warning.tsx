@@ -1,5 +1,5 @@
 import { Notice } from "../../../parts/notice.tsx";
-import type { WeakenedBucket } from "./lost-guarantees.ts";
+import type { WeakenedBucket } from "../../../../health/plans/lost-guarantees.ts";
 
 export function GuaranteeWarning({ name, lost }: WeakenedBucket) {
   if (lost.length === 0) return null;

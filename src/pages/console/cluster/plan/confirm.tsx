@@ -4,7 +4,7 @@ import { toConfirm } from "../../../../health/plans/confirming.ts";
 import { plannedText } from "../../../../health/plans/planned-text.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
 import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
-import { weakenedBuckets } from "../guarantees/lost-guarantees.ts";
+import { weakenedBuckets } from "../../../../health/plans/lost-guarantees.ts";
 import { newest } from "../known.ts";
 import { makePlan } from "./plan-requests.ts";
 import { discard } from "./drafted.ts";

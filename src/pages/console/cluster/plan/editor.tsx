@@ -5,7 +5,7 @@ import { unevenNotes } from "../../../../health/plans/uneven.ts";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
-import { weakenedBuckets } from "../guarantees/lost-guarantees.ts";
+import { weakenedBuckets } from "../../../../health/plans/lost-guarantees.ts";
 import { newest } from "../known.ts";
 import type { Preview } from "./plan-requests.ts";
 import { Confirm } from "./confirm.tsx";
