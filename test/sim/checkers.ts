@@ -23,10 +23,13 @@ import { isGuarded, isStrong, mayLoseReads } from "./scenario/scenario.ts";
 import type { Scenario } from "./scenario/scenario.ts";
 import type { World } from "./world/world.ts";
 
-/** Bound on the search for a linear order. One run in thousands takes more than a few milliseconds. */
+/**
+ * Step limit of the linearizability search. One run in thousands takes more than a few
+ * milliseconds.
+ */
 const STEPS_MAX = 5_000_000;
 
-/** The checkers that judge the run. Some are told how far the clocks were off. */
+/** The checkers for the run. Some are given the clock offsets. */
 export function checkersOf(world: World): readonly Checker[] {
   const { scenario, machines } = world;
   const { clockOffsetMaxMs } = scenario;
@@ -53,12 +56,15 @@ export function checkersOf(world: World): readonly Checker[] {
       .map((it) => byClocks.get(it) ?? it),
     oneConfig,
     ...(scenario.siblings === undefined ? [judged] : []),
-    // Two replicas may mint one attempt under one stamp. Where clocks are judged, each may give it an expiry of its own.
+    // Two replicas may create versions of one attempt with the same timestamp. With the clock guard
+    // on, each may assign its own expiry.
     ...(scenario.siblings !== undefined && !isGuarded(scenario) ? [ofEachSibling(judged)] : []),
   ];
 }
 
-/** The clocks that judge whether a version has expired; undefined where the replicas of a key change. */
+/**
+ * The clocks that decide whether a version has expired; undefined if the key's replicas can change.
+ */
 function decidingOn({ key, node }: Operation, world: World): Deciding | undefined {
   const { machines, scenario } = world;
   const coordinator = machines.find(({ id }) => id === node)?.wallOffsets;
@@ -69,15 +75,15 @@ function decidingOn({ key, node }: Operation, world: World): Deciding | undefine
 }
 
 /**
- * In a strong bucket the clock of the proposing node alone decides whether a version has expired, and where N falls, R
- * may as well.
+ * In a strong bucket only the proposer's clock decides whether a version has expired. Also,
+ * lowering N may lower R.
  */
 function byOneClock(checker: Checker): Checker {
   return ({ operations, ...history }) =>
     checker({ ...history, operations: operations.map((it) => ({ ...it, r: 1 })) });
 }
 
-/** What `readRepair=background` does not promise of writes that nobody acknowledged. */
+/** The guarantees that `readRepair=background` gives up for unacknowledged writes. */
 const LOST_IN_BACKGROUND: readonly Checker[] = [
   monotonicReads,
   monotonicWrites,

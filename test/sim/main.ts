@@ -73,9 +73,9 @@ const { values } = orRefused(() =>
       side: { type: "string", default: "strong" },
       /** Set in the child process that runs the mutant of a row's weak side: it runs its own build unpatched. */
       "as-built": { type: "boolean", default: false },
-      /** Plays only the schedules that must catch this mutant. */
+      /** Runs only the schedules that must catch this mutant. */
       catching: { type: "string" },
-      /** Shrunk failures are appended here, one scenario a line. */
+      /** Shrunk failures are appended here, one scenario per line. */
       keep: { type: "string" },
       /** Within a mutant: succeed as soon as one of these checkers, separated by commas, finds a violation. */
       "caught-by": { type: "string" },
@@ -179,7 +179,7 @@ function unshrunk({ scenario, verdict }: Failure): ReportedFailure {
 
 async function many(now: () => number): Promise<boolean> {
   const commit = commitText();
-  // A fresh campaign begins at the present time in milliseconds, where no earlier one has been.
+  // A fresh campaign starts at the current time in milliseconds, so its seeds are new.
   const from = asked.from ?? freshSeed;
   const caughtBy = values["caught-by"]?.split(",");
   const caught = ({ verdict }: Failure): boolean =>
@@ -213,7 +213,7 @@ async function many(now: () => number): Promise<boolean> {
   return result.failures.length === 0 && result.missing.length === 0;
 }
 
-/** Starts runs in processes of their own, so this process keeps its timers and arms no tripwires. */
+/** Starts runs in child processes, so this process keeps its timers and arms no tripwires. */
 async function startCampaign(name: string): Promise<boolean> {
   const common = {
     from: asked.from ?? freshSeed,
@@ -260,8 +260,8 @@ async function main(now: () => number): Promise<boolean> {
 }
 
 /**
- * Plays the schedules: on the unmodified build every checker must pass; on a mutant, each schedule that names
- * it must make one of the `caught-by` checkers fail.
+ * Runs the schedules. On the unmodified build every checker must pass; on a mutant, each schedule
+ * that names it must make one of the `caught-by` checkers fail.
  */
 async function playAll(): Promise<boolean> {
   const { catching } = values;

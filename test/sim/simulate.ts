@@ -24,7 +24,7 @@ import { countStrong } from "./states/strong-states.ts";
 import { Trace } from "./world/trace.ts";
 import { World } from "./world/world.ts";
 
-/** Bound in virtual time: a run that needs more is stuck. */
+/** Limit in virtual time: a run that takes longer is stuck. */
 const RUN_MS_MAX = 600_000;
 
 export interface Run {
@@ -38,8 +38,8 @@ export interface Run {
 }
 
 /**
- * One run: safety under faults, then everything is mended and the cluster must come back by itself,
- * then every key is read through every node and all replicas are compared.
+ * One run: checks safety under faults, ends the faults and requires the cluster to recover unaided,
+ * then reads every key through every node and compares all replicas.
  */
 export async function simulate(
   scenario: Scenario,
@@ -70,8 +70,8 @@ export async function simulate(
   await steward.end();
   // Peers may still be dialling the node that joined last.
   await time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
-  // A node may have become whole when a request that was lost long ago ran out. Its peer is suspect until the next
-  // heartbeat.
+  // A node may have finished its resync when a long-lost request timed out. Its peer is then
+  // suspect until the next heartbeat.
   if (scenario.joiners !== undefined) await time.advance(2 * scenario.heartbeatEveryMs);
   await repairRotten(world);
   if (scenario.antiEntropy === true) await checkCaughtUp(world, keysOf(scenario));
@@ -85,7 +85,7 @@ export async function simulate(
   countOutcomes(world.operations, sometimes);
   if (scenario.siblings !== undefined) countSiblings(world, replicas);
   if (isStrong(scenario)) countStrong(world);
-  // A get shows none of the siblings once all have expired.
+  // A get returns no siblings once all have expired.
   const tellsExpired = scenario.siblings === undefined;
   const documents = world.documents?.history(world.now.members, [
     ...owner.asked,
@@ -110,7 +110,10 @@ export async function simulate(
   };
 }
 
-/** Throws on errors that only a bug explains, whether an operation met them or a node logged them. */
+/**
+ * Throws on errors that only a bug explains, whether an operation returned them or a node logged
+ * them.
+ */
 function checkBugs({ bugs, machines }: World): void {
   for (const machine of machines) machine.noteBugs();
   if (bugs.length > 0) throw new Error("a node reported a bug", { cause: bugs[0] });

@@ -18,7 +18,7 @@ export interface Failure {
 
 export interface CampaignResult {
   readonly failures: readonly Failure[];
-  /** States of interest that never came up although there were seeds enough. */
+  /** Required states that were never reached although there were enough seeds. */
   readonly missing: readonly string[];
   readonly sometimes: Sometimes;
   readonly operations: number;
@@ -29,14 +29,14 @@ export interface CampaignResult {
 export async function campaign(opts: {
   from: number;
   seeds: number;
-  /** Applies to all runs; each seed draws what this leaves open. */
+  /** Applies to all runs; each seed generates whatever this leaves open. */
   wanted: Wanted;
-  /** Real time, for the rate that is printed; the runs never see it. */
+  /** Real time, used only to print the rate. The runs never see it. */
   now: () => number;
   stopAt: (failure: Failure) => boolean;
   /** Called with each seed before it runs. */
   onSeed: (seed: string) => void;
-  /** Called with what a seed did, unless the run broke. */
+  /** Called with each seed's result, unless the run threw. */
   onRun: (run: Run) => void;
 }): Promise<CampaignResult> {
   const failures: Failure[] = [];

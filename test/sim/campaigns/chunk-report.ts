@@ -1,4 +1,4 @@
-/** What one process of a campaign reports to the process that started it, as a JSON file. */
+/** The JSON report that a campaign's worker process writes for its parent. */
 export interface ChunkReport {
   readonly from: number;
   readonly operations: number;
@@ -8,7 +8,7 @@ export interface ChunkReport {
 
 export interface ReportedFailure {
   readonly seed: string;
-  /** What went wrong, for people. */
+  /** A human-readable description of the failure. */
   readonly explanation: string;
   /** The smallest scenario found that fails in the same way; undefined: it was not shrunk. */
   readonly shrunk: unknown;

@@ -4,11 +4,14 @@ import { needsFormer } from "../../support/former/release.ts";
 import { MUTANTS } from "../../support/mutants/table.ts";
 import type { Mutant } from "../../support/mutants/mutant.ts";
 
-/** A budget always consists of the same seeds, so chance does not decide whether a mutant is caught. */
+/** A budget always uses the same seeds, so whether a mutant is caught is deterministic. */
 const FROM = 1_000_000;
 const CONTROL_FACTOR = 10;
 
-/** Plays one mutant, or all, and prints a line for each. @returns whether every one was caught in its budget. */
+/**
+ * Runs one mutant, or all, and prints a line for each. @returns whether each was caught within its
+ * seed budget.
+ */
 export async function huntMutants(only: string | undefined): Promise<boolean> {
   const names = only === undefined ? [...MUTANTS.keys()] : [only];
   let survivors = 0;
@@ -28,15 +31,18 @@ export async function huntMutants(only: string | undefined): Promise<boolean> {
 }
 
 /**
- * How many seeds of one mode the sound build must pass: ten times the greatest budget of that mode, and so at least ten
- * times every other one.
+ * How many seeds of a mode the unmodified build must pass: ten times the largest mutant budget of
+ * that mode.
  */
 export function controlSeeds(mode: Mode): number {
   const budgets = [...MUTANTS.values()].filter((it) => (it.mode ?? "lww") === mode);
   return CONTROL_FACTOR * Math.max(...budgets.map(({ seeds = 0 }) => seeds));
 }
 
-/** The mutants that this machine can play: without the project's history there is no former release to upgrade from. */
+/**
+ * The mutants that can run here. Upgrade mutants need the git history to build the previous
+ * release.
+ */
 export function playable(): readonly (readonly [name: string, mutant: Mutant])[] {
   return [...MUTANTS].filter(([, { workload }]) => workload !== "upgrade" || needsFormer());
 }
@@ -48,7 +54,10 @@ interface Hunted {
   readonly output: string;
 }
 
-/** Whether a checker of the mutant objects to one of its seeds or, without seeds, to each schedule that names it. */
+/**
+ * Whether one of the mutant's checkers fails on one of its seeds or, if it has none, on every
+ * schedule that names it.
+ */
 export async function hunt(name: string, mutant: Mutant): Promise<Hunted> {
   const { seeds, first, mode = "lww", workload = "register", checkers = ["directed"] } = mutant;
   const play = async (how: readonly string[]) => {

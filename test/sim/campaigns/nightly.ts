@@ -7,9 +7,9 @@ import type { ChunkReport, ReportedFailure } from "./chunk-report.ts";
 import { belowFloors } from "../states/gc-watermarks.ts";
 import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
 
-/** Seeds per process: few enough that a crash costs little, many enough for the process to warm up. */
+/** Seeds per process: few enough that a crash loses little, and enough for the JIT to warm up. */
 const CHUNK_SEEDS = 500;
-/** A chunk that takes longer is taken to hang. */
+/** A chunk that takes longer is considered hung. */
 const CHUNK_MS_MAX = 3_600_000;
 const OUTPUT_LINES_KEPT = 60;
 
@@ -17,7 +17,7 @@ export interface NightlyOptions {
   readonly from: number;
   readonly seeds: number;
   readonly jobs: number | undefined;
-  /** Arguments that every chunk gets as well. */
+  /** Additional arguments for every chunk. */
   readonly args: readonly string[];
   readonly out: string;
   readonly commit: string;
@@ -30,8 +30,10 @@ interface Chunk {
 }
 
 /**
- * Runs fresh seeds on all cores. Writes campaign.json, campaign.txt and failures.jsonl (the shrunk scenarios, one a
- * line) to `out`. @returns whether no seed failed and every state of interest reached its floor.
+ * Runs fresh seeds on all cores. Writes campaign.json, campaign.txt and failures.jsonl (one shrunk
+ * scenario per line) to `out`.
+ *
+ * @returns whether no seed failed and every state of interest reached its minimum count.
  */
 export async function nightly(options: NightlyOptions): Promise<boolean> {
   const { out, seeds, now } = options;
@@ -51,7 +53,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
   };
   await Promise.all(Array.from({ length: jobs }, worker));
   const total = summed(reports);
-  // With a fixed mode or workload, states that only other ones bring about cannot come up.
+  // With a fixed mode or workload, the states of the other modes and workloads are unreachable.
   const below = options.args.length > 0 ? [] : belowFloors(total.counts, seeds);
   const result: NightlyResult = {
     format: 1,
@@ -137,7 +139,10 @@ function reportIn(file: string): ChunkReport | undefined {
   }
 }
 
-/** The process ended before it wrote its report. That is a failure of the seed that its last lines name. */
+/**
+ * The process exited without writing its report. This counts as a failure of the seed named in its
+ * last output.
+ */
 function broken({ from, seeds }: Chunk, output: string): ChunkReport {
   const seed = /FAILED: seed (\S+)/.exec(output)?.[1] ?? `${from} to ${from + seeds - 1}`;
   const failure: ReportedFailure = { seed, explanation: output, shrunk: undefined };

@@ -3,7 +3,7 @@ import { simulate } from "../simulate.ts";
 import { signatureOf, verdictOf } from "./verdict.ts";
 import type { RunVerdict } from "./verdict.ts";
 
-/** Most runs that shrinking may take. */
+/** The maximum number of runs spent on shrinking. */
 const TRIES_MAX = 60;
 
 const SIBLINGS_SHARES = ["freshShare", "blindShare", "staleShare", "foreignShare"] as const;
@@ -19,7 +19,7 @@ const SHARES = [
   "ttlShare",
 ] as const;
 
-/** Smaller scenarios that differ in one respect, the boldest cuts first. */
+/** Smaller scenarios that each differ in one respect, largest reductions first. */
 function smaller(scenario: Scenario): readonly Scenario[] {
   const candidates: Scenario[] = [];
   for (const fault of scenario.faults) {
@@ -51,8 +51,9 @@ function smaller(scenario: Scenario): readonly Scenario[] {
 }
 
 /**
- * The smallest scenario found that fails in the same way. Greedy: a cut that preserves the failure is kept. Cutting
- * changes what later draws of the same stream decide, so a cut may also lose the failure.
+ * The smallest scenario found that fails in the same way. The search is greedy: it keeps any
+ * reduction that preserves the failure. A reduction changes the effect of later random numbers, so
+ * it may also lose the failure.
  */
 export async function shrink(failing: Scenario, verdict: RunVerdict): Promise<Scenario> {
   const failure = signatureOf(verdict);

@@ -6,10 +6,10 @@ import { buildOf } from "../../support/build-of.ts";
 /** Built by `npm test` beforehand: campaigns run with the tripwires armed, outside vitest. */
 export const SIM_MAIN = join(buildOf(undefined), "test/sim/main.js");
 /**
- * These flags save a seventh of the processor time (`time node … --from 1 --seeds 150`), and more in short runs. The
- * first one keeps processes that share the cores from collecting garbage on threads of their own. The last flag
- * helps because errors are a part of every run; `npm run sim`, which replays a failed seed, leaves it out and shows the
- * stacks. For the others see ../../kv.
+ * These flags save a seventh of the CPU time (`time node … --from 1 --seeds 150`), and more in
+ * short runs. The first stops processes that share cores from running garbage collection on extra
+ * threads. The last helps because every run creates errors; `npm run sim`, which replays a failed
+ * seed, omits it and shows stack traces. For the others see ../../kv.
  */
 export const CAMPAIGN_FLAGS = [
   "--single-threaded",
@@ -27,7 +27,7 @@ export interface SimEnded {
   readonly output: string;
 }
 
-/** `npm run sim -- …` in a process of its own, on a build that is broken in the way that `mutant` names. */
+/** Runs `npm run sim -- …` in a child process, on the build of `mutant` if one is given. */
 export function sim(args: readonly string[], mutant?: string): Promise<SimEnded> {
   const main = join(buildOf(mutant), "test/sim/main.js");
   return new Promise((resolve) => {

@@ -7,7 +7,7 @@ export type RunVerdict =
   | { readonly kind: "clean"; readonly run: Run }
   /** A checker found a violation, or could not decide. */
   | { readonly kind: "violation"; readonly run: Run; readonly findings: readonly Finding[] }
-  /** The run itself broke: an assertion, a cluster that did not come back, a bug. */
+  /** The run itself failed: an assertion, a cluster that did not recover, or a bug. */
   | { readonly kind: "broken"; readonly error: unknown };
 
 export async function verdictOf(simulation: () => Promise<Run>): Promise<RunVerdict> {
@@ -21,12 +21,12 @@ export async function verdictOf(simulation: () => Promise<Run>): Promise<RunVerd
   return findings.length === 0 ? { kind: "clean", run } : { kind: "violation", run, findings };
 }
 
-/** The checkers that objected. */
+/** The checkers that failed. */
 export function checkersOf(verdict: RunVerdict): readonly string[] {
   return verdict.kind === "violation" ? verdict.findings.map(({ checker }) => checker) : [];
 }
 
-/** Two runs with the same signature failed in the same way, as far as a program can tell. */
+/** Runs with the same signature are considered to have failed in the same way. */
 export function signatureOf(verdict: RunVerdict): string {
   switch (verdict.kind) {
     case "clean":
@@ -38,13 +38,13 @@ export function signatureOf(verdict: RunVerdict): string {
   }
 }
 
-/** What went wrong, for people. */
+/** A human-readable description of the failure. */
 export function explain(verdict: RunVerdict): string {
   switch (verdict.kind) {
     case "clean":
       return "clean";
     case "broken":
-      // With its cause, such as the bug that a node met.
+      // Includes the cause, such as the bug that a node hit.
       return inspect(verdict.error);
     case "violation":
       return explainFindings(verdict.findings);

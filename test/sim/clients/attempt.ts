@@ -17,11 +17,17 @@ import { WALL_MS } from "../world/world.ts";
 import type { World } from "../world/world.ts";
 import { weakestR } from "./weakest-r.ts";
 
-/** A client that heard nothing for this long beyond the deadline gives up: the outcome is unknown. */
+/**
+ * A client gives up this long after the deadline if it has no response. The outcome is then
+ * unknown.
+ */
 export const PATIENCE_MS = 500;
-/** A write takes less time than this, so a stamp further ahead of the clock was learned from another node. */
+/**
+ * A write takes less time than this, so a timestamp further ahead of the clock came from another
+ * node.
+ */
 const LEARNED_AHEAD_MS = 5_000;
-/** While no two clocks differ by more than this, no node may call its clock unsafe. */
+/** While clock skew is within this limit, no node may report its clock as unsafe. */
 const AGREEING_MS = 400;
 
 export interface Plan {
@@ -29,25 +35,27 @@ export interface Plan {
   readonly key: string;
   /** For writes. */
   readonly writeId: string;
-  /** For puts: a text that no other write has. */
+  /** For puts: a value that is unique to this write. */
   readonly value: string;
-  /** For puts: how long the version lives; undefined: for ever. */
+  /** For puts: the TTL; undefined if the version never expires. */
   readonly ttlSeconds: number | undefined;
   readonly r: number;
   readonly w: number;
-  /** The request names neither R nor W, so those of the bucket hold, and its answer tells them. */
+  /**
+   * The request sets neither R nor W, so the bucket's values apply and the response reports them.
+   */
   readonly sizedByBucket?: boolean | undefined;
   readonly durability: "sync" | "async";
   readonly timeoutMs: number;
   /** 2 or more: a retry, under the same write id. */
   readonly attempt: number;
-  /** For writes to a bucket that keeps siblings; undefined: the write is blind. */
+  /** For writes to a siblings bucket; undefined for a blind write. */
   readonly context: string | undefined;
-  /** For writes to a strong bucket: the write takes place only if the key holds this. */
+  /** For writes to a strong bucket: the version that the key must have for the write to apply. */
   readonly condition?: Present | undefined;
 }
 
-/** What an answer tells about the version that it names. */
+/** What a response reports about a version. */
 interface Told {
   readonly identity: string | undefined;
   readonly stamp: number | undefined;
@@ -56,9 +64,9 @@ interface Told {
   readonly context?: string | undefined;
   readonly siblings?: readonly SeenSibling[];
   readonly session?: string | undefined;
-  /** R of a get or W of a write, where the bucket decided. */
+  /** R of a get or W of a write, if the bucket's value applied. */
   readonly needed?: number | undefined;
-  /** What the key held, if the condition of a write was not met. */
+  /** The key's version, if the write's condition failed. */
   readonly found?: Present | undefined;
 }
 
@@ -73,11 +81,11 @@ interface Request {
   readonly client: number;
   readonly plan: Plan;
   readonly machine: SupervisedMachine;
-  /** Sent with the request, and replaced by the token in the answer. */
+  /** Sent with the request, and replaced by the token in the response. */
   readonly token?: SessionToken | undefined;
 }
 
-/** Makes one attempt of an operation through one node. Once it has ended, it is in the history. */
+/** Makes one attempt at an operation through one node, and adds it to the history when it ends. */
 export function attempt(
   world: World,
   { client, plan, machine, token }: Request,
@@ -154,7 +162,7 @@ export function attempt(
         if (error.code === "clock-unsafe") noteGuard(world, plan, error);
         if (error.code === "context-too-large") world.crowdedKeys.add(plan.key);
         const { session, etag } = error.data;
-        // One attempt may have proposed several versions, and which of them took place is not known.
+        // One attempt may have proposed several versions, and it is unknown which took effect.
         const stamp = isStrong(scenario) ? undefined : error.data.stamp;
         const isUnmet = error.code === "condition-unmet";
         const found = isUnmet ? world.etags.presentOf(plan.key, etag) : undefined;
@@ -164,7 +172,7 @@ export function attempt(
   });
 }
 
-/** A sibling as a history records it, whether a reader was shown it or a replica holds it. */
+/** A sibling as the history records it, whether a read returned it or a replica stores it. */
 export function seenSibling(version: Version): SeenSibling {
   const { stamp, expiresAt } = version;
   return {
@@ -203,7 +211,7 @@ function written({ kind, writeId, value }: Plan): Pick<Version, "writeId" | "con
   return { writeId: parseWriteId(writeId), content: kind === "put" ? content : undefined };
 }
 
-/** Only a learned stamp lifts a new one far above the wall clock of its coordinator. */
+/** Only another node's timestamp can lift a new one far above its coordinator's wall clock. */
 function noteSkew({ sometimes }: World, stamp: number | undefined, wallMs: number): void {
   if (stamp !== undefined && stamp > (wallMs + LEARNED_AHEAD_MS) * TIMESTAMPS_PER_MS) {
     sometimes.note("a timestamp query returned a timestamp ahead of the local clock");
@@ -272,7 +280,7 @@ async function perform(
   });
   const { version, context } = result;
   const { stamp } = version;
-  // Where clocks are judged, a time to live does not begin with a stamp that is too far ahead.
+  // With the clock guard on, a TTL is not counted from a timestamp that is too far ahead.
   const ttlSeconds = isGuarded(scenario) ? undefined : plan.ttlSeconds;
   const expiresAt =
     ttlSeconds === undefined ? undefined : msOfTimestamp(stamp) + ttlSeconds * 1_000;
@@ -287,7 +295,7 @@ async function perform(
   };
 }
 
-/** What clients do where the bucket has no conditional writes: read, compare, then write. */
+/** Imitates a conditional write on a bucket that has none: read, compare, then write. */
 function checkByReading(condition: Present, { version, expired }: ReadResult): void {
   const present = expired || version?.content === undefined ? undefined : version;
   if (identityOf(present) === condition.version) return;
@@ -295,7 +303,7 @@ function checkByReading(condition: Present, { version, expired }: ReadResult): v
   throw new KvError("condition-unmet", "the client found another version", data);
 }
 
-/** Turns the reading of a correct wall clock into an instant of the run, as histories use them. */
+/** Converts the reading of a correct wall clock into the run's time, which histories use. */
 function onWorldClock(wallMs: number | undefined): number | undefined {
   return wallMs === undefined ? undefined : wallMs - WALL_MS;
 }

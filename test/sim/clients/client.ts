@@ -7,18 +7,18 @@ export interface SessionToken {
   text: string;
 }
 
-/** One client of a run: what it draws from, and what it remembers. */
+/** One simulated client: its random generator and its state. */
 export interface Client {
   readonly number: number;
   readonly rng: SeededRng;
   readonly ttlRng: SeededRng;
   readonly contexts: Contexts;
   readonly conditions: Conditions;
-  /** Operations that the client has begun. */
+  /** The number of operations that the client has started. */
   steps: number;
-  /** In runs of sessions the next operation goes through another node than this one. */
+  /** In the sessions workload, the next operation uses a different node from this one. */
   lastMachine: SupervisedMachine | undefined;
   readonly session: { keys: readonly string[]; lastRead: string | undefined };
-  /** In runs with session tokens: the token of the last answer. */
+  /** In runs with session tokens: the token from the last response. */
   readonly token: SessionToken | undefined;
 }

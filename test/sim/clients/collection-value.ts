@@ -10,7 +10,7 @@ export function addElement(values: readonly string[], element: string): string {
   return `${element}|${[...elementsIn(values), element].join()}`;
 }
 
-/** An entry only grows, so of two readings the greater one is the later one. */
+/** An entry only grows, so the greater of two values is the later one. */
 function entriesIn(values: readonly string[]): Map<string, number> {
   const entries = new Map<string, number>();
   for (const part of values.flatMap(partsOf)) {

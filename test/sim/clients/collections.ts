@@ -8,12 +8,15 @@ import { presentAfter } from "./conditions.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 import { ELEMENTS_PER_SET, keepsCollectionsWhole } from "../scenario/workload-kind.ts";
 
-/** Most additions to a collection that is stored as a single value, because that value only grows. */
+/**
+ * The maximum number of additions to a collection stored as a single value, because that value only
+ * grows.
+ */
 const ADDITIONS_MAX = 60;
 const AMOUNT_MAX = 3;
 /**
- * Without its last read nothing is proven of a collection. When peers have just started, a node may have to wait a
- * heartbeat for its right to act.
+ * A collection cannot be checked without its final read. After peers restart, a node may have to
+ * wait one heartbeat for its configuration lease.
  */
 const LAST_READ_MS = 3_000;
 
@@ -21,7 +24,7 @@ interface CollectionModules {
   readonly now: () => number;
   readonly nextId: () => string;
   readonly get: (client: Client, plan: Plan) => Promise<Operation>;
-  /** Puts, with retries. @returns the outcome of all attempts together. */
+  /** Writes with retries. @returns the combined outcome of all attempts. */
   readonly put: (client: Client, plan: Plan) => Promise<Operation["outcome"]>;
 }
 
@@ -30,9 +33,9 @@ export class Collections {
   readonly operations: CollectionOperation[] = [];
   readonly #scenario: Scenario;
   readonly #modules: CollectionModules;
-  /** Additions begun, by collection. */
+  /** The number of additions started, by collection. */
   readonly #begun = new Map<string, number>();
-  /** For counters: how often a client took a new entry, see {@link #addToValue}. */
+  /** For counters: how often each client has switched to a new entry, see {@link #addToValue}. */
   readonly #entries = new Map<Client, number>();
 
   constructor(scenario: Scenario, modules: CollectionModules) {
@@ -85,9 +88,9 @@ export class Collections {
   }
 
   /**
-   * Reads the value, changes it, and writes it with the context of the read, or on condition that the key still holds
-   * what was read. In a counter each client has an entry, and the sum of the entries counts. After a write with an
-   * unknown outcome the client takes a new entry, because it cannot tell what the old one holds.
+   * Read-modify-write, using the context of the read or a condition on the version read. A counter
+   * has one entry per client, and its value is their sum. After a write with an unknown outcome the
+   * client switches to a new entry, because it does not know the value of the old one.
    */
   async #addToValue(client: Client, name: string): Promise<void> {
     const call = this.#modules.now();
@@ -142,7 +145,7 @@ export class Collections {
       end: this.#modules.now(),
       outcome,
       value: outcome === "ok" ? value : undefined,
-      // What the read showed is held by as many replicas as it asked.
+      // The result of the read is stored on R replicas.
       sizes: { n, r, w: r },
     });
   }
@@ -188,7 +191,7 @@ export class Collections {
   }
 }
 
-/** The values that a get showed: all siblings, if the bucket keeps them. */
+/** The values that a get returned: all siblings, if the bucket keeps them. */
 function valuesOf({ version, causality }: Operation): readonly string[] {
   const seen = causality?.siblings.map((it) => it.version) ?? [version];
   return seen.filter((it) => it !== undefined);

@@ -32,7 +32,7 @@ export class Conditions {
     return at < createShare ? "create" : "none";
   }
 
-  /** undefined: the client knows nothing of the key. */
+  /** undefined if the client knows nothing about the key. */
   last(key: string): Present | undefined {
     return this.#byKey.get(key)?.at(-1);
   }
@@ -43,7 +43,7 @@ export class Conditions {
   }
 }
 
-/** What the key held when the client was answered, as far as the answer tells. */
+/** The key's version at the time of the response, as far as the response reveals it. */
 export function presentAfter(operation: Operation): Present | undefined {
   const { kind, outcome, version, stamp, expired, found } = operation;
   if (found !== undefined) return found;

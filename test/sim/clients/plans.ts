@@ -4,9 +4,9 @@ import { changesSizes } from "../scenario/scenario.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 
 const TIMEOUTS_MS = [100, 500, 2_000, 2_000] as const;
-/** Timeout of clients that must get an answer. */
+/** The timeout of clients that must get a response. */
 const PATIENT_MS = 2_000;
-/** Few enough that versions expire during a run. */
+/** Short enough that versions expire during a run. */
 const TTL_SECONDS_MAX = 3;
 const CHURN: readonly Plan["kind"][] = ["put", "get", "delete", "get"];
 const SESSION_STEPS = 8;
@@ -43,7 +43,7 @@ function registerPlan(scenario: Scenario, { number, rng, ttlRng }: Client, id: s
   };
 }
 
-/** One session after the other: each stays with a few keys, and writes some that it has just read. */
+/** Runs sessions in sequence. Each uses a few keys, and writes some that it has just read. */
 function sessionPlan(plan: Plan, { rng, steps, session }: Client, scenario: Scenario): Plan {
   if (steps % SESSION_STEPS === 0) {
     session.keys = Array.from({ length: SESSION_KEYS }, () => `key-${rng.below(scenario.keys)}`);
@@ -55,7 +55,10 @@ function sessionPlan(plan: Plan, { rng, steps, session }: Client, scenario: Scen
   return { ...ofKind(plan, kind, scenario), key };
 }
 
-/** Changes the kind of a plan. The drawn r, w and expiry stay only if they still suit the new kind. */
+/**
+ * Changes the kind of a plan. The generated r, w and expiry are kept only if they are valid for the
+ * new kind.
+ */
 function ofKind(plan: Plan, kind: Plan["kind"], { r, w }: Scenario): Plan {
   if ((kind === "get") === (plan.kind === "get")) {
     return { ...plan, kind, ttlSeconds: kind === "put" ? plan.ttlSeconds : undefined };

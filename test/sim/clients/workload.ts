@@ -12,17 +12,21 @@ import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import { nextPlan } from "./plans.ts";
 import type { World } from "../world/world.ts";
 
-/** Longest pause of a refused client. Without it a few isolated nodes would use up the operations of the run. */
+/**
+ * A client's longest backoff after a rejection. Without it, a few isolated nodes would use up the
+ * run's operations.
+ */
 const REFUSED_PAUSE_MS = 200;
 /**
- * Clients begin nothing after this much virtual time. Where all machines lose power several times a second an operation
- * takes a second, and a run that gets through fewer operations is slow, not stuck.
+ * Clients start no operation after this much virtual time. If all machines lose power several times
+ * a second, an operation takes a second; a run that then completes fewer operations is slow, not
+ * stuck.
  */
 const WORK_MS_MAX = 300_000;
-/** Most attempts of one write. */
+/** The maximum number of attempts per write. */
 const ATTEMPTS_MAX = 4;
 
-/** The clients of a run: each does one operation after the other, through any node that is up. */
+/** The clients of a run. Each performs operations sequentially, through any node that is up. */
 export class Workload {
   readonly #world: World;
   readonly #collections: Collections | undefined;
@@ -51,7 +55,8 @@ export class Workload {
   }
 
   /**
-   * The operations on sets or counters, if the run has any, with a last read of each once nothing is broken any more.
+   * The run's set or counter operations, if any, including a final read of each collection after
+   * recovery.
    */
   async collections(): Promise<readonly CollectionOperation[] | undefined> {
     const { scenario } = this.#world;
@@ -105,7 +110,7 @@ export class Workload {
     return this.#attempt(client, plan, await this.#someMachine(client, undefined));
   }
 
-  /** Puts, with retries. @returns the outcome of all attempts together. */
+  /** Writes with retries. @returns the combined outcome of all attempts. */
   async #put(client: Client, plan: Plan): Promise<Operation["outcome"]> {
     const machine = await this.#someMachine(client, undefined);
     const { outcome } = await this.#attempt(client, plan, machine);
@@ -113,7 +118,8 @@ export class Workload {
   }
 
   /**
-   * Retries as clients do after an unknown outcome, and as a proxy does that lost the answer to a write that was done.
+   * Retries like a client after an unknown outcome, or like a proxy that lost the response to a
+   * successful write.
    */
   async #afterWrite(
     client: Client,
@@ -201,8 +207,9 @@ export class Workload {
   }
 
   /**
-   * Any node that serves clients, if possible another one than last time. Waits while there is none. In the end only
-   * members are asked: a node that was removed as dead may still be up, and refuses everything.
+   * Picks a serving node, if possible not the previous one, and waits while there is none. At the
+   * end of a run only members are used: a node that was removed as dead may still be up, and
+   * rejects everything.
    */
   async #someMachine(
     { rng }: Client,

@@ -23,7 +23,7 @@ export const CLOCKS: readonly Schedule[] = [
     },
   },
   {
-    // D is no replica of the key, so nothing but A's answer tells it A's clock.
+    // D is not a replica of the key, so it learns A's clock only from A's response.
     name: "a read that has to fetch records does not revive what a replica's clock calls expired",
     catches: ["clock-of-first-replica-forgotten"],
     play: async () => {

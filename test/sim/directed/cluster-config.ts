@@ -9,11 +9,17 @@ import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 
-/** A change waits until those who did not hear of the one before can no longer act by it, and may run out of time. */
+/**
+ * A change waits for the leases of members that missed the previous change to expire, and may time
+ * out.
+ */
 const ATTEMPTS_MAX = 5;
 const SETTLED_MS = 15_000;
 
-/** Schedules in which a majority changes the cluster document while the others are dead or cut off. */
+/**
+ * Schedules in which a majority changes the cluster configuration while the others are dead or
+ * partitioned.
+ */
 export const DOCUMENTS: readonly Schedule[] = [
   {
     name: "a change that a majority accepted stays, though its proposer dies before anybody hears of it",
@@ -95,7 +101,7 @@ export async function openWithVoters(options: VirtualClusterOptions = {}): Promi
   return stage;
 }
 
-/** A and B accept R=3, and A dies when it goes by that and nobody else does. */
+/** A and B accept R=3, and A dies while it is the only node that uses the new configuration. */
 async function decideUnheard(stage: Stage): Promise<void> {
   const { a, c } = stage;
   stage.hold({ kind: "document", ask: "take", from: a.id }).drop();
@@ -109,7 +115,7 @@ function put(given: Partial<BucketProperties>) {
   return { kind: "put", name: DEFAULT_BUCKET, given, expect: "present" } as const;
 }
 
-/** @returns undefined if the change did not come about, as far as the node knows */
+/** @returns undefined if, as far as the node knows, the change was not applied */
 async function changed(
   { cluster }: Stage,
   node: VirtualNode,

@@ -3,10 +3,12 @@ import { deleteAndForget, expectGone, SOON } from "./tombstone-gc.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 
-/** Longer than a member that nobody has told otherwise takes its directory for whole. */
+/** Longer than a member assumes that it is in sync when no peer reports otherwise. */
 const BELIEVED_MS = 3_000;
 
-/** Schedules around D, a node that coordinates only: no member waits for it, and none may be misled by it. */
+/**
+ * Schedules with D, a coordinator-only node: no member waits for it, and it must not mislead any.
+ */
 export const COORDINATORS: readonly Schedule[] = [
   {
     name: "what a coordinator writes back late does not revive what was deleted and forgotten",

@@ -2,10 +2,10 @@ import { PEER_REPORTS_MS_MAX } from "../../../src/node/resync/resync.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
-/** Schedules of machines that die, and of disks that fail, at a chosen moment. */
+/** Schedules in which machines crash or disks fail at a chosen moment. */
 export const CRASHES: readonly Schedule[] = [
   {
-    // The coordinator is no replica: all that it knows of its first write is in its lease.
+    // The coordinator is not a replica, so its clock lease is its only record of the first write.
     name: "a coordinator that forgot what it minted mints as somebody else, and above",
     catches: ["actor-not-renewed", "lease-forgotten"],
     play: async () => {
@@ -66,8 +66,8 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    // Random runs find this only where no peer remembers how far the directory had come. Otherwise the directory is
-    // copied from the others before anybody can notice.
+    // Random runs find this only if no peer has recorded the data directory's position. Otherwise
+    // the node resyncs from the others before the loss is visible.
     name: "what two nodes acknowledge after their disks were full survives a loss of power of both",
     catches: ["full-disk-not-reopened", "actor-not-renewed-after-full-disk"],
     play: async () => {

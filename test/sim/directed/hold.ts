@@ -7,15 +7,15 @@ import type { Arrival, Message } from "../../../src/testing/in-process-network.t
 /** Which messages to hold back. A field that is left out matches any. */
 export interface Which {
   readonly kind: PeerRequest["kind"] | readonly PeerRequest["kind"][];
-  /** For those about the cluster document: the step that they take. */
+  /** For cluster configuration messages: the protocol step. */
   readonly ask?: ConfigRequest["ask"];
   readonly leg?: "request" | "answer";
-  /** The sender; of an answer, the node that was asked. */
+  /** The sender. For a response, this is the node that received the request. */
   readonly from?: NodeId | readonly NodeId[];
   readonly to?: NodeId | readonly NodeId[];
 }
 
-/** Messages that a schedule holds back until it lets them go or drops them. */
+/** Messages that a schedule holds back until it releases or drops them. */
 export class Hold {
   readonly #which: Which;
   readonly #letGo: (() => void)[] = [];
@@ -30,7 +30,7 @@ export class Hold {
     return this.#letGo.length;
   }
 
-  /** undefined: this hold leaves the message alone. */
+  /** undefined if this hold does not affect the message. */
   fateOf(message: Message): readonly Arrival[] | undefined {
     if (this.#state === "letting go" || !this.#matches(message)) return undefined;
     if (this.#state === "dropping") return [];

@@ -1,7 +1,9 @@
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
-/** Schedules in which a message arrives, or a process goes on, when the world has moved on. */
+/**
+ * Schedules in which a message arrives, or a process resumes, long after the cluster has moved on.
+ */
 export const LATE: readonly Schedule[] = [
   {
     name: "a write message that arrives after a newer write was acknowledged changes nothing",
@@ -30,7 +32,7 @@ export const LATE: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "before"));
       await stage.advance(100);
       const learned = stage.hold({ kind: "learn", leg: "answer", to: a.id });
-      // Shorter than the clock's lease, which would be one more guard.
+      // Shorter than the clock lease, which would otherwise act as a second safeguard.
       const stale = stage.put(a, key, "stale", { timeoutMs: 40 });
       await stage.until(() => learned.count > 0, "A is about to learn.");
       a.clock.pause();
@@ -40,7 +42,7 @@ export const LATE: readonly Schedule[] = [
       a.clock.resume();
       const told = await cluster.run(stale);
       stage.expect(told.outcome !== "ok", "Its deadline had passed before it came to write.");
-      // A write that was sent too late all the same would have arrived by then.
+      // Long enough for the write to arrive, if it was sent despite its deadline.
       await stage.advance(100);
       const read = await cluster.run(stage.get(c, key));
       stage.expect(valueIn(read) === "meanwhile", "What was acknowledged meanwhile stays.");
@@ -79,7 +81,8 @@ export const LATE: readonly Schedule[] = [
     },
   },
   {
-    // The coordinator is no replica. A missed the newer write and is slow, so C is asked in its place.
+    // The coordinator is not a replica. A missed the newer write and is slow, so a hedged request
+    // goes to C.
     name: "a read that asks a spare asks another replica, not the silent one again",
     catches: ["spare-counts-one-node-twice"],
     play: async () => {
@@ -97,7 +100,8 @@ export const LATE: readonly Schedule[] = [
       const writes = stage.hold({ kind: "write", leg: "request", from: b.id, to: a.id });
       await cluster.run(stage.put(b, key, "newer"));
       writes.drop();
-      // By then every node has heard that the others are whole, so A is asked first, as on the preference list.
+      // By then every node knows that the others are in sync, so A is queried first, in preference
+      // list order.
       await stage.advance(2_000);
       stage.hold({ kind: ["read", "digest"], leg: "request", from: x.id, to: b.id });
       const ofA = stage.hold({ kind: ["read", "digest"], leg: "answer", from: a.id, to: x.id });

@@ -8,7 +8,7 @@ import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 
-/** Requests that are not answered end before anybody suspects a peer. */
+/** Unanswered requests time out before any node suspects a peer. */
 const SOON_MS = 50;
 
 /** Schedules in which the layout changes, or nodes disagree about it. */
@@ -22,7 +22,7 @@ export const LAYOUTS: readonly Schedule[] = [
       const joining = await cluster.join();
       const { key, leaving, staying } = await movingKey(stage, joining);
       const [one, two] = staying;
-      // So nobody hears that it is ready for the next stage.
+      // No node then learns that the joining node is ready for the next stage.
       const heartbeats = stage.hold({ kind: "heartbeat", from: joining.id });
       const writes = stage.hold({ kind: "write", leg: "request", from: leaving.id });
       const put = stage.put(leaving, key, "1", { timeoutMs: SOON_MS });
@@ -107,7 +107,7 @@ export const LAYOUTS: readonly Schedule[] = [
       const { number } = document.layout.epoch;
       d.toldDocument = { ...document, layout: new Layout({ number, members }) };
       d.kill();
-      // Otherwise its directory would refuse the other zones.
+      // Otherwise its data directory would reject the different zones.
       await cluster.run(d.start({ acceptDataLoss: true }));
       await stage.advance(1_000);
       const writes = stage.hold({ kind: "write", leg: "request", from: d.id, to: [b.id, c.id] });
@@ -128,14 +128,17 @@ interface MovingKey {
   readonly staying: readonly [VirtualNode, VirtualNode];
 }
 
-/** A key that one of three replicas hands to the joining node, which has just copied all that moves to it. */
+/**
+ * A key that moves from one of its three replicas to the joining node, which has just finished
+ * copying.
+ */
 async function movingKey({ cluster }: Stage, joining: VirtualNode): Promise<MovingKey> {
   const stageNow = (): string | undefined => joining.document.layout.transfer?.stage;
   await cluster.time.runUntil(() => stageNow() === "moving" && !joining.isTransferring);
   return keyMovingTo({ cluster }, joining, joining.document.layout.transfer?.to ?? []);
 }
 
-/** The same, before anybody has asked for the change to these members. */
+/** The same, before the change to these members has been requested. */
 function keyMovingTo(
   { cluster }: Pick<Stage, "cluster">,
   joining: VirtualNode,

@@ -4,7 +4,7 @@ import { addressOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
-/** Lost data is copied only after the longest request could have ended, so requests are short. */
+/** A resync starts only after the longest request could have ended, so keep requests short. */
 const SHORT = { requestTimeoutMaxMs: 2_000 } as const;
 
 /** Writes the value so that only A and B have it, and C never gets it. */
@@ -14,7 +14,10 @@ async function putWithoutC(stage: Stage, value: string): Promise<void> {
   toC.drop();
 }
 
-/** Expects that A, which lost the value, becomes whole: without B, a read can get the value from A alone. */
+/**
+ * Expects that A, which lost the value, resyncs it: without B, a read can get the value only from
+ * A.
+ */
 async function expectCopied(stage: Stage, value: string): Promise<void> {
   const { cluster, a, b, c, key } = stage;
   await cluster.connected();
@@ -25,7 +28,7 @@ async function expectCopied(stage: Stage, value: string): Promise<void> {
   await cluster.connected();
 }
 
-/** Schedules of directories and records that lack what their node once acknowledged. */
+/** Schedules in which a data directory or a record has lost writes that its node acknowledged. */
 export const LOST_DIRECTORIES: readonly Schedule[] = [
   {
     name: "a wiped replica vouches for nothing before it was copied from enough others",
@@ -37,7 +40,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await putWithoutC(stage, "2");
       a.kill();
       a.disk = new MemoryDisk();
-      // With B cut off A has one source, but has to copy from both others.
+      // With B partitioned, A has one source, but must copy from both.
       cluster.cut([b], [a, c]);
       await cluster.run(a.start());
       await cluster.time.runUntil(() => a.sees(c) && c.sees(a));
@@ -60,7 +63,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
       const older = a.disk.copy();
       await putWithoutC(stage, "2");
-      // Peers have heard by now how far the directory had come.
+      // By then the peers have received the data directory's position.
       await stage.advance(10_000);
       a.kill();
       a.disk = older;
@@ -78,7 +81,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
       const older = a.disk.copy();
       await putWithoutC(stage, "2");
-      // Peers have written down by now how far the directory had come.
+      // By then the peers have persisted the data directory's position.
       await stage.advance(10_000);
       for (const node of cluster.nodes) node.kill();
       a.disk = older;
@@ -135,7 +138,8 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
     },
   },
   {
-    // A can dial C, but C cannot dial A. So C answers A's requests, but cannot tell A what it remembers.
+    // A can dial C, but C cannot dial A. So C responds to A's requests, but cannot report A's
+    // directory history.
     name: "a rolled-back node counts no answer of a peer that could not say yet what it remembers",
     catches: ["peers-counted-before-their-word"],
     play: async () => {

@@ -9,7 +9,7 @@ import type { Stage } from "./stage.ts";
 const TRANSFER_MS_MAX = 60_000;
 const LOOK_MS = 1_000;
 
-/** Schedules in which a plan moves what only some replicas hold. */
+/** Schedules in which a rebalance moves data that only some replicas store. */
 export const PLANS: readonly Schedule[] = [
   {
     name: "where N falls the replicas that stay copy what the others alone have acknowledged",
@@ -43,7 +43,7 @@ export const PLANS: readonly Schedule[] = [
   },
 ];
 
-/** Asks for the plan, and waits until all that it moves has moved. */
+/** Submits the plan and waits for the rebalance to complete. */
 async function make(stage: Stage, node: VirtualNode, plan: Partial<PlanChange>): Promise<void> {
   const { cluster } = stage;
   await cluster.run(node.change({ ...NO_PLAN, ...plan }));

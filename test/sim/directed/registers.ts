@@ -7,8 +7,9 @@ const BUCKET = { mode: "strong", r: 2, w: 2 } as const;
 const TIMEOUT_MS = 10_000;
 
 /**
- * Two writes follow upon one version. C alone hears of both: it promises A to accept nothing older, and is then asked
- * by B, whose clock is behind. After that A goes on with what C had told it before.
+ * Two writes are based on the same version, and only C sees both. C promises A to accept nothing
+ * older, then gets a request from B, whose clock is behind. A then continues with C's earlier
+ * promise.
  */
 async function playTwoThatFollow(
   between: (stage: Stage) => Promise<void> = () => Promise.resolve(),
@@ -23,10 +24,11 @@ async function playTwoThatFollow(
   await cluster.connected();
   await cluster.whole();
   const other = cluster.keyOf(a, c, b);
-  // C stores how far its peers have come, and will not do so again soon: with that it would sync its promise.
+  // C persists its peers' positions now and will not do so again soon. That write would also fsync
+  // its promise.
   await cluster.run(stage.put(a, other, "another"));
   await stage.advance(1_000);
-  // This write gives the clock of A a lease, so that it needs no disk to number the next proposal.
+  // This write gives A a clock lease, so that it can number the next proposal without its disk.
   await cluster.run(stage.put(a, other, "other"));
   cluster.cut([a], [b]);
   let open = (): void => {};

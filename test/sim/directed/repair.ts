@@ -1,7 +1,7 @@
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
-/** Schedules in which replicas disagree and a read has to make sure of what it returns. */
+/** Schedules in which replicas disagree, and a read must repair them before it returns. */
 export const REPAIR: readonly Schedule[] = [
   {
     // A has 2, B and C have 1; a read of {A, B} may return 2 only when a read of {B, C} will too.
@@ -28,7 +28,8 @@ export const REPAIR: readonly Schedule[] = [
     },
   },
   {
-    // B has taken the write-back, but its acknowledgement is still under way: a read has to wait for it.
+    // B has applied the write-back, but its acknowledgement is still in flight. A read must wait
+    // for it.
     name: "a version is not read while its second holder has not acknowledged it",
     catches: ["no-write-back", "write-back-waits-for-one"],
     play: async () => {
@@ -56,7 +57,8 @@ export const REPAIR: readonly Schedule[] = [
     },
   },
   {
-    // A has a tombstone, B has nothing, and C has an older value. Both writes are in doubt.
+    // A has a tombstone, B has nothing, and C has an older value. The outcome of both writes is
+    // unknown.
     name: "a tombstone is not taken for absence",
     catches: ["digest-takes-tombstones-for-absence"],
     play: async () => {

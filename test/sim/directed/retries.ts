@@ -5,7 +5,8 @@ import { Stage, valueIn } from "./stage.ts";
 /** Schedules of one write that is attempted twice. */
 export const RETRIES: readonly Schedule[] = [
   {
-    // No replica of the learn quorum has seen the first attempt, so the second may be minted as a new version.
+    // No replica in the query quorum has seen the first attempt, so the second may become a new
+    // version.
     name: "a retry through another node while the first attempt is under way is a version of its own",
     catches: ["replica-keeps-the-older"],
     play: async () => {
@@ -17,7 +18,7 @@ export const RETRIES: readonly Schedule[] = [
       const held = stage.hold({ kind: "write", leg: "request", from: a.id });
       const first = stage.put(a, key, "tried twice", { writeId, timeoutMs: 300 });
       await cluster.run(first);
-      // A itself holds the first attempt: the retry learns from B and C.
+      // A itself stores the first attempt; the retry queries B and C.
       const away = stage.hold({ kind: "learn", to: a.id });
       const again = stage.put(b, key, "tried twice", { writeId, attempt: 2 });
       stage.expect((await cluster.run(again)).outcome === "ok", "The retry reaches W.");
@@ -65,7 +66,8 @@ export const RETRIES: readonly Schedule[] = [
       const again = stage.put(b, key, "again", { attempt: 2 });
       await stage.advance(100);
       stage.hold({ kind: ["read", "digest"], to: a.id });
-      // This get asks B and C. Whatever it finds, the retry must not be acknowledged yet on the word of A alone.
+      // This get queries B and C. Whatever it finds, the retry must not be acknowledged while only
+      // A has the write.
       await cluster.run(stage.get(c, key));
       repairs.release();
       const told = await cluster.run(again);

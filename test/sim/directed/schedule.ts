@@ -1,9 +1,9 @@
 import type { Finding } from "../../../src/checker/history.ts";
 
 /**
- * A script in virtual time for what random search is too unlikely to find: certain messages are late, or a crash comes
- * at a certain moment. It plays on the sound build, where no checker may object, and on each of the broken builds that
- * it must catch.
+ * A scripted scenario in virtual time, for cases that random search is unlikely to find: specific
+ * messages are late, or a crash comes at a specific moment. It must pass every checker on the
+ * unmodified build, and catch each mutant that it names.
  */
 export interface Schedule {
   readonly name: string;

@@ -18,10 +18,10 @@ function open(
 /** Blind writes make siblings, which shortens the scripts. */
 const BESIDE = { blindWrites: "sibling" } as const;
 
-/** A mints a version that B and C acknowledge, and loses power before its own disk has it. */
+/** A creates a version that B and C acknowledge, and loses power before its own disk has it. */
 async function mintAndForget(stage: Stage, value: string): Promise<void> {
   const { a, b, c, key, cluster } = stage;
-  // With a fresh lease the clock of A needs no disk.
+  // With a fresh clock lease, A assigns timestamps without writing to disk.
   await cluster.run(stage.put(a, `${key} of another batch`, "before"));
   a.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
   const told = await cluster.run(stage.put(a, key, value));
@@ -41,7 +41,8 @@ async function mintAndForget(stage: Stage, value: string): Promise<void> {
 /** Schedules of buckets that keep siblings. */
 export const SIBLINGS: readonly Schedule[] = [
   {
-    // kv679_dataloss of Riak: what a node mints after it lost some versions must not pass for the lost ones.
+    // Riak's kv679_dataloss: versions that a node creates after data loss must not be mistaken for
+    // the lost ones.
     name: "siblings: a replica that lost its copy of a key mints as somebody new",
     catches: ["actor-not-renewed", "dots-counted-by-the-record"],
     play: async () => {
@@ -158,7 +159,7 @@ export const SIBLINGS: readonly Schedule[] = [
       const writeId = writeIdOf("tried-twice");
       const first = await cluster.run(stage.put(a, key, "twice", { writeId, timeoutMs: 300 }));
       stage.expect(first.outcome === "unknown", "A alone holds the first attempt.");
-      // A knows the first attempt, so it must not be asked.
+      // A knows the first attempt, so it must not be queried.
       const away = stage.hold({ kind: "learn", to: a.id });
       const again = await cluster.run(stage.put(b, key, "twice", { writeId, attempt: 2 }));
       stage.expect(again.outcome === "ok", "It is minted by B.");
@@ -179,7 +180,7 @@ export const SIBLINGS: readonly Schedule[] = [
       const writes = stage.hold({ kind: "write", leg: "request", from: a.id });
       const writeId = writeIdOf("used-twice");
       await cluster.run(stage.put(a, key, "one", { writeId, w: 1 }));
-      // A knows the write id, so it must not be asked.
+      // A knows the write id, so it must not be queried.
       const away = stage.hold({ kind: "learn", to: a.id });
       const again = await cluster.run(stage.put(b, key, "another", { writeId }));
       stage.expect(again.outcome === "ok", "Nobody who was asked knew the id.");
@@ -280,7 +281,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    // sibling_explosion of Riak: without dots every round would leave one more.
+    // Riak's sibling_explosion: without dots, every round would add a sibling.
     name: "siblings: two clients that are always one write behind make two siblings and no more",
     catches: ["contexts-cover-all-or-nothing"],
     play: async () => {

@@ -33,10 +33,10 @@ import { fullBytes } from "../../support/virtual/full-bytes.ts";
 
 /** Longer than any operation may take: what has not happened by then never will. */
 const REST_MS = 10_000;
-/** A connection over which messages are held back is not given up. */
+/** Keeps connections open while their messages are held back. */
 const PATIENT = { peerSilenceMs: 600_000 } as const;
 
-/** How an attempt ended: what its client was told, and of which version. */
+/** The result of an attempt: the outcome that its client saw, and the version. */
 export interface Told {
   readonly outcome: Operation["outcome"];
   readonly code: KvError["code"] | undefined;
@@ -52,8 +52,8 @@ export interface Told {
 type Answered = Omit<Told, "outcome" | "code">;
 
 /**
- * A cluster on which a schedule plays. Every message can be held back, every operation is in the history, and in the
- * end the checkers judge it as they judge the runs of the random search.
+ * The cluster on which a schedule runs. Any message can be held back, and every operation is
+ * recorded in the history, which the same checkers verify as in random runs.
  */
 export class Stage {
   readonly cluster: VirtualCluster;
@@ -85,7 +85,7 @@ export class Stage {
     return new Stage(await VirtualCluster.open({ ...opts, options }));
   }
 
-  /** From now on these messages are held back, whatever an older hold would do with them. */
+  /** Holds back these messages from now on, overriding any earlier hold. */
   hold(which: Which): Hold {
     const hold = new Hold(which);
     this.#holds.unshift(hold);
@@ -96,7 +96,7 @@ export class Stage {
     return this.cluster.time.advance(ms);
   }
 
-  /** Lets time pass until the condition holds. If it never does, an expectation is broken. */
+  /** Advances time until the condition holds. If it never does, an expectation fails. */
   async until(condition: () => boolean, sentence: string): Promise<void> {
     for (let passedMs = 0; passedMs < REST_MS && !condition(); passedMs += LATENCY_MS) {
       await this.advance(LATENCY_MS);
@@ -104,7 +104,7 @@ export class Stage {
     this.expect(condition(), sentence);
   }
 
-  /** Puts under a write id that is the value with hyphens for spaces, unless the request names another. */
+  /** Writes the value. The default write id is the value with hyphens for spaces. */
   put(
     node: VirtualNode,
     key: string,
@@ -168,7 +168,8 @@ export class Stage {
     for (const key of this.#keys) {
       for (const node of this.cluster.nodes.filter((it) => it.isUp)) {
         await this.cluster.run(this.get(node, key, this.#isStrong ? {} : { r: n }));
-        // In a strong bucket a proposal brings the replicas together, even one that changes nothing.
+        // In a strong bucket any proposal makes the replicas converge, even one that changes
+        // nothing.
         if (this.#isStrong) await this.cluster.errorOf(node.delete(key, { condition: REPAIR }));
       }
     }
@@ -215,7 +216,7 @@ export class Stage {
       key,
       kind,
       call: this.cluster.time.now(),
-      // Stays so unless the operation ends: a client of a node that died waits for ever.
+      // Stays undefined unless the operation ends: a client of a crashed node waits forever.
       end: undefined,
       outcome: "unknown",
       version,
@@ -306,7 +307,7 @@ function siblingsState(node: VirtualNode, key: string): RecordState | undefined 
   return { version, stamp: record.stamp, tombstone: false, digest: hex(record.bytes), siblings };
 }
 
-/** What a get was shown of a bucket that keeps siblings, sorted. */
+/** The sibling values that a get returned, sorted. */
 export function valuesIn({ siblings = [] }: Told): string {
   return siblings
     .map(({ version }) => version)

@@ -6,7 +6,7 @@ import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 
-/** Replicas soon know what all of them hold, and deletes are dropped as soon as the rule allows it. */
+/** Watermarks advance quickly, and tombstones are garbage-collected as early as allowed. */
 const SOON = {
   antiEntropyKeysPerSecond: 100_000,
   antiEntropyEveryMs: 300,
@@ -19,7 +19,7 @@ interface Followed {
   readonly copy: Copy;
 }
 
-/** A follower that has heard that the key holds "1", which it does on all replicas. */
+/** A subscriber that has received the value "1", which all replicas store. */
 async function followed(): Promise<Followed> {
   const stage = await Stage.open({ options: SOON });
   const { a, cluster, key } = stage;
@@ -46,7 +46,7 @@ async function replaceDisk({ cluster }: Stage, node: VirtualNode): Promise<void>
   await cluster.whole();
 }
 
-/** Whoever is told that nothing else has changed has to know the last write. */
+/** A subscriber that is reported as caught up must have received the last write. */
 async function expectTold(
   { stage, copy }: Followed,
   by: VirtualNode,
@@ -61,7 +61,7 @@ async function expectTold(
   stage.expect(copy.values.get(stage.key) === value, `The follower was told of ${value}.`);
 }
 
-/** Schedules in which a follower could miss the last change of a key for ever. */
+/** Schedules in which a subscriber could permanently miss the last change of a key. */
 export const FOLLOWERS: readonly Schedule[] = [
   {
     name: "a position in a lost directory says nothing about the next one",

@@ -3,7 +3,7 @@ import { addressOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
-/** Deletes are dropped as soon as the rule allows it. */
+/** Tombstones are garbage-collected as early as allowed. */
 export const SOON = {
   antiEntropyKeysPerSecond: 1_000_000,
   antiEntropyEveryMs: 300,
@@ -11,7 +11,7 @@ export const SOON = {
   requestTimeoutMaxMs: 2_000,
 } as const;
 
-/** Deletes the key, and waits until no replica knows of it any more. */
+/** Deletes the key and waits until every replica has garbage-collected the tombstone. */
 export async function deleteAndForget(stage: Stage): Promise<void> {
   const { cluster, c, key } = stage;
   await cluster.run(stage.delete(c, key, { w: 3 }));
@@ -26,7 +26,7 @@ export async function expectGone(stage: Stage): Promise<void> {
   stage.expect(valueIn(read) === undefined, "What was deleted is not back.");
 }
 
-/** Schedules in which something older could come back once a delete is forgotten. */
+/** Schedules in which an older version could be resurrected after tombstone garbage collection. */
 export const FORGETTING: readonly Schedule[] = [
   {
     name: "a write by a clock that lags behind what was forgotten is stamped above it",
@@ -52,7 +52,7 @@ export const FORGETTING: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "value", { w: 3 }));
       const older = a.disk.copy();
       await deleteAndForget(stage);
-      // Peers have heard by now how far the directory had come.
+      // By then the peers have received the data directory's position.
       await stage.advance(10_000);
       a.kill();
       a.disk = older;
@@ -72,7 +72,7 @@ export const FORGETTING: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "value", { w: 3 }));
       const older = a.disk.copy();
       await deleteAndForget(stage);
-      // Peers have heard by now how far the directory had come.
+      // By then the peers have received the data directory's position.
       await stage.advance(10_000);
       for (const [node, disk] of [
         [b, new MemoryDisk()],

@@ -9,7 +9,7 @@ const SWIZZLE_STEP_MS_MAX = 300;
 /** Makes some flaps shorter and some longer than a connection takes to come back. */
 const FLAP_MS_MAX = 250;
 
-/** The machines are clogged in one random order and let go in another. */
+/** Clogs the machines in one random order and releases them in another. */
 export function swizzleClog({ world, rng }: Strike): void {
   const clogged = shuffled(world.machines, rng).slice(0, 1 + rng.below(world.machines.length));
   const unclogs = new Map<SupervisedMachine, () => void>();
@@ -26,7 +26,10 @@ export function swizzleClog({ world, rng }: Strike): void {
   }
 }
 
-/** Holds up all messages to and from the machine, in their order, until the returned function is called. */
+/**
+ * Delays all messages to and from the machine, preserving their order, until the returned function
+ * is called.
+ */
 function clog(world: World, { id }: SupervisedMachine): () => void {
   const { network, machines, sometimes } = world;
   let letGo = (): void => {};
@@ -81,7 +84,7 @@ export function flap({ world, rng, machine, later }: Strike): void {
   });
 }
 
-/** Fisher and Yates. */
+/** Fisher-Yates shuffle. */
 function shuffled<T>(items: readonly T[], rng: SeededRng): readonly T[] {
   const left = [...items];
   const order: T[] = [];

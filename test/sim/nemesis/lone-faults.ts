@@ -5,9 +5,12 @@ import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
-/** How long one node is struck: longer than the time in which a late peer is asked only after the others. */
+/** The duration of one fault: longer than the period for which a slow peer is queried last. */
 const FAULT_MS = 7_000;
-/** By then every peer has noticed the fault: a silent node has lost its connections after a second. */
+/**
+ * By then every peer has detected the fault: an unresponsive node loses its connections after a
+ * second.
+ */
 const NOTICED_MS = 2_000;
 /** A client notices an operation that takes longer. */
 const SLOW_MS = 1_000;
@@ -36,8 +39,8 @@ interface Struck {
 }
 
 /**
- * Strikes one node at a time, so that the others always have a quorum. Soon after, all clients of the other nodes
- * must be served.
+ * Injects faults into one node at a time, so that the others always have a quorum. Soon after each
+ * fault begins, the other nodes must serve all of their clients.
  */
 export class LoneFaults {
   readonly #world: World;
@@ -51,7 +54,7 @@ export class LoneFaults {
     this.#next();
   }
 
-  /** Ends the schedule, and judges what clients were told while it ran. */
+  /** Stops injecting faults, and checks the responses that clients got meanwhile. */
   end(): void {
     this.#over = true;
     const { liveness, operations } = this.#world;
@@ -91,7 +94,7 @@ export class LoneFaults {
   }
 }
 
-/** Served in time, or refused because of the request itself. */
+/** Served in time, or rejected because of the request itself. */
 function isServed({ call, end, outcome, error }: Operation): boolean {
   if (outcome === "ok") return (end ?? Infinity) - call <= SLOW_MS;
   return error !== undefined && ERRORS[error as ErrorCode].retry === "no";

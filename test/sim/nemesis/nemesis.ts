@@ -10,25 +10,27 @@ import type { FaultKind } from "../scenario/fault-kinds.ts";
 import type { World } from "../world/world.ts";
 
 const FAULT_MS_MAX = 3_000;
-/** How long after the first of two faults the second one strikes, if not with it. */
+/** The longest delay between the two faults of a pair, if they are not simultaneous. */
 const PAIR_MS_MAX = 100;
 const SKEW_MS_MAX = 60_000;
-/** Where nodes guard against wrong clocks, a clock is usually off by this much: no node may complain of it yet. */
+/**
+ * The usual clock offset in runs with the clock guard on: small enough that no node may report it.
+ */
 const GUARDED_SKEW_MS = 199;
 /** A drifting clock gains or loses up to a fifth, and is moved this often. */
 const DRIFT_MAX = 0.2;
 const DRIFT_TURN_MS = 50;
-/** First bytes of what a disk holds of records: their addresses, and those of values that stand apart. */
+/** The first bytes of the storage keys of records and of separately stored values. */
 const KINDS_OF_RECORDS = [0x72, VALUE_RANGE.after[0]];
-/** What a full disk may still have room for. */
+/** The most free space that a full disk may have left. */
 const DISK_FREE_BYTES_MAX = 2_000;
-/** Capacity of a disk that has room again. */
+/** The capacity of a disk that is no longer full. */
 export const DISK_BYTES = 2 ** 50;
 const SLOW_LINK_MS_MAX = 200;
 const SLOW_DISK_MS_MAX = 150;
 const SLOW_NODE_MS_MAX = 300;
 
-/** Makes things go wrong, one after the other, each for a while. */
+/** Injects faults one after another, each for a limited time. */
 export class Nemesis {
   readonly #world: World;
   readonly #rng: SeededRng;
@@ -45,7 +47,10 @@ export class Nemesis {
     this.#next();
   }
 
-  /** Ends the schedule. The caller must call {@link World.endFaults} and mend what is broken. */
+  /**
+   * Stops injecting faults. The caller must call {@link World.endFaults} and repair the remaining
+   * ones.
+   */
   end(): void {
     this.#over = true;
   }
@@ -119,7 +124,7 @@ export interface Strike {
   readonly rng: SeededRng;
   readonly machine: SupervisedMachine;
   readonly offsetMs: () => number;
-  /** The offset of a clock that no fault has touched, or that was set right again. */
+  /** The offset of a clock that has no fault, or has been corrected. */
   readonly usualOffsetMs: () => number;
   /** Runs the action when the fault is over, even if the schedule has ended by then. */
   readonly later: (action: () => void) => void;
@@ -159,8 +164,8 @@ const ACTIONS: Partial<Record<FaultKind, (strike: Strike) => void>> = {
     if (machine.isUp) losePower(world, rng, machine);
   },
   "power-all"({ world, rng }) {
-    // Without one member the others wait a while for its first words. Cut off again and again meanwhile, they would never
-    // serve.
+    // While a member is missing, the others wait a while for its first message. If they were
+    // partitioned repeatedly during that wait, they would never serve.
     const { machines } = world;
     if (machines.some((it) => it.isBroken) && !machines.some((it) => it.isReady)) return;
     for (const machine of world.machines) if (machine.isUp) losePower(world, rng, machine);
@@ -215,7 +220,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: Strike) => void>> = {
   },
   "bit-rot"({ world, rng }) {
     const rotting = world.machines[0];
-    // One disk may lose data only where another one has to hold it too.
+    // A disk may lose data only if every write must also be on another disk.
     const { w, weakShare } = world.scenario;
     if (rotting === undefined || world.disksSwapped || w < 2 || weakShare > 0) return;
     const records = rotting.disk.entries().filter(([key]) => KINDS_OF_RECORDS.includes(key[0]));
@@ -258,7 +263,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: Strike) => void>> = {
   flapping: flap,
   swap({ world, rng, machine, later }) {
     const other = world.machines[rng.below(world.machines.length)];
-    // One pair at a time: exchanges that overlap would not undo each other.
+    // One pair at a time: overlapping swaps would not undo each other.
     if (other === undefined || other === machine || world.disksSwapped) return;
     if (other.isCoordinator || machine.isCoordinator) return;
     exchangeDisks(world, machine, other);
@@ -272,12 +277,14 @@ export function mayLoseADisk(
   { others }: { others: "whole" | "being copied" } = { others: "whole" },
 ): boolean {
   const { faults, w, weakShare } = scenario;
-  // A rolled-back node does not know at first that it lacks something, so nobody can tell when it is whole.
+  // A rolled-back node does not know at first that it is missing data, so there is no way to tell
+  // when it is in sync.
   if (diskRolledBack) return false;
-  // What the dead had is being copied from the others.
+  // The data of dead members is still being copied from the others.
   if (now.document.layout.transfer?.dead !== undefined) return false;
   if (w < 2 || weakShare > 0 || faults.includes("bit-rot") || faults.includes("swap")) return false;
-  // With all that vote, what they have decided is lost: a member counts again once it has its vote back.
+  // Losing all voters would lose their decisions, so a member counts again only once it has
+  // regained its vote.
   const { voters } = now.document;
   const isBack = ({ disk, id, isReady, isInSync }: SupervisedMachine): boolean =>
     isReady && isInSync && (voters === undefined || voters.get(id) === directoryIdOn(disk));
@@ -327,10 +334,10 @@ function losePower(world: World, rng: SeededRng, machine: SupervisedMachine): vo
   world.restartLater(machine);
 }
 
-/** All pairs across a random division of the machines into two groups. */
+/** All pairs of machines on opposite sides of a random two-way split. */
 function crossing(world: World, rng: SeededRng): readonly (readonly [NodeId, NodeId])[] {
   const sides = world.machines.map(() => rng.fraction() < 0.5);
-  // A division needs two sides: the first machine changes over if all are on one.
+  // A split needs two sides: if all machines are on one, move the first.
   if (sides.every((side) => side === sides[0])) sides[0] = !sides[0];
   const on = (side: boolean): readonly NodeId[] =>
     world.machines.filter((_, i) => sides[i] === side).map(({ id }) => id);

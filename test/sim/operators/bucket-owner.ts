@@ -13,21 +13,21 @@ import type { World } from "../world/world.ts";
 
 /** Longest time between the end of a change and the next one. */
 const CHANGE_EVERY_MS = 1_500;
-/** Longest time between two attempts at a change whose answer is not known. */
+/** Longest time between two attempts at a change whose outcome is unknown. */
 const AGAIN_MS = 500;
-/** The owner waits no longer for an answer, because the node that was asked may be gone. */
+/** The response timeout, needed because the node may have crashed. */
 const ANSWER_MS_MAX = 10_500;
-/** An attempt in doubt may still take effect until then. */
+/** An attempt with an unknown outcome may still take effect for this long. */
 const LATE_MS_MAX = CHANGE_MS_MAX + 1_000;
 /** Share of the changes that concern the bucket that clients use. */
 const IN_USE_SHARE = 0.6;
-/** Other buckets that exist, or existed, at one time. */
+/** The number of other buckets that may exist or have existed. */
 const OTHER_BUCKETS = 4;
-/** Few enough that values expire during a run. */
+/** Short enough that values expire during a run. */
 const TTL_SECONDS_MAX = 3;
-/** Few values of clients are as short as the first of these allows. */
+/** Few client values fit within the first of these limits. */
 const VALUE_BYTES = [10, 4_096, VALUE_BYTES_MAX, VALUE_BYTES_MAX] as const;
-/** Refusals that say nothing about an earlier attempt at the same change. */
+/** Rejections that reveal nothing about an earlier attempt at the same change. */
 const PASSING = new Set<string>(["members-missing", "overloaded", "starting-or-draining"]);
 const LAST_MS_MAX = 120_000;
 
@@ -36,25 +36,25 @@ type Given = Partial<BucketProperties>;
 /** How one attempt at a change ended. */
 interface Told extends Pick<RequestedChange, "outcome" | "document"> {
   readonly code?: string;
-  /** Who was asked. */
+  /** The machine that received the request. */
   readonly by?: SupervisedMachine | undefined;
 }
 
 const NOTHING_TOLD: Told = { outcome: "unknown", document: undefined };
 
 /**
- * Somebody who changes buckets all the time, while everything else goes wrong. Whatever R the bucket in use has at a
- * moment, R + W > N holds for it and every W that a write may have had before.
+ * An operator who keeps changing buckets during faults. At any moment, the R of the bucket in use
+ * satisfies R + W > N for every W that an earlier write may have used.
  */
 export class BucketOwner {
   readonly asked: RequestedChange[] = [];
   readonly #world: World;
   readonly #rng: SeededRng;
-  /** R of the bucket in use, as the last answer says. */
+  /** R of the bucket in use, according to the last response. */
   #r: number;
   /** The least W that the bucket in use may ever have had. */
   #leastW: number;
-  /** What the bucket in use may still become, because an attempt is in doubt. */
+  /** Changes to the bucket in use that may still take effect, because their outcome is unknown. */
   readonly #doubts: { readonly given: Given; readonly until: number }[] = [];
   #over = false;
   #working: Promise<void> = Promise.resolve();
@@ -69,13 +69,13 @@ export class BucketOwner {
     this.#working = this.#work().catch((error: unknown) => void world.bugs.push(error));
   }
 
-  /** Ends the changes. With nothing broken any more the last ones must succeed. */
+  /** Stops making changes. The faults are over, so the final changes must succeed. */
   async end(): Promise<void> {
     this.#over = true;
     const { liveness, scenario, time } = this.#world;
     if (scenario.changesBuckets !== true) return;
     await time.settled(this.#working, { withinMs: LAST_MS_MAX });
-    // Nothing that an earlier attempt still does may come after this.
+    // No earlier attempt may take effect after this point.
     await time.runUntil(() => this.#doubtful.length === 0, { withinMs: LAST_MS_MAX });
     const usual = inUse({
       ttlSeconds: undefined,
@@ -98,7 +98,10 @@ export class BucketOwner {
     }
   }
 
-  /** Only nodes of the cluster have to make it: one that has missed that it joins no more still runs, and refuses. */
+  /**
+   * Only cluster nodes must accept the change: a node that missed the cancellation of its join
+   * still runs, and rejects it.
+   */
   async #makeLast(change: BucketChange): Promise<Told> {
     const told = await this.#make(change, this.#world.machines);
     const { serving } = this.#world;
@@ -106,7 +109,7 @@ export class BucketOwner {
     return told.outcome !== "ok" && isByStranger ? this.#make(change, serving) : told;
   }
 
-  /** Asks again, through any of these, until it is known whether the change was made. */
+  /** Retries through any of these machines until the outcome of the change is known. */
   async #make(change: BucketChange, machines: readonly SupervisedMachine[]): Promise<Told> {
     let isInDoubt = false;
     for (;;) {
@@ -129,7 +132,7 @@ export class BucketOwner {
     const call = time.now();
     trace.note(call, `bucket ${JSON.stringify(change)}`);
     if (node === undefined) return NOTHING_TOLD;
-    // It is in the history from its beginning: the run may end before an answer comes.
+    // Recorded in the history at the start, because the run may end before the response arrives.
     const at = this.asked.push({ change, call, ...NOTHING_TOLD }) - 1;
     const late = this.#world.pause(ANSWER_MS_MAX).then(() => NOTHING_TOLD);
     const told = await Promise.race([responseTo(node.change(change)), late]);
@@ -152,7 +155,7 @@ export class BucketOwner {
     return this.#doubts.filter(({ until }) => until > now).map(({ given }) => given);
   }
 
-  /** One property of the bucket in use, with a value that keeps its promises. */
+  /** Picks one property of the bucket in use, with a value that preserves its guarantees. */
   #drawGiven(): Given {
     const { scenario } = this.#world;
     const givens: [Given, ...Given[]] = [{ valueBytesMax: this.#any(VALUE_BYTES) }];
@@ -166,14 +169,17 @@ export class BucketOwner {
     return this.#any(givens);
   }
 
-  /** Clients that name an R of their own count on no less when they write. */
+  /** Clients that set their own R assume at least this R when they write. */
   #drawR(): number {
     const { n, r } = this.#world.scenario;
     const least = Math.max(r, n + 1 - this.#leastW);
     return least + this.#rng.below(n - least + 1);
   }
 
-  /** A lost disk is copied from as many others as the present W asks for, which must not be fewer than any before. */
+  /**
+   * The current W determines how many replicas a lost disk resyncs from, which must not be fewer
+   * than any earlier W requires.
+   */
   #drawW(): number {
     const { scenario } = this.#world;
     const { n, w } = scenario;
@@ -182,7 +188,10 @@ export class BucketOwner {
     return losesDisks(scenario) ? w : least + this.#rng.below(n - least + 1);
   }
 
-  /** Another bucket survives the loss of as many disks as the one in use, so that these can be copied. */
+  /**
+   * Other buckets must survive as many disk losses as the one in use, so that those disks can
+   * resync.
+   */
   #drawOther(): BucketChange {
     const { n, r, w } = this.#world.scenario;
     const name = parseBucketName(`other-${this.#rng.below(OTHER_BUCKETS)}`);

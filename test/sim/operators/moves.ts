@@ -10,20 +10,29 @@ import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
-/** Share of the changes that end a transfer, while there is one. */
+/** Share of the changes that cancel a transfer in progress. */
 const TAKEN_BACK_SHARE = 0.2;
-/** Share of the plans that are added to a transfer, which then begins anew. Without others none would come to its end. */
+/**
+ * Share of the plans that are added to a transfer in progress, which restarts it. If all were, no
+ * transfer would finish.
+ */
 const ADDED_SHARE = 0.3;
-/** How likely each part is in one plan. A plan without any changes nothing, and is not asked for. */
+/** The probability of each part of a plan. An empty plan is not submitted. */
 const PART_SHARE = 0.4;
-/** The same for each member that could leave: where there are more than N, one may break for good. */
+/**
+ * The probability that each eligible member leaves: with more than N members, one may fail
+ * permanently.
+ */
 const LEAVE_SHARE = 0.2;
 const ZONES = [null, ...["east", "west"].map(parseZone)] as const;
 const WEIGHT_MAX = 3;
-/** With fewer replicas one lost disk could take what was acknowledged. */
+/** With fewer replicas, one lost disk could lose acknowledged writes. */
 const REPLICAS_LEAST = 2;
 
-/** What an operator asks for next: one node more or less or, where a majority decides, a whole plan. */
+/**
+ * The operator's next request: add or remove one node or, if changes are decided by majority, a
+ * full plan.
+ */
 export function drawMove(world: World, rng: SeededRng): ConfigChange | undefined {
   const { layout, voters } = world.now.document;
   const isBack = layout.transfer !== undefined && rng.fraction() < TAKEN_BACK_SHARE;
@@ -58,7 +67,7 @@ function planCancelled({ now }: World): ConfigChange | undefined {
   return member && { kind: "add-member", member };
 }
 
-/** Some nodes join and some leave, some get another place or weight, and N may change: all at once. */
+/** A plan that combines joins, removals, changes of location or weight, and possibly a new N. */
 function drawPlan(world: World, rng: SeededRng): PlanChange | undefined {
   const { machines, now, scenario } = world;
   const wants = (): boolean => rng.fraction() < PART_SHARE;
@@ -80,7 +89,7 @@ function drawPlan(world: World, rng: SeededRng): PlanChange | undefined {
   return isNothing ? undefined : { ...NO_PLAN, join, leave, adjust, sizes };
 }
 
-/** undefined: there is no other N that so many members allow. */
+/** undefined if this many members allow no other N. */
 function drawN(rng: SeededRng, present: number, most: number): number | undefined {
   const all = Array.from({ length: most }, (_, i) => i + 1);
   return any(

@@ -4,7 +4,7 @@ import type { World } from "../world/world.ts";
 const STAYS_MS_MAX = 4_000;
 const IS_AWAY_MS_MAX = 1_000;
 
-/** Stops nodes that coordinate only and starts others in their place, as somebody does who follows the load. */
+/** Stops coordinator-only nodes and starts replacements, like an autoscaler. */
 export class Scaler {
   readonly #world: World;
   readonly #rng: SeededRng;

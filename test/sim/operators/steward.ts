@@ -9,29 +9,42 @@ import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 import { any, drawMove, strangersTo, withoutDead } from "./moves.ts";
 
-/** Longest time between two changes that the operator asks for. Some of them come too early. */
+/**
+ * Longest time between two changes that the operator requests. Some deliberately come too early.
+ */
 const CHANGE_EVERY_MS = 2_000;
-/** The same where deletes are forgotten, because all keys must be compared between two changes. */
+/**
+ * The same for runs with tombstone GC, where an anti-entropy pass must complete between two
+ * changes.
+ */
 const SELDOM_MS = 12_000;
 const LOOK_EVERY_MS = 1_000;
-/** The operator waits no longer for an answer, because the node that was asked may be gone. */
+/** The response timeout, needed because the node may have crashed. */
 const ANSWER_MS_MAX = 10_000;
-/** A change whose answer is lost, or says that it is in doubt, may still be made until then. */
+/**
+ * A change whose response is lost or whose outcome is unknown may still take effect for this long.
+ */
 const LATE_MS_MAX = CHANGE_MS_MAX + 1_000;
 const STEADY_MS_MAX = 120_000;
-/** Share of the moments for a change in which a machine breaks for good instead, if it may. */
+/**
+ * The probability that a machine fails permanently instead of a change being made, if that is
+ * allowed.
+ */
 const BROKEN_SHARE = 0.4;
-/** Share of the looks at which a broken machine that is no member any more is found mended, with its old disk. */
+/**
+ * The probability, per check, that a failed machine that has been removed comes back with its old
+ * disk.
+ */
 const MENDED_SHARE = 0.3;
 
-/** An operator who adds and removes nodes all the time, while everything else goes wrong. */
+/** An operator who keeps adding and removing nodes during faults. */
 export class Steward {
   readonly #world: World;
   readonly #rng: SeededRng;
   #over = false;
   #waitsUntil = 0;
   #mayChangeUntil = 0;
-  /** The newest document at the last moment when a node took requests. */
+  /** The newest configuration at the last time that any node was serving. */
   #seen: ClusterConfig;
 
   constructor(world: World) {
@@ -43,13 +56,13 @@ export class Steward {
     this.#look();
   }
 
-  /** Ends the changes. What was taken for broken turns out to work. */
+  /** Stops making changes, and brings back the machines that were considered dead. */
   stop(): void {
     this.#over = true;
     for (const machine of this.#world.machines) machine.mend();
   }
 
-  /** Waits for the last change to come to its end. */
+  /** Waits for the last change to complete. */
   async end(): Promise<void> {
     const { scenario, time } = this.#world;
     if (scenario.joiners === undefined) return;
@@ -73,7 +86,7 @@ export class Steward {
     const everyMs = this.#world.scenario.forgets === true ? SELDOM_MS : CHANGE_EVERY_MS;
     this.#world.time.after(everyMs * this.#rng.fraction(), () => {
       if (this.#over) return;
-      // The operator waits for one answer before the next change: requests that are held up would leave no room for
+      // Wait for the response before the next change: stalled requests would leave no capacity for
       // others.
       if (this.#world.time.now() >= this.#waitsUntil) this.#act();
       this.#next();
@@ -83,8 +96,8 @@ export class Steward {
   /** A machine whose node has left gets an empty disk, which the node needs to join again, or to go on joining. */
   #look(): void {
     const { machines, now, sometimes, time } = this.#world;
-    // While no node takes requests, perhaps because all await word from the one that left, the last known document
-    // counts.
+    // While no node is serving, perhaps because all are waiting for the one that left, use the last
+    // known configuration.
     if (machines.some((it) => it.isReady)) this.#seen = now.document;
     for (const machine of machines) {
       if (this.#seen.layout.isFullMember(machine.id)) continue;
@@ -119,7 +132,9 @@ export class Steward {
     )?.breakDown();
   }
 
-  /** The others must be able to hold everything, and nothing else may be lost meanwhile. */
+  /**
+   * The other machines must be able to store everything, and no other data may be lost meanwhile.
+   */
   get #mayBreak(): boolean {
     const { machines, now } = this.#world;
     const others = now.members.length - 1 + strangersTo(now.members, machines).length;
@@ -160,7 +175,7 @@ export class Steward {
   }
 }
 
-/** What a campaign has to see of such changes. */
+/** The states of interest that this change counts towards. */
 function statesOf(change: ConfigChange): readonly string[] {
   if (change.kind === "take-back") return ["a membership change was cancelled"];
   if (change.kind !== "plan") return ["the members changed"];

@@ -12,22 +12,22 @@ import { isStrong, keysOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
 
 const LIMITS = [1, 3, 1_000] as const;
-/** Longest time between two questions, by follower: one keeps up, the other is away for long. */
+/** Longest time between two requests, per subscriber: one keeps up, the other lags far behind. */
 const PAUSES_MS_MAX = [2_000, 15_000] as const;
 const WAIT_MS_MAX = 300;
-/** A follower asks another node when one says nothing. */
+/** A subscriber tries another node after this long without a response. */
 const ANSWER_MS_MAX = 3_000;
-/** By then the replicas of every value that has expired have said so. */
+/** By then the replicas have reported every expired value. */
 const EXPIRED_MS_MAX = 10_000;
 const LOOK_EVERY_MS = 1_000;
 const PAGES_MAX = 2_000;
 const ON = { kind: "put", name: DEFAULT_BUCKET, given: { changes: "on" }, expect: "any" } as const;
 
-/** Somebody who keeps a copy of the bucket by what is told to have changed, through any node. */
+/** A subscriber that maintains a copy of the bucket from the change feed, through any node. */
 class Follower {
-  /** What the keys hold; those that hold nothing are left out. */
+  /** The value of each key that has one. */
   readonly copy = new Map<string, string>();
-  /** What was told out of order. */
+  /** Changes that were delivered out of order. */
   readonly reversals: string[] = [];
   readonly #timestamps = new Map<string, number>();
   #cursor: string | undefined;
@@ -41,14 +41,14 @@ class Follower {
     this.#pauseMsMax = pauseMsMax;
   }
 
-  /** Between two questions. */
+  /** The pause between two requests. */
   pause(): Promise<void> {
     // Not `**`, whose last digit differs between versions of Node.js: a seed is the same run on all of them.
     const share = this.#rng.fraction();
     return this.#world.pause(this.#pauseMsMax * (share * share * share));
   }
 
-  /** Asks one of the nodes once. @returns whether it was told that nothing else has changed */
+  /** Sends one request to one of the nodes. @returns whether the subscriber is caught up */
   async ask(): Promise<boolean> {
     const { machines, sometimes } = this.#world;
     const ready = machines.filter((it) => it.isServing);
@@ -83,7 +83,7 @@ class Follower {
     this.#cursor = undefined;
   }
 
-  /** In an lww bucket stamps tell which version is newer. One that is gone for good has none. */
+  /** In an lww bucket, timestamps order the versions. A garbage-collected version has none. */
   #checkOrder(key: string, { version }: Change): void {
     if (version === undefined || this.#world.scenario.siblings !== undefined) return;
     if (isStrong(this.#world.scenario)) return;
@@ -105,14 +105,14 @@ class Follower {
   }
 }
 
-/** What a reader finds, and what a follower was told last; undefined: nothing. */
+/** What a read returns, and what the subscriber last received; undefined means no value. */
 interface Difference {
   readonly key: string;
   readonly held: string | undefined;
   readonly told: string | undefined;
 }
 
-/** Follows the bucket in use while everything goes wrong, and compares in the end. */
+/** Subscribes to the bucket in use during faults, and verifies the copies at the end. */
 export class Followers {
   readonly #world: World;
   readonly #rng: SeededRng;
@@ -139,7 +139,7 @@ export class Followers {
     this.#working = work().catch((error: unknown) => void world.bugs.push(error));
   }
 
-  /** To be called when clients have ended, and replicas are alike. */
+  /** Call after the clients have finished and the replicas have converged. */
   async end(): Promise<void> {
     this.#over = true;
     if (this.#followers.length === 0) return;
@@ -161,7 +161,7 @@ export class Followers {
     }
   }
 
-  /** @returns false if there was no end to what it was told */
+  /** @returns false if the subscriber never caught up */
   async #hearOut(follower: Follower): Promise<boolean> {
     const { time } = this.#world;
     for (let pages = 1; pages < PAGES_MAX; pages += 1) {
@@ -175,7 +175,10 @@ export class Followers {
     return this.#evidence.finding();
   }
 
-  /** @returns false if the cluster was not final at any release before the run ended: until then nobody follows */
+  /**
+   * @returns false if the cluster was not finalised at any release before the run ended:
+   * subscribers start only after that
+   */
   async #turnOn(): Promise<boolean> {
     while (!this.#over) {
       const node = this.#world.machines.find((it) => it.isServing)?.node;
@@ -203,8 +206,9 @@ export class Followers {
   }
 
   /**
-   * Until all values have expired by every clock. Before that a follower may have heard of an expiry from a node whose
-   * clock is ahead, while a reader still finds the value at another one.
+   * The time until all values have expired on every clock. Before that, a subscriber may have
+   * received an expiry from a node whose clock is ahead, while a read at another node still returns
+   * the value.
    */
   async #expiresInMs(): Promise<number> {
     const { machines, scenario, time } = this.#world;
@@ -230,7 +234,7 @@ export class Followers {
     return time.settled(read, { withinMs: HEAL_MS_MAX });
   }
 
-  /** What a follower was told last has to be what a reader finds. */
+  /** The subscriber's copy must match what reads return. */
   async #compare(follower: Follower): Promise<void> {
     for (const reversal of follower.reversals) {
       this.#evidence.violation(
@@ -249,7 +253,7 @@ export class Followers {
     }
   }
 
-  /** The keys of which the follower was told something else than a reader finds. */
+  /** The keys for which the subscriber's copy differs from what a read returns. */
   async #differing({ copy }: Follower): Promise<readonly Difference[]> {
     const differing: Difference[] = [];
     for (const key of keysOf(this.#world.scenario)) {
@@ -261,7 +265,7 @@ export class Followers {
   }
 }
 
-/** Names the versions that a reader is shown; undefined: there is no value. */
+/** Identifies the versions that a read returns; undefined if there is no value. */
 function heldBy({
   version,
   expired,

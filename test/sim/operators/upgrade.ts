@@ -6,7 +6,7 @@ import type { UpgradeScenario } from "../scenario/upgrade-scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
-/** An operator who stops one machine after the other and starts it again, perhaps with the other release. */
+/** An operator who restarts one machine after another, possibly with the other release. */
 export class Upgrade {
   readonly #world: World;
   readonly #rng: SeededRng;
@@ -18,7 +18,10 @@ export class Upgrade {
     if (world.scenario.upgrade !== undefined) this.#next(world.scenario.upgrade);
   }
 
-  /** Ends the restarts. Nodes of the former release that a final cluster has shut out are upgraded. */
+  /**
+   * Stops the restarts, and upgrades the nodes of the previous release that a finalised cluster has
+   * locked out.
+   */
   end(): void {
     this.#over = true;
     const { machines, programs } = this.#world;

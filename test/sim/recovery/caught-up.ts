@@ -6,8 +6,8 @@ import type { World } from "../world/world.ts";
 import { fullBytes } from "../../support/virtual/full-bytes.ts";
 
 /**
- * How long a cluster without faults may take until the replicas of one more key are alike. With the shortest queues
- * that are legal, each comparison repairs only a few keys.
+ * How long a healthy cluster may take for one more key to converge. With the smallest legal queues,
+ * each anti-entropy pass repairs only a few keys.
  */
 const ONE_MORE_MS_MAX = 60_000;
 const LOOK_EVERY_MS = 500;
@@ -36,8 +36,9 @@ export async function checkCaughtUp(world: World, keys: readonly string[]): Prom
 }
 
 /**
- * Waits, as long as one key may take after another, until all replicas are alike at the same time. Values that expired long ago are
- * taken out of them at any time, and one that was busy then gets to know it only from the next comparison.
+ * Waits until all replicas are identical at the same time, with a time limit per converged key.
+ * Long-expired values can be removed at any moment, and a replica that was busy then catches up
+ * only in the next anti-entropy pass.
  */
 export async function untilAlike(world: World, keys: readonly string[]): Promise<void> {
   const count = (): number => keys.filter((key) => differs(world, key)).length;

@@ -2,12 +2,12 @@ import { KvError } from "../../../src/core/errors.ts";
 import type { World } from "../world/world.ts";
 import { READ_PAUSE_MS } from "./heal.ts";
 
-/** How often a node is asked whose queues take only a few. */
+/** The number of attempts when a node has very small queues. */
 const TRIES_MAX = 10;
 
 /**
- * Asks once, unless the run has queues with only a few places. These may be full of what the nodes do by themselves, or
- * for followers, although nothing is broken, and clients try again.
+ * Sends the request once, or retries it if the run has very small queues. Background work or
+ * subscribers can fill those even in a healthy cluster.
  */
 export async function whenThereIsRoom<T>(world: World, ask: () => Promise<T>): Promise<T> {
   const { commitQueueMax, operationsMax, readQueueMax } = world.scenario.knobs ?? {};
@@ -17,7 +17,7 @@ export async function whenThereIsRoom<T>(world: World, ask: () => Promise<T>): P
       return await ask();
     } catch (error) {
       if (!(error instanceof KvError) || triesLeft === 1) throw error;
-      // A node with room for few operations has no other excuse.
+      // A node with a low operation limit may fail for no other reason.
       const hasSmallQueue = (commitQueueMax ?? readQueueMax) !== undefined;
       if (!hasSmallQueue && error.code !== "overloaded") throw error;
     }

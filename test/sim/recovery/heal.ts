@@ -8,21 +8,21 @@ import { DISK_BYTES } from "../nemesis/nemesis.ts";
 import { isGuarded, isStrong, keysOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
 
-/** Bound in virtual time: a cluster that needs longer to become whole does not come back. */
+/** Limit in virtual time: a cluster that takes longer is considered unable to recover. */
 export const HEAL_MS_MAX = 60_000;
-/** A node that finds damage little by little takes a new actor for it every 20 minutes only. */
+/** A node that finds corruption gradually takes a new actor id at most every 20 minutes. */
 const REPAIR_MS_MAX = 1_300_000;
 /**
- * Longer than any request may take: those for a vote on the document take up to 20 s, and a lost one counts against its peer
- * until then.
+ * Longer than any request can take. Configuration vote requests take up to 20 s, and a lost one
+ * counts against its peer until then.
  */
 const REST_MS_MAX = 21_000;
-/** Longer than a silent peer is tolerated, and than it takes to hear that it is not silent any more. */
+/** Longer than the peer silence timeout, and than it takes to detect that the peer is back. */
 const REST_MS_MIN = 3_000;
 const LOOK_EVERY_MS = 100;
-/** Longer than a node that has just started may wait for a majority to confirm its document. */
+/** Longer than a newly started node may wait for a majority to confirm its configuration. */
 const READ_MS_MAX = 3_000;
-/** Pause before a get that a small queue refused is tried again. */
+/** The pause before retrying a get that a small queue rejected. */
 export const READ_PAUSE_MS = 500;
 
 export function isHealed({ now: { members }, serving }: World): boolean {
@@ -55,8 +55,8 @@ export async function heal(world: World): Promise<void> {
 }
 
 /**
- * Lets time pass until every request from before has ended, also those of which a message was lost. Only in such a calm do
- * members agree on what can be forgotten, so runs that are about that have a long one.
+ * Advances time until every earlier request has ended, including those that lost a message. Members
+ * agree on the GC watermark only in such a quiet period, so runs with tombstone GC get a long one.
  */
 async function rest({ machines, scenario, time }: World): Promise<void> {
   const asked = machines.map(({ transport }) => [transport, transport?.taken ?? 0] as const);
@@ -68,7 +68,7 @@ async function rest({ machines, scenario, time }: World): Promise<void> {
 }
 
 /**
- * A node repairs a damaged record of its own once it has read it from the disk. That takes a restart, which empties the
+ * A node repairs a corrupt record once it has read it from disk. That takes a restart, to empty the
  * cache, and a read.
  */
 export async function repairRotten(world: World): Promise<void> {
@@ -81,8 +81,8 @@ export async function repairRotten(world: World): Promise<void> {
   await world.time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
   for (const key of damaged) {
     for (const { operations } of world.now.members) {
-      // A read queue of one may still be full with the spare request of the previous get. Then the node would not meet the
-      // damage.
+      // A read queue of size one may still hold the previous get's hedged request. The node would
+      // then not find the corruption.
       if (world.scenario.knobs?.readQueueMax !== undefined) await world.time.advance(READ_PAUSE_MS);
       const r = isStrong(world.scenario) ? undefined : 1;
       const request = {

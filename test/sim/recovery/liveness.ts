@@ -4,13 +4,14 @@ import type { Plan } from "../clients/attempt.ts";
 import type { World } from "../world/world.ts";
 
 /**
- * On a whole cluster every operation must succeed within this many attempts, each with this timeout in virtual time.
+ * In a healthy cluster every operation must succeed within this many attempts, each with this
+ * timeout in virtual time.
  */
 const WHOLE_MS_MAX = 500;
 const WHOLE_ATTEMPTS_MAX = 2;
 /**
- * Clients pause before they try again: a queue of one may be full for a moment, for example with a spare request of an earlier
- * get.
+ * Clients pause before a retry: a queue of size one may briefly be full, e.g. with the hedged
+ * request of an earlier get.
  */
 const BACKOFF_MS = 20;
 /** The first get looks at what the faults have left behind. */
@@ -18,8 +19,8 @@ const GET_PUT_GET = ["get", "put", "get"] as const;
 const GET_AND_PUT = ["get", "put"] as const;
 
 /**
- * Once everything is mended, each node must read and write a key at once. An operation that still fails or waits is
- * stuck on a fault that is over.
+ * After recovery, each node must read and write a key promptly. An operation that still fails or
+ * waits is stuck on a fault that is over.
  */
 export async function checkWhole(world: World, keys: readonly string[]): Promise<void> {
   const { scenario, liveness } = world;
@@ -48,8 +49,8 @@ export async function checkWhole(world: World, keys: readonly string[]): Promise
       liveness.examine();
       const done = await success(world, { plan, machine, client: scenario.clients + i });
       context = done?.causality?.context;
-      // So many actors have written the key that it takes no more writes. That is a bound of the product, not a
-      // failure.
+      // So many actors have written the key that it accepts no more writes. That is a product
+      // limit, not a failure.
       if (done !== undefined || world.crowdedKeys.has(key)) continue;
       liveness.violation(
         key,
@@ -62,7 +63,7 @@ export async function checkWhole(world: World, keys: readonly string[]): Promise
   }
 }
 
-/** Reads every key through every node, because the history of a register includes what they show in the end. */
+/** Reads every key through every node, because a register's history includes these final reads. */
 export async function readLast(world: World, keys: readonly string[]): Promise<void> {
   const { scenario } = world;
   const machines = world.serving;

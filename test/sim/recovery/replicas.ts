@@ -22,7 +22,7 @@ import { untilAlike } from "./caught-up.ts";
 import { whenThereIsRoom } from "./few-places.ts";
 import { HEAL_MS_MAX } from "./heal.ts";
 
-/** Pause before each proposal that brings the replicas of a register together. */
+/** The pause before each proposal that makes a register's replicas converge. */
 const PROPOSAL_PAUSE_MS = 50;
 
 /**
@@ -45,8 +45,8 @@ export async function readEverywhere(world: World): Promise<readonly ReplicaStat
       liveness.examine();
       const bringTogether = async (it: ReadRequest): Promise<unknown> => {
         if (!isStrong(scenario)) return operations.read(it);
-        // Once a replica has said that it promised a higher ballot, the next proposal reaches it too. The pause lets
-        // that answer arrive.
+        // Once a replica has reported that it promised a higher ballot, the next proposal reaches
+        // it too. The pause lets that response arrive.
         await world.pause(PROPOSAL_PAUSE_MS);
         return propose(operations, it);
       };
@@ -63,7 +63,7 @@ export async function readEverywhere(world: World): Promise<readonly ReplicaStat
       );
     }
   }
-  // A write-back ends before its slowest replica has answered, so wait for what is under way.
+  // A write-back ends before its slowest replica has responded, so wait for requests in flight.
   await time.advance(1_000);
   if (scenario.forgets === true) await untilAlike(world, keys);
   return machines.map((machine) => dump(machine, keys, world));
@@ -88,7 +88,7 @@ type RecordState = ReplicaState["records"] extends ReadonlyMap<string, infer R> 
 /** A replica that holds nothing where others hold something differs from them. */
 const ABSENT: RecordState = { version: "", stamp: 0, tombstone: false, digest: "absent" };
 
-/** What the machine's disk holds of the keys that it is a replica of. */
+/** The records on the machine's disk for the keys that it replicates. */
 function dump(machine: SupervisedMachine, keys: readonly string[], world: World): ReplicaState {
   const { members: machines } = world.now;
   const records = new Map<string, RecordState>();
@@ -137,7 +137,7 @@ function recordState(
   };
 }
 
-/** The digest leaves out later promises: the proposals that they were given for never came. */
+/** The digest omits later promises, whose proposals never arrived. */
 function registerState(
   { accepted, held, version }: StrongRecord,
   { key, address, world }: { key: string; address: RecordKey; world: World },

@@ -2,7 +2,7 @@ import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 
 /** What can go wrong in a run. Each kind is on or off for a whole run, see {@link drawFaults}. */
 const FAULT_KINDS = [
-  /** Single messages are lost, and nobody is told. */
+  /** Individual messages are silently dropped. */
   "loss",
   /** Messages arrive twice. */
   "duplication",
@@ -10,7 +10,7 @@ const FAULT_KINDS = [
   "outliers",
   /** Connections between two groups are reset and stay down. */
   "cut",
-  /** All that one group says to the other vanishes, in one direction or both. */
+  /** All messages from one group to the other are dropped, in one direction or both. */
   "silence",
   /** One direction between two nodes is slow. */
   "slow-link",
@@ -20,7 +20,7 @@ const FAULT_KINDS = [
   "power",
   /** All machines lose power at once. */
   "power-all",
-  /** A process does nothing for a while and then goes on. */
+  /** A process is paused for a while and then resumes. */
   "pause",
   /** Wall clocks are off by up to a minute. */
   "skew",
@@ -28,37 +28,38 @@ const FAULT_KINDS = [
   "jump",
   /** A wall clock runs too fast or too slowly for a while. */
   "drift",
-  /** A disk takes long over its fsyncs. */
+  /** A disk has slow fsyncs. */
   "slow-disk",
-  /** LevelDB goes on in a new log file. */
+  /** LevelDB switches to a new log file. */
   "rotate",
   /** A storage write fails; it may or may not be there after the restart. */
   "io-error",
   /** A disk takes no writes until there is space again. */
   "disk-full",
-  /** A bit of a stored record flips; always on the same machine, as one disk rots. */
+  /** A bit of a stored record flips, always on the same machine, as with one failing disk. */
   "bit-rot",
   /** Two machines come up with each other's disks. */
   "swap",
 ] as const;
 
-/** Drawn from a stream of their own, so that they change nothing else in a scenario. */
+/** These use a separate random stream, so that they change nothing else in a scenario. */
 const NODE_FAULT_KINDS = [
-  /** Everything that a node sends, receives and fsyncs takes long. */
+  /** A node's messages and fsyncs are all slow. */
   "slow-node",
   /** A machine comes up with an empty disk. */
   "wipe",
   /** A machine comes up with an older copy of its disk. */
   "rollback",
-  /** Connections that one side dialled are reset, and dialled anew at once. */
+  /** Connections that one side dialled are reset and immediately redialled. */
   "reset",
 ] as const;
 
-/** Drawn from a stream of their own as well. */
+/** These also use a separate random stream. */
 const LINK_FAULT_KINDS = [
   /**
-   * A random part of the nodes is clogged one after the other, and released in another order, as in FoundationDB.
-   * Messages to and from a clogged node are held up, so each node sees the cluster at another moment.
+   * Random nodes are clogged one by one and released in a different order, as in FoundationDB.
+   * Messages to and from a clogged node are delayed, so each node sees the cluster as of a
+   * different time.
    */
   "swizzle",
   /** The connections between two nodes are reset and come back, many times. */

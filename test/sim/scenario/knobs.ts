@@ -6,8 +6,8 @@ const RUNS_SHARE = 0.4;
 const KNOB_SHARE = 0.3;
 
 /**
- * Options whose small values are legal and expose what the defaults hide: full queues, batches of one, peers that are
- * given up early, slow copies (after FoundationDB's knobs).
+ * Options whose small values are legal and expose what the defaults hide: full queues, batches of
+ * one, short peer timeouts, slow transfers. Modelled on FoundationDB's knobs.
  */
 const SMALL = {
   spareDelayMs: [1, 5],

@@ -13,22 +13,26 @@ import type { WantedWorkload, WorkloadKind } from "./workload-kind.ts";
 const DAY_MS = 86_400_000;
 
 /**
- * For a run on a bucket that keeps siblings. The shares are of its writes; the other writes repeat the last context.
+ * Settings for a run on a siblings bucket. The shares are fractions of its writes; the remaining
+ * writes reuse the last context.
  */
 export interface SiblingsScenario {
   readonly blindWrites: BlindWrites;
   readonly siblingsMax: number;
-  /** Come with the context of a get just before. */
+  /** Writes with the context of an immediately preceding get. */
   readonly freshShare: number;
-  /** Come without a context. */
+  /** Writes without a context. */
   readonly blindShare: number;
-  /** Come with a context that was superseded long ago. */
+  /** Writes with a context that was superseded long ago. */
   readonly staleShare: number;
-  /** Come with a context of another key, against the rules. */
+  /** Writes with the context of another key, which is invalid. */
   readonly foreignShare: number;
 }
 
-/** For a run on a strong bucket. The shares are of its writes; the other writes take place whatever the key holds. */
+/**
+ * Settings for a run on a strong bucket. The shares are fractions of its writes; the remaining
+ * writes are unconditional.
+ */
 export interface StrongScenario {
   /** On condition that the key still holds what a get just before has shown. */
   readonly freshShare: number;
@@ -48,13 +52,19 @@ export interface StrongScenario {
 export interface Scenario {
   readonly seed: string;
   readonly nodes: number;
-  /** Further machines. They and the others join and leave all the time; undefined: the members stay the same. */
+  /**
+   * Extra machines. They and the original members keep joining and leaving. If undefined,
+   * membership is fixed.
+   */
   readonly joiners?: number | undefined;
-  /** Machines whose nodes coordinate only, and come and go; undefined: none. */
+  /** The number of coordinator-only machines, which come and go. */
   readonly coordinators?: number | undefined;
-  /** N of the bucket changes as well, and requests leave R and W to the bucket: those that are given here are its first. */
+  /**
+   * The bucket's N changes too, and requests use the bucket's R and W. The values given here are
+   * the initial ones.
+   */
   readonly changesN?: boolean | undefined;
-  /** Somebody changes the buckets all the time, the one that clients use among them. */
+  /** An operator keeps changing buckets, including the one that clients use. */
   readonly changesBuckets?: boolean | undefined;
   /** Changes include `readRepair`, so a read may show an unacknowledged write, and a later one the state before it. */
   readonly changesReadRepair?: boolean | undefined;
@@ -63,26 +73,26 @@ export interface Scenario {
   readonly w: number;
   readonly keys: number;
   readonly clients: number;
-  /** Client operations in all. */
+  /** The total number of client operations. */
   readonly operations: number;
   /** Longest pause of a client between two operations. */
   readonly thinkMsMax: number;
   readonly faults: readonly FaultKind[];
   /** Mean time between two faults of the schedule. */
   readonly faultEveryMs: number;
-  /** Share of the faults with which, or soon after which, another one strikes; undefined: none. */
+  /** Share of faults that are accompanied, or soon followed, by a second one. */
   readonly pairShare?: number | undefined;
-  /** Share of operations with r or w below the bucket's: what is promised for them is less. */
+  /** Share of operations with r or w below the bucket's, which have weaker guarantees. */
   readonly weakShare: number;
   /** Share of writes that do not ask for fsync. */
   readonly asyncShare: number;
   /** Share of deletes among the writes. */
   readonly deleteShare: number;
-  /** Of writes whose outcome is unknown, the share that is attempted again. */
+  /** Share of writes with an unknown outcome that are retried. */
   readonly retryShare: number;
-  /** Of acknowledged writes, the share that is attempted again, as by a proxy that lost the answer. */
+  /** Share of acknowledged writes that are retried, as by a proxy that lost the response. */
   readonly repeatShare: number;
-  /** Share of writes whose id is used again with other content, against the rules. */
+  /** Share of writes whose id is reused with different content, which is invalid. */
   readonly reuseShare: number;
   /** Share of puts whose version expires after a few seconds. */
   readonly ttlShare: number;
@@ -94,27 +104,31 @@ export interface Scenario {
   /** With long intervals most events come from the clients. */
   readonly heartbeatEveryMs: number;
   readonly buggify: boolean;
-  /** Nothing goes wrong but one node at a time, and all others have to serve their clients. */
+  /** Faults affect one node at a time, and all other nodes must keep serving their clients. */
   readonly loneFaults?: boolean | undefined;
-  /** The machines change between two releases; undefined: all run the present one. */
+  /** The machines switch between two releases. If undefined, all run the current one. */
   readonly upgrade?: UpgradeScenario | undefined;
   /** Options of the nodes that have small values, see {@link drawKnobs}; undefined: none. */
   readonly knobs?: Knobs | undefined;
-  /** Replicas are compared all the time, and must be alike in the end before any client reads. */
+  /**
+   * Anti-entropy runs continuously, and replicas must converge at the end before any client reads.
+   */
   readonly antiEntropy?: boolean | undefined;
-  /** Deletes and expired values are dropped after a short while, again and again. Needs `antiEntropy`. */
+  /**
+   * Tombstones and expired values are garbage-collected after a short time. Requires `antiEntropy`.
+   */
   readonly forgets?: boolean | undefined;
-  /** Some keep a copy of the bucket by what is told to have changed. */
+  /** Subscribers maintain copies of the bucket from the change feed. */
   readonly follows?: boolean | undefined;
   /** Memory for recently used records; a cache hides what happens to the disk. */
   readonly recordCacheBytes: number;
-  /** Every record stands apart from its outline, as small as it is. */
+  /** Every value is stored separately from its record metadata, however small it is. */
   readonly valuesApart?: boolean | undefined;
   /** undefined: a register. */
   readonly workload?: WorkloadKind | undefined;
   /** Each set is a single value that is read, changed and written, even in an lww bucket. */
   readonly setsInOneValue?: boolean | undefined;
-  /** Clients carry a session token, and ask as few replicas as they like. */
+  /** Clients carry a session token, and may use any R and W. */
   readonly sessionTokens?: boolean | undefined;
   /** undefined: a read waits for its repair. */
   readonly readRepair?: ReadRepair | undefined;
@@ -128,35 +142,38 @@ export interface Scenario {
 const SIBLINGS_SHARE = 1 / 3;
 /** Share of all runs too. Drawn first, so a strong bucket is never one that keeps siblings. */
 const STRONG_SHARE = 1 / 5;
-/** In the other runs replicas differ until a client reads, and reads have to cope with that. */
+/** In the other runs replicas diverge until a client reads, and reads must cope with that. */
 const ANTI_ENTROPY_SHARE = 1 / 6;
 
-/** Changes are logged only there, so the other runs show what happens without. */
+/** Only these runs log changes, so the others cover operation without the change log. */
 const FOLLOWS_SHARE = 1 / 5;
 
-/** Not in upgrades: the former release does not know them. */
+/** Not in upgrade runs: the previous release has no coordinator-only nodes. */
 const COORDINATORS_SHARE = 1 / 8;
 
-/** Values are small here, and would otherwise all stand with their records. */
+/** Values are small in the simulator, and would otherwise never be stored separately. */
 const VALUES_APART_SHARE = 1 / 2;
 
-/** Of the runs whose workload the seed draws. Together a third of them change members or buckets. */
+/**
+ * Share of the runs whose workload the seed chooses. In total, a third of those change members or
+ * buckets.
+ */
 const MEMBERS_SHARE = 1 / 8;
-/** Of those that change members. */
+/** Share of the runs that change members. */
 const CHANGES_N_SHARE = 1 / 3;
 const BUCKETS_SHARE = 1 / 4;
-/** Of those on lww buckets. */
+/** Share of the runs on lww buckets. */
 const READ_REPAIR_SHARE = 1 / 4;
-/** The same of upgrades: joining nodes run either release, too. */
+/** Share of the upgrade runs. Joining nodes also run either release. */
 const UPGRADES_WITH_MEMBERS_SHARE = 1 / 5;
 const UPGRADE_SHARE = 1 / 20;
 const FORGETTING_SHARE = 1 / 5;
 
-/** Of the runs of sessions on lww buckets. */
+/** Share of the runs with the sessions workload on lww buckets. */
 const SESSION_TOKENS_SHARE = 1 / 2;
 const DISK_LOSSES: readonly FaultKind[] = ["bit-rot", "swap", "wipe", "rollback"];
 
-/** Whether nodes with a wrong clock are to say so in this run. */
+/** Whether the clock guard is on, so that nodes must report unsafe clocks. */
 export function isGuarded({ clockOffsetMaxMs }: Scenario): boolean {
   return clockOffsetMaxMs < DAY_MS;
 }
@@ -166,8 +183,9 @@ export function isStrong({ strong }: Scenario): boolean {
 }
 
 /**
- * Whether a lost disk can take what a get has shown. If R replicas agree, the get shows what they hold, even if only
- * they have it, and a directory that is copied from N − W + 1 others finds it there for certain only if R ≥ W.
+ * Whether a disk loss can lose a version that a get returned. If R replicas agree, the get returns
+ * their version even if no other replica has it, and a resync from N − W + 1 replicas is certain to
+ * find it only if R ≥ W.
  */
 export function mayLoseReads(scenario: Scenario): boolean {
   return scenario.r < scenario.w && losesDisks(scenario);
@@ -177,21 +195,24 @@ export function losesDisks({ faults }: Scenario): boolean {
   return faults.some((kind) => DISK_LOSSES.includes(kind));
 }
 
-/** Whether R and W of the bucket in use change on their own. With N they change so that the same is promised. */
+/**
+ * Whether R and W of the bucket in use change independently of N. When they change with N, the
+ * guarantees stay the same.
+ */
 export function changesSizes(scenario: Scenario): boolean {
   return scenario.changesBuckets === true && scenario.changesN !== true && !isStrong(scenario);
 }
 
-/** Whether versions may expire that were written without a time to live: the bucket may have one. */
+/** Whether versions written without a TTL may expire, because the bucket may have a default TTL. */
 export function hasUsualExpiry({ changesBuckets, ttlShare }: Scenario): boolean {
   return changesBuckets === true && ttlShare > 0;
 }
 
-/** What a campaign fixes for every run; each seed draws the rest. */
+/** What a campaign fixes for every run; each seed generates the rest. */
 export interface Wanted {
   readonly mode?: Mode | undefined;
   readonly workload?: WantedWorkload | undefined;
-  /** Some runs are upgrades. That takes the project's history, from which the former release is built. */
+  /** Includes upgrade runs, which need the git history to build the previous release. */
   readonly upgrades?: boolean | undefined;
 }
 
@@ -206,7 +227,7 @@ export function drawScenario(seed: string, rng: SeededRng, wanted: Wanted = {}):
   return isUpgrade ? withUpgrade(scenario, rng.fork("upgrade")) : scenario;
 }
 
-/** The workload is drawn from a stream of its own, so nothing else that a seed draws depends on it. */
+/** The workload uses a separate random stream, so nothing else in the scenario depends on it. */
 function drawPlayed(seed: string, rng: SeededRng, wanted: Wanted): Scenario {
   const strong = drawStrong(rng.fork("strong"), wanted.mode);
   const scenario =
@@ -224,7 +245,7 @@ function drawPlayed(seed: string, rng: SeededRng, wanted: Wanted): Scenario {
   return hasCoordinators ? { ...drawn, coordinators: 1 + stateless.below(2) } : drawn;
 }
 
-/** Clients pause for longer than nodes need to begin a rest. */
+/** Clients pause long enough for nodes to enter idle mode. */
 function withRests(scenario: Scenario): Scenario {
   return {
     ...scenario,
@@ -244,7 +265,8 @@ function withFollowers(scenario: Scenario): Scenario {
     ...scenario,
     follows: true,
     operations: Math.min(scenario.operations, 400),
-    // Who tells everything asks a member at once for each group of partitions that it has a part in.
+    // A node that serves a snapshot sends a member concurrent requests, one for each group of
+    // partitions that the member replicates.
     knobs: knobs?.peerInFlightMax === undefined ? knobs : { ...knobs, peerInFlightMax: 16 },
   };
 }
@@ -280,7 +302,10 @@ function drawBusy(
   return played.workload === "register" ? withExpiry(withForgetting(told)) : told;
 }
 
-/** More than half of the runs with followers, so that one campaign is about both. */
+/**
+ * More than half of the runs with subscribers also have coordinators, so that one campaign covers
+ * both.
+ */
 function coordinatorsShare(workload: WantedWorkload | undefined): number {
   return workload === "followers" ? 0.55 : COORDINATORS_SHARE;
 }
@@ -303,7 +328,7 @@ function bucketsShare(workload: WantedWorkload | undefined): number {
   return workload === undefined || workload === "upgrade" ? BUCKETS_SHARE : 0;
 }
 
-/** The workload of the clients; undefined: the seed draws it. */
+/** The client workload; undefined lets the seed choose. */
 function kindOf(workload: WantedWorkload | undefined): WorkloadKind | undefined {
   if (workload === "forgetting") return "register";
   return workload === undefined || isWantedOnly(workload) ? undefined : workload;
@@ -339,7 +364,9 @@ function withBuckets(scenario: Scenario, rng: SeededRng): Scenario {
   };
 }
 
-/** Makes the run slow enough for some nodes to change their release, and short enough for many such runs. */
+/**
+ * Makes the run slow enough for some nodes to switch release, and short enough for many such runs.
+ */
 function withUpgrade(scenario: Scenario, rng: SeededRng): Scenario {
   return {
     ...scenario,
@@ -351,7 +378,7 @@ function withUpgrade(scenario: Scenario, rng: SeededRng): Scenario {
   };
 }
 
-/** Every request asks for a majority and has time enough, so it must be answered. */
+/** Every request uses a majority quorum and has enough time, so it must succeed. */
 function withLoneFaults(scenario: Scenario): Scenario {
   const quorum = majority(scenario.n);
   return {
@@ -368,7 +395,7 @@ function withLoneFaults(scenario: Scenario): Scenario {
   };
 }
 
-/** Leaves time between faults to compare all replicas several times. */
+/** Leaves time between faults for several anti-entropy passes. */
 function withForgetting(scenario: Scenario): Scenario {
   return {
     ...scenario,
@@ -381,12 +408,14 @@ function withForgetting(scenario: Scenario): Scenario {
   };
 }
 
-/** Only expired values leave siblings and strong buckets, and only those that nobody has replaced in the meantime. */
+/**
+ * Siblings and strong buckets garbage-collect only expired values that have not been overwritten.
+ */
 function withExpiry(scenario: Scenario): Scenario {
   return { ...scenario, keys: 20, ttlShare: 0.5, reuseShare: 0 };
 }
 
-/** Drawn from a stream of its own, so that seeds without a strong bucket keep their scenarios. */
+/** Uses a separate random stream, so that seeds without a strong bucket keep their scenarios. */
 function drawStrong(rng: SeededRng, mode: Mode | undefined): StrongScenario | undefined {
   const isDrawn = rng.fraction() < STRONG_SHARE;
   if (mode === undefined ? !isDrawn : mode !== "strong") return undefined;
@@ -399,7 +428,7 @@ function drawStrong(rng: SeededRng, mode: Mode | undefined): StrongScenario | un
   };
 }
 
-/** In a strong bucket majorities decide and every write is synced, so none of that can be chosen. */
+/** A strong bucket always uses majorities and fsyncs every write, so neither is configurable. */
 function onStrongBucket(scenario: Scenario, strong: StrongScenario): Scenario {
   const quorum = majority(scenario.n);
   return {
@@ -414,12 +443,15 @@ function onStrongBucket(scenario: Scenario, strong: StrongScenario): Scenario {
   };
 }
 
-/** One lost disk can take a version that fewer than a quorum acknowledged, and then no session finds it again. */
+/**
+ * One lost disk can lose a version that less than a quorum acknowledged, and no session can then
+ * read it again.
+ */
 function withSessionTokens(scenario: Scenario): Scenario {
   return {
     ...scenario,
     sessionTokens: true,
-    // Where N changes, clients name no R or W, and the history must not say that they did.
+    // If N changes, clients set no R or W, and the history must not claim that they did.
     weakShare: scenario.changesN === true ? 0 : 0.8,
     asyncShare: 0,
     faults: scenario.faults.filter((kind) => !DISK_LOSSES.includes(kind)),
@@ -427,8 +459,8 @@ function withSessionTokens(scenario: Scenario): Scenario {
 }
 
 /**
- * Swarm testing (Groce et al., ISSTA 2012): each seed draws its own subset of faults, because all of
- * them at once mask each other's bugs, and its own sizes, small ones above all.
+ * Swarm testing (Groce et al., ISSTA 2012): each seed picks its own subset of faults, because
+ * enabling all of them masks bugs, and its own sizes, mostly small ones.
  */
 function drawRegister(seed: string, rng: SeededRng, mode: Mode | undefined): Scenario {
   const pick = <T>(choices: readonly [T, ...T[]]): T => pickOf(rng, choices);
@@ -481,7 +513,7 @@ function drawRegister(seed: string, rng: SeededRng, mode: Mode | undefined): Sce
   };
 }
 
-/** From a stream of its own: what else a seed draws does not depend on the mode. */
+/** Uses a separate random stream, so that the rest of the scenario does not depend on the mode. */
 function drawSiblings(rng: SeededRng, mode: Mode | undefined): SiblingsScenario | undefined {
   const drawn = rng.fraction() < SIBLINGS_SHARE ? "siblings" : "lww";
   if ((mode ?? drawn) !== "siblings") return undefined;

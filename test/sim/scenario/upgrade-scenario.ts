@@ -1,16 +1,24 @@
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 
-/** For a run in which the machines begin with the former release, and change between it and the present one. */
+/**
+ * Settings for a run in which machines start on the previous release and switch between it and the
+ * current one.
+ */
 export interface UpgradeScenario {
   /** Longest time between two restarts by the operator. */
   readonly restartMsMax: number;
-  /** Of all starts, the share that runs the present release. */
+  /** Share of starts that run the current release. */
   readonly presentShare: number;
-  /** From then on the operator upgrades all nodes, and takes none back; undefined: never. */
+  /**
+   * From this time on, the operator upgrades all nodes and rolls none back. If undefined, never.
+   */
   readonly completeAtMs?: number | undefined;
-  /** How long all nodes run the present release before none can go back; 0: until the operator says so. */
+  /**
+   * How long all nodes run the current release before the upgrade is finalised. 0 means manual
+   * finalisation.
+   */
   readonly finaliseAfterMs: number;
-  /** Of what the operator does, the share of the attempts to make the upgrade final, most of which come too early. */
+  /** Share of the operator's actions that try to finalise the upgrade. Most come too early. */
   readonly finaliseShare: number;
 }
 

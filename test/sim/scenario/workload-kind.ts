@@ -16,14 +16,14 @@ const WORKLOAD_KINDS = ["register", "set", "counter", "churn", "sessions"] as co
 export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
 
 /**
- * - coordinators: any workload, while nodes without data come and go, and coordinate, too.
- * - followers: any workload, while some keep a copy of the bucket by what is told to have changed.
- * - forgetting: a register whose deletes and expired values are dropped again and again.
+ * - coordinators: any workload, while coordinator-only nodes come and go.
+ * - followers: any workload, while subscribers copy the bucket from its change feed.
+ * - forgetting: a register whose tombstones and expired values are garbage-collected.
  * - members: any workload, while nodes join and leave.
  * - buckets: any workload, while buckets change.
- * - lone-faults: a register, while one node at a time is struck.
- * - rests: any workload, in which so little happens at a time that nodes rest in between.
- * - upgrade: any workload, while machines change between the former release and the present one.
+ * - lone-faults: a register, while faults affect one node at a time.
+ * - rests: any workload, with pauses long enough for nodes to enter idle mode.
+ * - upgrade: any workload, while machines switch between the previous and current release.
  */
 export type WantedWorkload = WorkloadKind | (typeof WANTED_KINDS)[number];
 
@@ -45,7 +45,10 @@ export function parseWorkload(text: string): WantedWorkload {
   throw new Error(`--workload is one of ${kinds.join(", ")}, not '${text}'`);
 }
 
-/** It says what else goes on, and the seed draws what clients do. */
+/**
+ * Whether the kind only sets what happens in the background, leaving the client workload to the
+ * seed.
+ */
 export function isWantedOnly(kind: WantedWorkload): kind is (typeof WANTED_KINDS)[number] {
   return WANTED_KINDS.some((it) => it === kind);
 }
@@ -75,7 +78,7 @@ function canCount({ siblings, strong }: Scenario): boolean {
   return siblings !== undefined || strong !== undefined;
 }
 
-/** The scenario, adapted to what the workload needs. */
+/** Adapts the scenario to the workload. */
 export function withWorkload(scenario: Scenario, workload: WorkloadKind): Scenario {
   if (workload === "counter" && !canCount(scenario)) {
     throw new Error("a counter needs a bucket that keeps siblings, or a strong one");
@@ -94,8 +97,8 @@ export function withWorkload(scenario: Scenario, workload: WorkloadKind): Scenar
 }
 
 /**
- * A sum or a union has no way to allow for what may be lost. So these runs have no requests to fewer replicas, no
- * unsynced writes, no deletes, no expiry and no reused write ids.
+ * The check of a sum or a union cannot allow for legitimate losses. So these runs have no weak
+ * quorums, unsynced writes, deletes, expiry or reused write ids.
  */
 function collections(scenario: Scenario, workload: "set" | "counter"): Scenario {
   const byKey = !keepsCollectionsWhole(scenario);

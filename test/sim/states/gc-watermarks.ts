@@ -1,7 +1,7 @@
 /**
- * How often each state of interest must come up, at least, in a thousand seeds of all modes. The floors were fixed
- * before the campaigns that they judge, at about a fifth of what an earlier campaign had shown. A nemesis
- * that silently does nothing falls below its floor; an unlucky campaign does not.
+ * The minimum count of each state of interest per thousand seeds of all modes. The minimums were
+ * fixed before the campaigns that they check, at about a fifth of an earlier campaign's counts. A
+ * nemesis that silently does nothing falls below its minimum; an unlucky campaign does not.
  */
 export const FLOORS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
   ["a crash lost something unsynced", 210],
@@ -114,10 +114,10 @@ export const FLOORS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
   ["a condition failed on another version", 460],
 ]);
 
-/** Fewer seeds leave too much to chance, and are not judged. */
+/** Campaigns with fewer seeds vary too much and are not checked. */
 const SEEDS_LEAST = 200;
 
-/** States below their floors, with their counts. */
+/** The states below their minimum, with their counts. */
 export function belowFloors(
   counts: ReadonlyMap<string, number>,
   seeds: number,

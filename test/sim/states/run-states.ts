@@ -4,7 +4,7 @@ import type { Scenario } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
-/** So that a campaign tells how many of its runs were about what. */
+/** Counts the scenario's features, so that a campaign can report how many runs covered each. */
 export function countScenario(scenario: Scenario, sometimes: Sometimes): void {
   const { changesBuckets, coordinators, follows, joiners, workload = "register" } = scenario;
   sometimes.note(`workload ${workload}`);

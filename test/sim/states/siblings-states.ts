@@ -1,7 +1,10 @@
 import type { Operation, ReplicaState } from "../../../src/checker/history.ts";
 import type { World } from "../world/world.ts";
 
-/** Hex digits of the directory in an actor: 8 bytes name the directory, then 4 count how often it began anew. */
+/**
+ * The length in hex digits of the directory id in an actor id: 8 bytes identify the data directory,
+ * then 4 count its resets.
+ */
 const DIRECTORY_HEX = 16;
 
 /** Counts the states of interest that came up in a run on a bucket that keeps siblings. */

@@ -8,7 +8,10 @@ import { simulate } from "../simulate.ts";
 import { lostElements } from "./lost-elements.ts";
 import type { Row, Side } from "./rows.ts";
 
-/** What every run of the table has in common: nothing is drawn that would blur what a row shows. */
+/**
+ * Settings shared by every run of the table. Nothing that would obscure a row's result is
+ * randomised.
+ */
 const BASE: Omit<Scenario, "seed" | "faults"> = {
   nodes: 3,
   n: 3,
@@ -34,11 +37,11 @@ const BASE: Omit<Scenario, "seed" | "faults"> = {
 
 export interface CellResult {
   readonly seeds: number;
-  /** In how many seeds each checker objected. */
+  /** The number of seeds in which each checker failed. */
   readonly objections: ReadonlyMap<string, number>;
 }
 
-/** Plays one side of a row, and judges every request as if it had been strict. */
+/** Runs one side of a row, and checks every request as if it had been strict. */
 export async function playCell(row: Row, side: Side): Promise<CellResult> {
   const objections = new Map<string, number>();
   for (let seed = 1; seed <= row.seeds; seed++) {
@@ -59,14 +62,16 @@ export async function playCell(row: Row, side: Side): Promise<CellResult> {
   return { seeds: row.seeds, objections };
 }
 
-/** A row on availability is judged by that alone, because its strong side has weak quorums. */
+/**
+ * An availability row is checked for availability only, because its strong side uses weak quorums.
+ */
 function checkersOf({ anomalies, checkers }: Row, scenario: Scenario): readonly Checker[] {
   if (checkers !== undefined) return checkers;
   if (anomalies.includes("available")) return [available];
   return [...checkersFor(scenario), lostElements];
 }
 
-/** What a client is told where a node has no quorum. */
+/** The error codes of a node that has no quorum. */
 const QUORUM_CODES = new Set([
   "read-unavailable",
   "read-unconfirmed",

@@ -20,11 +20,11 @@ export function rowNamed(name: string): Row {
 export interface Played {
   /** A weak side showed its anomaly, or a strong one showed none. */
   readonly asItShould: boolean;
-  /** A line, for people. */
+  /** A human-readable summary line. */
   readonly told: string;
 }
 
-/** Plays one cell of the table. A side that needs a broken build runs in a process of its own. */
+/** Runs one cell of the table. A side that needs a mutant runs in a child process. */
 export async function playSide(row: Row, name: SideName): Promise<Played> {
   const side = sideOf(row, name);
   if (side.mutant === undefined) return playAsBuilt(row, name);
@@ -33,7 +33,7 @@ export async function playSide(row: Row, name: SideName): Promise<Played> {
   return { asItShould: status === 0, told: output.trimEnd() };
 }
 
-/** Plays one cell on the build that runs this code. */
+/** Runs one cell on this process's own build. */
 export async function playAsBuilt(row: Row, name: SideName): Promise<Played> {
   const side = sideOf(row, name);
   const result = await playCell(row, side);

@@ -8,11 +8,11 @@ import type { Scenario } from "../scenario/scenario.ts";
 export interface Side {
   readonly what: string;
   readonly change: Partial<Scenario>;
-  /** A build that lacks what the row is about. */
+  /** A mutant that removes the mechanism that the row is about. */
   readonly mutant?: string;
 }
 
-/** A choice and what it costs: the same seeds and the same faults, strong and weak. */
+/** A trade-off: the same seeds and faults, run with the strong and the weak setting. */
 export interface Row {
   readonly name: string;
   /** The faults of both sides. */
@@ -21,11 +21,13 @@ export interface Row {
   readonly strong: Side;
   /** undefined: the strong side alone has something to show. */
   readonly weak: Side | undefined;
-  /** Seeds of either side; the weak one must show an anomaly in one of them, the strong one in none. */
+  /**
+   * Seeds per side. The weak side must show an anomaly in at least one, the strong side in none.
+   */
   readonly seeds: number;
-  /** Checkers of which one must object on the weak side. */
+  /** At least one of these checkers must fail on the weak side. */
   readonly anomalies: readonly string[];
-  /** Judge what the row is about; undefined: the checkers of all that its bucket promises. */
+  /** The checkers for this row. Default: those for all of the bucket's guarantees. */
   readonly checkers?: readonly Checker[];
 }
 
@@ -67,7 +69,8 @@ export const ROWS: readonly Row[] = [
   },
   {
     name: "read-repair",
-    // On slow links a version is on one replica alone for long, and its repair takes as long.
+    // On slow links a version stays on a single replica for a long time, and its repair is equally
+    // slow.
     faults: ["slow-link", "slow-node"],
     common: {
       buggify: true,

@@ -21,7 +21,10 @@ export function remembersMore(disk: MemoryDisk, peer: NodeId, copy: MemoryDisk):
   );
 }
 
-/** Whether the disk holds the document of a cluster that is final at the present release, so no earlier one opens it. */
+/**
+ * Whether the disk holds a configuration that is finalised at the current release, so that no
+ * earlier release opens it.
+ */
 export function isFinalOn(disk: MemoryDisk): boolean {
   return fieldsOf(fieldOn(disk, DOCUMENT_KEY, "finality"))?.get("release") === FINAL_RELEASE;
 }

@@ -19,7 +19,7 @@ export function drain(): Promise<void> {
   });
 }
 
-/** Nobody is waiting if the driver has stopped in the middle of a turn. */
+/** There is no waiter if the driver stopped in the middle of an event loop turn. */
 function proceed(): void {
   left -= 1;
   const resolve = waiting;

@@ -7,12 +7,15 @@ import { isFinalOn } from "./directory-entries.ts";
 import type { SupervisedMachine } from "./supervised-machine.ts";
 import type { World } from "./world.ts";
 
-/** Of the starts on a disk that is final, the share of those by mistake that run the former release. */
+/** Share of the starts on a finalised disk that run the previous release by mistake. */
 const MISTAKES_SHARE = 0.1;
 
 export const PRESENT: Program = Node;
 
-/** Which program a machine runs: in an upgrade each start draws it anew, so nodes go back until the cluster is final. */
+/**
+ * Chooses the release that a machine runs. In an upgrade run each start chooses again, so nodes
+ * roll back until the cluster is finalised.
+ */
 export class Programs {
   readonly #world: World;
   readonly #former: Program | undefined;
@@ -24,12 +27,14 @@ export class Programs {
     this.#rng = world.rng.fork("programs");
   }
 
-  /** Some node has said that the upgrade is final, so the operator starts nothing else. */
+  /**
+   * A node has reported the upgrade as finalised, so the operator starts only the current release.
+   */
   get isFinal(): boolean {
     return this.#world.machines.some(({ disk }) => isFinalOn(disk));
   }
 
-  /** The operator goes through with the upgrade. */
+  /** The operator is completing the upgrade. */
   get isCompleting(): boolean {
     const { scenario, time } = this.#world;
     return time.now() >= (scenario.upgrade?.completeAtMs ?? Infinity);
@@ -47,16 +52,16 @@ export class Programs {
     return isPresent ? PRESENT : this.#former;
   }
 
-  /** The former release must refuse what it may not be able to read. */
+  /** The previous release must reject a disk that it may not be able to read. */
   opened({ disk, id, isFormer }: SupervisedMachine): void {
     if (!isFormer || !isFinalOn(disk)) return;
     this.#world.bugs.push(new Error(`the former release runs on the final directory of ${id}`));
   }
 
-  /** Until the upgrade is final, the former release must open whatever the present one has stored. */
+  /** Until finalisation, the previous release must open whatever the current one has stored. */
   refused({ disk, id, isFormer }: SupervisedMachine, error: unknown): void {
     if (!isFormer || isFinalOn(disk) || !hasCode(error, "directory-refused")) return;
-    // The disk of another node, or that of a node which is no member any more.
+    // The disk belongs to another node, or to a node that is no longer a member.
     if (/belongs to node|has left/.test(messageOf(error))) return;
     const bug = `the former release cannot go on with the directory of ${id}`;
     this.#world.bugs.push(new Error(bug, { cause: error }));

@@ -17,14 +17,14 @@ interface Sighting {
   readonly disk: Watched["disk"];
 }
 
-/** Every document that a node has gone by. */
+/** Every cluster configuration that a node has used. */
 export class SeenConfigs {
   readonly #all: Sighting[] = [];
   readonly #last = new Map<Watched, SeenConfig>();
 
   /**
-   * Called after each event, since none changes the document of a node twice. The first version does not count: each node
-   * makes it of its own peer list, also one that is no member yet.
+   * Called after each event, since no event changes a node's configuration twice. The first version
+   * is ignored: each node derives it from its own peer list, even before it is a member.
    */
   look(machines: readonly Watched[], at: number): void {
     for (const machine of machines) {
@@ -46,8 +46,9 @@ export class SeenConfigs {
   }
 
   /**
-   * Before a majority decides, members store a document one after the other, and it is acknowledged when all have. If
-   * the disks that hold it are lost before that, nobody knows of it, and its version is used again.
+   * Until changes are decided by majority, members store a configuration one by one, and it is
+   * acknowledged when all have. If the disks that hold it are lost before that, no node knows of
+   * it, and its version number is reused.
    */
   #lostHalfway(): ReadonlySet<Sighting> {
     const byText = new Map<string, Sighting[]>();

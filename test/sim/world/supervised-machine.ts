@@ -12,17 +12,17 @@ import type { World } from "./world.ts";
 
 const BOOT_MS = 20;
 
-/** A machine of the simulated world. A supervisor starts its process, and starts it again when it ends itself. */
+/** A simulated machine with a supervisor that starts its process and restarts it when it exits. */
 export class SupervisedMachine extends Machine {
   /** Storage errors and refused starts, as an operator would find them in the log. */
   readonly incidents: string[] = [];
   readonly #world: World;
   #wallOffsets: ClockRange = { least: 0, greatest: 0 };
-  /** Of the present process, or of the last one. */
+  /** The program of the current or last process. */
   #program: Program | undefined;
   #isPaused = false;
   #isBroken = false;
-  /** It has not had another disk since it was broken. */
+  /** The machine has failed, and its disk has not been replaced since. */
   #wasBroken = false;
   #joinsAgain = false;
   /** When its process was last paused, resumed or killed. */
@@ -35,12 +35,12 @@ export class SupervisedMachine extends Machine {
     this.#world = world;
   }
 
-  /** The release before this one runs here, or ran last. */
+  /** Whether the current or last process runs the previous release. */
   get isFormer(): boolean {
     return this.#program !== PRESENT && !this.isCoordinator;
   }
 
-  /** It holds nothing, and is never a member. */
+  /** Whether this is a coordinator-only node, which stores no data and is never a member. */
   get isCoordinator(): boolean {
     return this.#world.coordinators.includes(this);
   }
@@ -54,12 +54,12 @@ export class SupervisedMachine extends Machine {
     return this.node !== undefined;
   }
 
-  /** What a load balancer asks the node before it sends requests there. */
+  /** The readiness check that a load balancer would use. */
   get isServing(): boolean {
     return this.node?.isInformed === true && this.node.memberStatus?.isMember !== false;
   }
 
-  /** The document that the node follows; undefined while it takes no requests. */
+  /** The node's cluster configuration; undefined while it is not serving. */
   get document(): ClusterConfig | undefined {
     return this.node?.document;
   }
@@ -129,19 +129,19 @@ export class SupervisedMachine extends Machine {
     return this.#wasBroken;
   }
 
-  /** No process runs here any more, until somebody finds that the machine can be mended. */
+  /** Fails the machine: no process runs on it until it is repaired. */
   breakDown(): void {
     this.#isBroken = true;
     this.#wasBroken = true;
     this.kill();
   }
 
-  /** Its node has left, so the operator names the present members when it is started anew. */
+  /** Its node has left, so the operator gives it the current members at its next start. */
   get joinsAgain(): boolean {
     return this.#joinsAgain;
   }
 
-  /** It starts again, with the disk that it had. */
+  /** Restarts the machine with its old disk. */
   mend(): void {
     if (!this.#isBroken) return;
     this.#isBroken = false;
@@ -167,7 +167,7 @@ export class SupervisedMachine extends Machine {
         ...(scenario.valuesApart === true && { apartBytesMin: 1 }),
         document: this.#world.toldTo(this),
         buggify: (point) => this.#world.buggify(this.id, point),
-        // As main.ts does: the process ends itself.
+        // As in main.ts, the process exits.
         onStorageError: (error) =>
           equipment.clock.soon(() => this.#fell(`storage error: ${String(error)}`)),
       });
@@ -181,9 +181,10 @@ export class SupervisedMachine extends Machine {
   }
 
   /**
-   * Waits for the verdict of the peers on this directory, as main.ts does before it serves clients. After a rollback
-   * the wait has no limit: a read with R = 1 could otherwise go through a node that no peer has told of its loss, and
-   * nothing is promised for such a read. Only a node that is removed meanwhile waits no longer: nobody talks to it.
+   * Waits for the peers to verify this data directory, as main.ts does before serving clients.
+   * After a disk rollback there is no timeout: otherwise a read with R = 1 could go through a node
+   * that has not been told of its data loss, and such a read has no guarantees. The wait also ends
+   * if the node is removed, because no peer then contacts it.
    */
   async #judged(node: ServedNode): Promise<void> {
     const judged = node.judged().then(() => true);
@@ -199,7 +200,7 @@ export class SupervisedMachine extends Machine {
     this.#world.restartLater(this);
   }
 
-  /** Collects what the present process has logged as a bug. */
+  /** Collects the bugs that the current process has logged. */
   noteBugs(): void {
     for (const { message, fields } of this.telemetry.lines) {
       if (message === "bug") this.#world.bugs.push(fields["err"]);

@@ -2,8 +2,8 @@ import { crc32 } from "../../../src/core/encoding/hash.ts";
 import type { Message } from "../../../src/testing/in-process-network.ts";
 
 /**
- * What happened, event by event: as a running hash, to compare two runs of one scenario, and as lines of text if
- * somebody wants to read them.
+ * The events of a run: a running hash, to compare two runs of a scenario, and optionally lines of
+ * text.
  */
 export class Trace {
   readonly #write: ((line: string) => void) | undefined;

@@ -1,6 +1,6 @@
 /**
- * Inside a simulation nothing may touch the machine's own time, chance or network: each of these
- * would make a seed irreproducible without anybody noticing.
+ * A simulation must not use the real clock, random generator or network. Any of them would silently
+ * make a seed irreproducible.
  */
 export function armTripwires(): void {
   const trap = (name: string) => (): never => {

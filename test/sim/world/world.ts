@@ -43,12 +43,12 @@ const REQUEST_MS_MAX = 2_000;
 /** The same where members change: each stage of a change waits for all earlier requests to end. */
 const SHORT_REQUEST_MS_MAX = 500;
 
-/** For runs in which replicas are compared: frequent rounds, and no pause between keys. */
+/** For runs with anti-entropy: frequent passes, and no pause between keys. */
 const ANTI_ENTROPY_KEYS = 1_000_000;
 const ANTI_ENTROPY_EVERY_MS = 10_000;
 const FORGETTING = { antiEntropyEveryMs: 300, forgetAfterMs: 500 };
 
-/** Keeps apart the instants of two client events that follow each other at one moment of virtual time. */
+/** Separates consecutive client events that occur at the same virtual time. */
 const INSTANT_MS = 1e-6;
 
 /** The simulated world of one run: time, network, machines, and the trace of what happened. */
@@ -58,28 +58,28 @@ export class World {
   readonly rng: SeededRng;
   readonly time: VirtualTime;
   readonly network = new InProcessNetwork();
-  /** The document of the first members. */
+  /** The configuration of the initial members. */
   readonly document: ClusterConfig;
   readonly machines: readonly SupervisedMachine[];
-  /** Those of the machines whose nodes coordinate only. */
+  /** The coordinator-only machines. */
   readonly coordinators: readonly SupervisedMachine[];
   readonly trace: Trace;
   readonly programs: Programs;
   readonly sometimes = new Sometimes();
-  /** What clients did, in the order in which it ended. */
+  /** Client operations, in order of completion. */
   readonly operations: Operation[] = [];
   /** Findings that a history cannot show: operations that waited or failed without a reason. */
   readonly liveness = new Evidence("liveness");
   /** Extra delay of one direction, `from to` → ms. */
   readonly slowLinks = new Map<string, number>();
   readonly slowDisks = new Map<SupervisedMachine, number>();
-  /** undefined: nobody changes the document but the nodes. */
+  /** undefined if only the nodes themselves change the configuration. */
   readonly documents: SeenConfigs | undefined;
   readonly etags = new Etags();
   readonly forgotten = new Forgotten();
   /** Keys whose causal context is full. */
   readonly crowdedKeys = new Set<string>();
-  /** The document as if all machines were first members. */
+  /** The configuration as if all machines were initial members. */
   readonly #all: ClusterConfig;
   readonly #networkRng: SeededRng;
   readonly #buggifyRng: SeededRng;
@@ -140,8 +140,8 @@ export class World {
   }
 
   /**
-   * The document that a machine with an empty disk starts from. One that is to join, or to join again, knows all others by
-   * name.
+   * The initial configuration of a machine with an empty disk. A joining or rejoining machine knows
+   * all others by name.
    */
   toldTo({ id, isCoordinator, joinsAgain }: SupervisedMachine): ClusterConfig {
     if (isCoordinator) return this.#peerList;
@@ -149,20 +149,25 @@ export class World {
     return isFounder && !joinsAgain ? this.document : this.#all;
   }
 
-  /** What somebody writes down who looks up the present members. */
+  /** The peer list that an operator would write from the current members. */
   get #peerList(): ClusterConfig {
     const { layout } = this.now.document;
     const haveChanged = layout.epoch.number > this.document.layout.epoch.number;
     return haveChanged ? clusterConfigOf(layout.members.map(({ id }) => id)) : this.document;
   }
 
-  /** The instant of a client's call or answer. No two are equal, so successive events never count as concurrent. */
+  /**
+   * The time of a client's call or response. No two are equal, so successive events never count as
+   * concurrent.
+   */
   instant(): number {
     this.#instant = Math.max(this.time.now(), this.#instant + INSTANT_MS);
     return this.#instant;
   }
 
-  /** The newest document that any node follows, and the machines that are its members and were not taken for dead. */
+  /**
+   * The newest configuration that any node uses, and its members that have not been declared dead.
+   */
   get now(): {
     readonly document: ClusterConfig;
     readonly members: readonly SupervisedMachine[];
@@ -174,13 +179,16 @@ export class World {
     return { document, members: this.machines.filter(({ id }) => ids.includes(id)) };
   }
 
-  /** The machines that have to serve clients once nothing is broken: a cluster lets coordinators in when it is final. */
+  /**
+   * The machines that must serve clients after recovery. A cluster admits coordinator-only nodes
+   * only once it is finalised.
+   */
   get serving(): readonly SupervisedMachine[] {
     const { document, members } = this.now;
     return document.finality === undefined ? members : [...members, ...this.coordinators];
   }
 
-  /** The replicas of a key of the bucket in use, by the newest document. */
+  /** The replicas of a key of the bucket in use, in the newest configuration. */
   replicasOf(key: RecordKey): readonly NodeId[] {
     const { buckets, layout } = this.now.document;
     const bucket = buckets.get(DEFAULT_BUCKET);
@@ -188,7 +196,7 @@ export class World {
     return layout.replicaSet(partitionOfRecordKey(key), bucket).list;
   }
 
-  /** How far apart any two wall clocks have been at most since the run began. */
+  /** The largest skew between any two wall clocks since the run began. */
   get clockSpreadMs(): number {
     const ranges = this.machines.map((machine) => machine.wallOffsets);
     return (
@@ -201,7 +209,7 @@ export class World {
     return this.#faultsOn && this.scenario.faults.includes(fault);
   }
 
-  /** From now on nothing new goes wrong; what is broken stays broken until it is mended. */
+  /** Stops new faults. Existing faults remain until they are repaired. */
   endFaults(): void {
     this.#faultsOn = false;
     this.slowLinks.clear();
@@ -217,7 +225,7 @@ export class World {
     });
   }
 
-  /** A pause of somebody outside the cluster, such as a client. */
+  /** A pause outside the cluster, e.g. of a client. */
   pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.time.after(ms, resolve);
@@ -261,10 +269,11 @@ export class World {
 }
 
 /**
- * Whether the simulated network may deliver this message twice. A real connection never does, but most messages do no
- * harm if they arrive twice, so they are doubled all the same. A write does harm: its second copy may be done after the
- * first was refused, and its client told `not-applied`. So does a proposal that was accepted, then overtaken, and
- * refused the second time.
+ * Whether the simulated network may deliver this message twice. A real connection never does, but
+ * duplicates of most messages are harmless, so the simulator sends them anyway. A duplicate write
+ * is not harmless: it may be applied after the first copy was rejected and the client got
+ * `not-applied`. Nor is a proposal that was accepted, then superseded, and rejected the second
+ * time.
  */
 function isRepeatable({ leg, request }: Message): boolean {
   if (leg !== "request") return true;
