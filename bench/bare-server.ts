@@ -1,8 +1,8 @@
-/** The limit of the platform: a `node:http` server that reads a request and answers, nothing more. */
+/** The platform's baseline: a `node:http` server that only reads a request and responds. */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 
-/** A GET of /BYTES/anything is answered with that many bytes, which are made once. */
+/** A GET of /BYTES/anything returns that many bytes. Bodies are cached. */
 const bodies = new Map<string, string>();
 
 function bodyOf(url = ""): string {

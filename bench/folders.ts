@@ -1,7 +1,10 @@
 import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 
-/** Bytes in blocks that are really taken. etcd reserves 64 MB for each log that it begins, and they count at once. */
+/**
+ * Bytes in allocated blocks. etcd preallocates 64 MB for each log file, and these count
+ * immediately.
+ */
 export async function bytesIn(folder: string): Promise<number> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
   let bytes = 0;

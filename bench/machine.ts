@@ -11,7 +11,7 @@ export interface Machine {
   readonly node: string;
   readonly commit: string;
   readonly at: string;
-  /** Load of the last minute before the run began: near 0 on a quiet machine. */
+  /** The one-minute load average before the run: near 0 on an idle machine. */
   readonly loadBefore: number;
 }
 

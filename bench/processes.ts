@@ -1,23 +1,23 @@
 import { readFileSync, readdirSync } from "node:fs";
 
-/** What a contender's processes have used since they began. */
+/** The resources that a contender's processes have used since they started. */
 export interface Usage {
   readonly cpuSeconds: number;
   readonly residentBytes: number;
-  /** What the kernel was asked to bring to a disk; 0 on a file system in memory. */
+  /** Bytes sent to the storage layer; 0 on an in-memory file system. */
   readonly writtenBytes: number;
 }
 
 /** Linux counts CPU time in these, whatever the kernel's own tick is. */
 const TICKS_PER_SECOND = 100;
-/** Fields of /proc/PID/stat, counted from behind the command, which may hold spaces. */
+/** Fields of /proc/PID/stat, counted from after the command name, which may contain spaces. */
 const PARENT = 1;
 const USER_TICKS = 11;
 const SYSTEM_TICKS = 12;
 
 /**
- * The sum over these processes and all their descendants, by one method for every contender, whatever language it is
- * written in. Processes that ended meanwhile are not in it.
+ * The sum over these processes and their descendants, measured the same way for every contender
+ * regardless of its language. Processes that have exited are not included.
  */
 export function usageOf(roots: readonly number[]): Usage {
   const usages = familyOf(roots).map(usageOfOne);
@@ -30,7 +30,7 @@ export function usageOf(roots: readonly number[]): Usage {
   };
 }
 
-/** The processes themselves, their children, the children of those. */
+/** The processes and all their descendants. */
 export function familyOf(roots: readonly number[]): readonly number[] {
   const children = new Map<number, number[]>();
   for (const name of readdirSync("/proc").filter((entry) => /^\d+$/.test(entry))) {

@@ -6,11 +6,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const READY_TRIES_MAX = 300;
 const READY_POLL_MS = 100;
-/** A server that has not ended by then is killed. */
+/** A server that has not exited by then is killed. */
 const STOP_MS = 20_000;
 const LAST_WORDS_MAX = 2_000;
 
-/** A program that this benchmark has started and will end, and no other. */
+/** A child process that this benchmark started and will stop. */
 export class Started {
   readonly name: string;
   readonly #child: ChildProcess;
@@ -41,12 +41,12 @@ export class Started {
     return pid;
   }
 
-  /** The end of what it printed. */
+  /** The tail of the process's output. */
   get lastWords(): string {
     return this.#lastWords;
   }
 
-  /** @throws with the program's own words when it ends before it is ready, or takes too long. */
+  /** @throws with the program's output if it exits before it is ready, or times out. */
   async ready(probe: () => Promise<boolean>): Promise<void> {
     for (let tries = 0; tries < READY_TRIES_MAX; tries += 1) {
       if (this.#hasEnded) throw new Error(`${this.name} has ended: ${this.#lastWords}`);

@@ -14,8 +14,8 @@ export function firstNode({ urls }: Cluster): HttpTarget {
 }
 
 /**
- * Sends nine reads to a write at the first node while `work` runs.
- * @returns what the clients met, second by second, as text
+ * Sends 90% reads and 10% writes to the first node while `work` runs. @returns the clients' results
+ * per second, as text
  */
 export async function duringLoad(
   cluster: Cluster,

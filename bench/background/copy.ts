@@ -8,16 +8,19 @@ import { duringLoad, VALUE_BYTES } from "./clients.ts";
 import { programOf } from "./options.ts";
 import type { BackgroundOptions } from "./options.ts";
 
-/** A copy begins so long after its node has found out that it lacks something. By then the node has warmed up. */
+/**
+ * A resync starts this long after the node has detected its data loss. By then the node has warmed
+ * up.
+ */
 const COPY_AFTER_MS = 4_000;
 const POLL_MS = 10;
 
-/** Three nodes hold all keys, one loses its disk and copies them from the others. */
+/** Three nodes store all keys; one loses its disk and resyncs from the others. */
 export async function copy(options: BackgroundOptions): Promise<string> {
   await using cluster = await startCluster({
     nodes: 3,
     ...programOf(options),
-    // Nodes that have just started would compare all keys meanwhile.
+    // Newly started nodes would otherwise run an anti-entropy pass during the measurement.
     nodeOptions: { requestTimeoutMaxMs: String(COPY_AFTER_MS), antiEntropyKeysPerSecond: "0" },
   });
   const nodes = Object.values(cluster.nodes);

@@ -4,7 +4,7 @@ import { usageOf } from "../processes.ts";
 import { programOf } from "./options.ts";
 import type { BackgroundOptions } from "./options.ts";
 
-/** By then nodes have compared what little they hold, and have begun to rest. */
+/** By then the nodes have finished anti-entropy and entered idle mode. */
 const SETTLE_MS = 50_000;
 
 /** Measures a cluster that receives no requests. */

@@ -9,7 +9,7 @@ import type { BackgroundOptions } from "./options.ts";
 
 const POLL_MS = 250;
 
-/** One of three nodes is away while keys are written, and gets them when it is back. */
+/** One of three nodes is down while keys are written, and catches up when it returns. */
 export async function missed(options: BackgroundOptions): Promise<string> {
   await using cluster = await startCluster({ nodes: 3, ...programOf(options) });
   const [url = ""] = cluster.urls;

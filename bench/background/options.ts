@@ -2,16 +2,16 @@ import type { ClusterOptions } from "../../test/support/processes/cluster.ts";
 import { KV_FLAGS, KV_MODULES } from "../contenders/quorate.ts";
 
 export interface BackgroundOptions {
-  /** Held by every node when one of them loses its disk. */
+  /** The number of keys on every node when one of them loses its disk. */
   readonly keys: number;
-  /** Written while one node is away. */
+  /** The number of keys written while one node is down. */
   readonly missed: number;
-  /** Of the idle cluster, like the buckets. */
+  /** The size of the idle cluster. The bucket count also applies to that cluster. */
   readonly nodes: number;
   readonly buckets: number;
   /** For how long an idle cluster is measured. */
   readonly seconds: number;
-  /** Its nodes never rest, so that they talk as much as busy ones do. */
+  /** Disables idle mode, so that nodes send as many messages as busy ones. */
   readonly awake: boolean;
   /** Requests per second that clients send meanwhile; 0: none. */
   readonly rate: number;

@@ -10,7 +10,10 @@ import { median } from "../median.ts";
 import { atLeastOne } from "../options.ts";
 import { timeBackups } from "./run.ts";
 
-/** An increment after one key in a hundred has changed takes less than this part of a full backup. */
+/**
+ * After 1% of the keys have changed, an incremental backup must take less than this fraction of a
+ * full one.
+ */
 const SHARE_MAX = 0.05;
 
 exitOnSignals();

@@ -7,7 +7,7 @@ import { kv, waitFor } from "../../test/support/processes/real-kv.ts";
 
 const BUCKET = "copied";
 const VALUE_BYTES = 100;
-/** One key in so many changes before an increment. */
+/** One in this many keys changes before an incremental backup. */
 const CHANGED_EACH = 100;
 
 interface Round {
@@ -15,7 +15,10 @@ interface Round {
   readonly incrementMs: number;
 }
 
-/** Fills three nodes, and takes a full backup and an increment in each round, as `kv` in a process of its own. */
+/**
+ * Fills three nodes, then takes a full and an incremental backup in each round, with `kv` in a
+ * child process.
+ */
 export async function timeBackups({
   keys,
   rounds,

@@ -2,15 +2,15 @@ import type { Contender } from "../contenders/contender.ts";
 import { bytesIn } from "../folders.ts";
 import { usageOf } from "../processes.ts";
 
-/** Bytes for each value, all copies together, while a set of values is stored for the first time. */
+/** Bytes per value, summed over all copies, when a set of values is first stored. */
 export interface Footprint {
   readonly contender: string;
   readonly valueBytes: number;
   readonly values: number;
   readonly residentBytes: number;
-  /** Growth of its folders, logs and files reserved beforehand included. */
+  /** Growth of the data directories, including logs and preallocated files. */
   readonly folderBytes: number;
-  /** Handed to the disk. */
+  /** Bytes written to the disk. */
   readonly writtenBytes: number;
 }
 

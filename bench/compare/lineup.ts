@@ -28,7 +28,7 @@ const PROGRAMS = [
 ] as const;
 
 /**
- * Starts the contenders that the machine has. Each is added to `running` at once, so that the owner of that list can
+ * Starts the installed contenders. Each is added to `running` immediately, so that the caller can
  * stop it.
  */
 export async function startLineup(
@@ -49,7 +49,7 @@ export async function startLineup(
   const fronted = wanted("Quorate, nginx");
   const strong = wanted("Quorate, strong");
   const unsynced = wanted("Quorate, async");
-  // These four need the cluster even where it is not wanted itself.
+  // These four need the cluster even if it is not selected itself.
   if (wanted("Quorate") || shared || fronted || strong || unsynced) {
     const cluster = await startCluster(port);
     running.push(cluster);

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- compare`: compares Quorate with what a user might take instead. This command starts every contender,
- * and drives them in interleaved rounds on one machine. bench/README.md says how, and how to read the results.
+ * `npm run bench -- compare`: compares Quorate with its alternatives. Starts every contender and
+ * drives them in interleaved rounds on one machine. bench/README.md explains the method and the
+ * results.
  */
 import type { Contender } from "../contenders/contender.ts";
 import { save } from "../report/save.ts";
@@ -13,7 +14,7 @@ import { compare } from "./run.ts";
 
 const running: Contender[] = [];
 
-/** Stops the latest one first: nginx ends before the nodes that it asks. */
+/** Stops in reverse order, so that nginx stops before its upstream nodes. */
 async function stopAll(): Promise<void> {
   for (let last = running.pop(); last !== undefined; last = running.pop()) await last.stop();
 }

@@ -1,7 +1,7 @@
 import type { Quorum } from "../contenders/contender.ts";
 import type { KeyChoice } from "../load/keys.ts";
 
-/** One line of the comparison, asked of every contender. */
+/** One row of the comparison, run against every contender. */
 export interface Workload {
   readonly name: string;
   readonly mix: Mix;

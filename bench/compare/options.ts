@@ -6,7 +6,7 @@ export interface CompareOptions {
   readonly matrix: MatrixName;
   readonly rounds: number;
   readonly seconds: number;
-  /** Requests per second that all are offered in the open loop. */
+  /** The request rate offered to every contender in the open loop. */
   readonly rate: number;
   readonly port: number;
   readonly out: string;

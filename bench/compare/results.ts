@@ -5,7 +5,7 @@ import type { CompareOptions } from "./options.ts";
 import type { Sample } from "./sample.ts";
 import type { Row } from "./summary.ts";
 
-/** What `results.json` holds; table and page are drawn from it alone. */
+/** The content of `results.json`, from which the table and the page are rendered. */
 export interface Results {
   readonly format: 1;
   readonly machine: Machine;

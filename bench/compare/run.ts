@@ -80,8 +80,8 @@ class Run {
   }
 
   /**
-   * Takes turns: each round has every workload, and each workload has every contender. So a minute in which the machine
-   * was busy falls on all of them. Each round begins with another contender.
+   * Interleaves the measurements: each round runs every workload on every contender, so a busy
+   * minute on the machine affects them all. Each round starts with a different contender.
    */
   async rounds(workloads: readonly Workload[], by: Drive): Promise<readonly Sample[]> {
     const samples: Sample[] = [];
@@ -124,7 +124,7 @@ class Run {
     return { target, keySet: keySetOf(valueBytes), keys, getShare, seconds };
   }
 
-  /** Whether the contender in whose folders this one stores its data has the set already. */
+  /** Whether the contender whose storage this one shares already has the key set. */
   #isFilled({ folders }: Contender, valueBytes: number): boolean {
     const [folder] = folders;
     return this.#contenders.some(

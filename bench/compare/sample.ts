@@ -11,11 +11,11 @@ export interface Sample {
   readonly round: number;
   readonly load: LoadResult | OpenLoadResult;
   readonly cpuMicrosPerRequest: number;
-  /** Only of pure writes. */
+  /** Set only for write-only loads. */
   readonly writtenBytesPerPut: number | undefined;
 }
 
-/** Drives, and asks the kernel before and after what the servers used. */
+/** Runs the load, and reads the servers' resource usage from the kernel before and after. */
 export async function takeSample(
   contender: Contender,
   { workload, round }: { workload: Workload; round: number },

@@ -17,9 +17,9 @@ export interface Refusal {
 /** A running system. */
 export interface Contender {
   readonly name: string;
-  /** What an acknowledged write and an answered read mean there. */
+  /** What an acknowledged write and a successful read guarantee in this system. */
   readonly promise: string;
-  /** Its processes; those that they start count too. */
+  /** Its processes. Their descendants are counted too. */
   readonly pids: readonly number[];
   /** Folders that hold what it stores; none for one that stores nothing. */
   readonly folders: readonly string[];

@@ -24,7 +24,7 @@ const STREAM_CONFIG = {
   deny_delete: true,
   allow_direct: true,
 };
-/** Servers elect a leader before they make streams. */
+/** The servers must elect a leader before they can create streams. */
 const TRIES_MAX = 100;
 const PAUSE_MS = 200;
 

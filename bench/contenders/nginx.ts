@@ -32,7 +32,7 @@ export interface RunningNginx {
   readonly stop: () => Promise<void>;
 }
 
-/** Runs nginx in a directory of its own. Resolves when it answers at `url`. */
+/** Runs nginx in its own directory. Resolves when it responds at `url`. */
 export async function startNginx(text: string, url: string): Promise<RunningNginx> {
   const directory = await mkdtemp(folderPrefix("test"));
   await chmod(directory, 0o755); // workers of a root master run as nobody

@@ -8,9 +8,9 @@ import { isOk, Started } from "../started.ts";
 import type { Contender, Service } from "./contender.ts";
 
 export const NODES = 3;
-/** The flags that the script `kv` gives to Node; the script says why. */
+/** The Node flags that the `kv` script sets; the script explains them. */
 export const KV_FLAGS = ["--max-semi-space-size=32", "--no-allocation-site-pretenuring"];
-/** The build in single modules, so that a profile names them. */
+/** The unbundled build, so that a profile shows module names. */
 export const KV_MODULES = join(ROOT, "dist", "src", "cli", "main.js");
 
 const STRONG_BUCKET = "strong";
@@ -22,9 +22,9 @@ export interface Cluster extends Contender {
 }
 
 /**
- * Three nodes as `npm start` runs them, in a directory of their own; the load goes to the first.
- * `nodeFlags` are Node's, for each of the nodes, beside those that `kv` gives. `root` is the folder of another build,
- * which runs without such flags.
+ * Three nodes as `npm start` runs them, in their own directory; the load goes to the first.
+ * `nodeFlags` are Node flags for each node, in addition to those of `kv`. `root` is the directory
+ * of another build, which runs without such flags.
  */
 export async function startCluster(
   firstPort: number,
@@ -60,7 +60,7 @@ export async function startCluster(
   };
 }
 
-/** The same cluster for clients that share themselves out among its nodes, as behind a load balancer. */
+/** The same cluster with clients spread over all nodes, as behind a load balancer. */
 export function everyNodeOf(cluster: Cluster): Contender {
   const [url = "", ...otherUrls] = cluster.urls;
   return {
@@ -89,7 +89,7 @@ export async function startStrong(cluster: Cluster): Promise<Contender> {
   };
 }
 
-/** A bucket of the same cluster whose writes are answered before they are fsynced, as those of NATS are. */
+/** A bucket of the same cluster whose writes are acknowledged before the fsync, as in NATS. */
 export async function startAsync(cluster: Cluster): Promise<Contender> {
   const [url = ""] = cluster.urls;
   await createBucket(url, ASYNC_BUCKET, { durability: "async" });
@@ -113,7 +113,7 @@ export function quorateTarget(
   { quorum, valueBytes }: Service,
   bucket = "default",
 ): HttpTarget {
-  // A quorum is the bucket's default. As most users do, the request asks for it by naming none.
+  // Quorum is the bucket's default, so the request omits the parameter, as most users do.
   const query = (parameter: "r" | "w"): string =>
     quorum === "quorum" ? "" : `?${parameter}=${quorum}`;
   const path = `/v1/kv/${bucket}/${KEY_MARK}`;

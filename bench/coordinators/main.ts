@@ -33,7 +33,7 @@ const KEY_SET = keySetOf(100);
 
 interface Sample {
   readonly rate: number;
-  /** Microseconds of CPU time an operation. */
+  /** Microseconds of CPU time per operation. */
   readonly members: number;
   readonly coordinators: number;
 }

@@ -35,7 +35,7 @@ export interface GrowthRow {
 export interface StartRow {
   readonly keys: number;
   readonly folderBytes: number;
-  /** How long one node takes from its start until it serves. */
+  /** The time from a node's start until it serves requests. */
   readonly startMs: number;
 }
 
@@ -56,7 +56,7 @@ export async function growth(options: GrowthOptions): Promise<Growth> {
     await using cluster = await clusterOf(3);
     const keySet = keySetOf(count);
     await holdKeys(cluster, keySet);
-    // Every key is used once before any comes again, so a cache is of little use for a large set.
+    // Every key is used once before any repeats, so a cache helps little with a large set.
     for (const op of ["get", "put"] as const) {
       const load = loadOf(cluster, { op, keySet, seconds: options.seconds });
       const take = (): ReturnType<typeof drive> => closedLoop({ ...load, keys: "apart" });
@@ -78,10 +78,7 @@ export async function growth(options: GrowthOptions): Promise<Growth> {
   return { format: 1, machine, options, rows, starts };
 }
 
-/**
- * Restarts the nodes, each with all keys, and warms them up with other keys, because their code is compiled as it
- * runs.
- */
+/** Restarts the nodes, each with all keys, and warms up the JIT with other keys. */
 async function holdKeys(cluster: Cluster, keySet: KeySet): Promise<void> {
   const all = Object.values(cluster.nodes);
   await Promise.all(all.map((node) => node.stop()));
@@ -159,7 +156,7 @@ async function measured(
   return row;
 }
 
-/** Restarts one node. It stops cleanly first, so that it has no log to read through. */
+/** Restarts one node. It shuts down cleanly, so that it has no log to replay. */
 async function restarted(cluster: Cluster): Promise<Omit<StartRow, "keys">> {
   const n3 = cluster.node("n3");
   await n3.stop();

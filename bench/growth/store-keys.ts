@@ -15,13 +15,14 @@ import { keyName } from "../load/keys.ts";
 import type { KeySet } from "../load/keys.ts";
 
 const KEYS_PER_BATCH = 5_000;
-/** What a node keeps about itself, which no other may have. */
+/** A node's own metadata, which must not be copied to other nodes. */
 const OWN_ENTRIES = { after: utf8("m"), before: utf8("n") };
 const OWN_ENTRIES_BOUNDS = { entriesMax: 1_000, bytesMax: 2 ** 20 };
 
 /**
- * Puts every key of the set into the databases of stopped nodes, as replicas hold them after as many writes and a
- * compaction. Over HTTP ten million writes would take an hour. Every node is a replica of every key.
+ * Writes every key of the set directly into the databases of stopped nodes, as they would be after
+ * the writes and a compaction. Ten million writes over HTTP would take an hour. Every node is a
+ * replica of every key.
  */
 export async function storeKeys(
   dataFolders: readonly string[],
@@ -69,7 +70,7 @@ async function ownEntries(storage: LevelStorage): Promise<readonly StorageWrite[
   return entries;
 }
 
-/** Indices in the order of the keys in a database. In another order LevelDB would sort all of them again and again. */
+/** Indices in database key order. Any other order would make LevelDB compact repeatedly. */
 function indicesInKeyOrder(keySet: KeySet): Uint32Array {
   const inPartitions: number[][] = [];
   for (let index = 0; index < keySet.count; index++) {

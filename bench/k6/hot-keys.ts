@@ -1,4 +1,4 @@
-/** Few keys get most requests, by zipf's law: the hottest of 1,000 about one in eight. */
+/** A few keys get most requests, by Zipf's law: the hottest of 1,000 gets about one in eight. */
 import { SharedArray } from "k6/data";
 import type { Options } from "k6/options";
 import { constantArrivals } from "./lib/arrivals.ts";

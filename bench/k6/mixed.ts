@@ -1,4 +1,4 @@
-/** Reads and writes beside each other, and every VU checks that it reads what it has written. */
+/** Concurrent reads and writes. Every VU checks that it reads its own writes. */
 import type { Options } from "k6/options";
 import { constantArrivals } from "./lib/arrivals.ts";
 import { iteration } from "./lib/iteration.ts";

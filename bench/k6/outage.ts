@@ -1,6 +1,6 @@
 /**
- * Run it, and meanwhile stop a node or cut it off. KV_URL names all nodes or a proxy: each request
- * that fails is tried once more elsewhere, and no acknowledged write may be missing from a later read.
+ * Stop or partition a node while this runs. KV_URL lists all nodes or a proxy. Each failed request
+ * is retried once elsewhere, and no acknowledged write may be missing from a later read.
  */
 import type { Options } from "k6/options";
 import { constantArrivals } from "./lib/arrivals.ts";

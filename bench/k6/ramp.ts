@@ -1,4 +1,7 @@
-/** Goes from the rate to ten times the rate: shows where latency begins to rise, and that responses stay honest. */
+/**
+ * Ramps up to ten times the rate, to show where latency starts to rise and that responses stay
+ * correct.
+ */
 import type { Options } from "k6/options";
 import { rampingArrivals } from "./lib/arrivals.ts";
 import { iteration } from "./lib/iteration.ts";
@@ -13,7 +16,8 @@ export const options: Options = {
       { target: RATE * 10, duration: seconds(0.8) },
     ]),
   },
-  // Above its capacity a node sheds with 429: that is a response, but not a service.
+  // Above its capacity a node sheds load with 429, which is a valid response but counts as
+  // unavailable.
   thresholds: thresholds({ checks: ["rate>0.95"], kv_unavailable: ["rate<0.05"] }),
 };
 

@@ -1,4 +1,4 @@
-/** A few requests one after another: is the cluster there, and does it keep what it acknowledges? */
+/** A few sequential requests that check that the cluster is up and keeps what it acknowledges. */
 import type { Options } from "k6/options";
 import { iteration } from "./lib/iteration.ts";
 import { readOwnWrite } from "./lib/read-own-write.ts";

@@ -1,4 +1,4 @@
-/** One rate for the whole run: latencies at a load that the cluster should bear easily. */
+/** A constant rate: measures latency at a load that the cluster should handle easily. */
 import type { Options } from "k6/options";
 import { constantArrivals } from "./lib/arrivals.ts";
 import { iteration } from "./lib/iteration.ts";

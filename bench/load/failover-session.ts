@@ -1,8 +1,8 @@
 import type { Session } from "./session.ts";
 
 /**
- * Does what a client with several endpoints does: each request begins at the next endpoint, and a request that fails is
- * sent once more, to another one.
+ * Behaves like a client with several endpoints: requests go round-robin, and a failed request is
+ * retried once on another endpoint.
  */
 export function failoverSession(sessions: readonly Session[]): Session {
   let turn = 0;

@@ -1,9 +1,12 @@
-/** Which keys a load asks for. `apart`: every key once before any comes again, and neighbours far from each other. */
+/**
+ * How a load chooses keys. `apart`: every key once before any repeats, with consecutive keys far
+ * apart.
+ */
 export type KeyChoice = "uniform" | "zipf" | "apart";
 
-/** Keys that are filled together before a load asks for them. */
+/** Keys that are written together before a load uses them. */
 export interface KeySet {
-  /** Tells sets apart; all names of one set are of one length. */
+  /** Distinguishes sets. All names in a set have the same length. */
   readonly prefix: string;
   readonly count: number;
 }
@@ -11,7 +14,7 @@ export interface KeySet {
 /** From YCSB (Cooper et al., 2010): one key in 10,000 gets about a tenth of the requests. */
 const ZIPF_EXPONENT = 0.99;
 const DRAWS = 65_536;
-/** A prime that is the size of no set, so that its multiples go through all indices of a set. */
+/** A prime that is not the size of any set, so that its multiples visit every index of a set. */
 const STRIDE = 7_368_787;
 
 const KEYS = 10_000;
@@ -31,8 +34,8 @@ export function keyName({ prefix }: KeySet, index: number): string {
 }
 
 /**
- * Indices of keys, drawn beforehand, from which every driver then draws uniformly: so all of them ask
- * for the same keys equally often, and none pays for the drawing. The seed is fixed.
+ * Key indices, generated in advance with a fixed seed. Every driver samples them uniformly, so all
+ * use the same key distribution and none pays for generating it.
  */
 export function drawnKeys(choice: KeyChoice, { count }: KeySet): Uint32Array {
   if (choice === "apart")

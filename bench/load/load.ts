@@ -4,7 +4,7 @@ import type { Target } from "./template.ts";
 /** Connections of a closed loop, each with one request at a time. */
 export const CONNECTIONS = 64;
 
-/** What is asked of a target. */
+/** The load to apply to a target. */
 export interface Load {
   readonly target: Target;
   /** It must have been filled. */

@@ -11,7 +11,7 @@ import type { Target } from "./template.ts";
 /** An open loop gives up on a target that is this many requests behind. */
 const BEHIND_MAX = 10_000;
 export const OPEN_CONNECTIONS = 256;
-/** On a busy disk a write may miss its deadline while a set is filled. */
+/** On a busy disk a write may miss its deadline while a set is filled, so it is retried. */
 const FILL_TRIES_MAX = 8;
 const FILL_PAUSE_MS = 250;
 
@@ -50,7 +50,7 @@ async function store(session: Session, key: string): Promise<void> {
   }
 }
 
-/** Each connection sends as soon as its last request is answered, as wrk does. */
+/** Each connection sends its next request as soon as it has a response, as wrk does. */
 export async function closedLoop(load: Load): Promise<LoadResult> {
   const { connections = CONNECTIONS } = load;
   const session = await openSession(load.target, connections);
@@ -71,7 +71,7 @@ export async function closedLoop(load: Load): Promise<LoadResult> {
   return { driver: "own closed loop", ...results(histogram, { requests, seconds, errors }) };
 }
 
-/** Over connections of its own; see {@link offer}. */
+/** Runs {@link offer} over new connections. */
 export async function openLoop(load: Load, offeredPerSecond: number): Promise<OpenLoadResult> {
   const session = await openSession(load.target, OPEN_CONNECTIONS);
   try {
@@ -82,9 +82,9 @@ export async function openLoop(load: Load, offeredPerSecond: number): Promise<Op
 }
 
 /**
- * Requests are due at fixed times whether or not earlier ones were answered, and a latency counts from
- * when its request was due, not from when it left: a server that stalls for a second is charged for
- * every request that a user would have sent meanwhile (no coordinated omission).
+ * Requests are due at fixed times, whether or not earlier ones have completed. Latency is measured
+ * from the due time, not the send time, so a server that stalls for a second is charged for every
+ * request that a user would have sent meanwhile (no coordinated omission).
  */
 export async function offer(
   session: Session,

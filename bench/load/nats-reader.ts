@@ -9,7 +9,7 @@ export interface NatsFrame {
 
 const NOTHING = Buffer.alloc(0);
 
-/** Cuts the stream of a NATS server into frames. */
+/** Splits a NATS server's byte stream into frames. */
 export class NatsReader {
   #rest: Buffer = NOTHING;
 

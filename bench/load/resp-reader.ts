@@ -6,7 +6,10 @@ export class RespError {
   }
 }
 
-/** Cuts a stream into Redis' responses: texts, errors, integers and values. No command here is answered with a list. */
+/**
+ * Splits a byte stream into Redis responses: simple strings, errors, integers and bulk strings. No
+ * command used here returns an array.
+ */
 export class RespReader {
   #rest: Buffer = Buffer.alloc(0);
 

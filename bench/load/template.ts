@@ -3,7 +3,7 @@ export type Op = "get" | "put";
 /** Stands for the key in the path or the body of a template. */
 export const KEY_MARK = "{key}";
 
-/** One HTTP request of a contender, the key left open. */
+/** One HTTP request of a contender, with a placeholder for the key. */
 export interface Template {
   readonly method: "GET" | "PUT" | "POST";
   readonly path: string;
@@ -11,11 +11,11 @@ export interface Template {
   readonly body: string | undefined;
 }
 
-/** An HTTP contender as the load sees it. Encoded keys are of one length, so that bodies are too. */
+/** An HTTP contender as the load sees it. Encoded keys have a fixed length, so bodies do too. */
 export interface HttpTarget {
   readonly kind: "http";
   readonly url: string;
-  /** Further servers of the same: each gets as much of the load. */
+  /** Other servers of the same contender. Each gets an equal share of the load. */
   readonly otherUrls?: readonly string[];
   readonly get: Template;
   readonly put: Template;
@@ -28,7 +28,7 @@ export interface RespTarget {
   readonly port: number;
   readonly get: (key: string) => readonly (readonly string[])[];
   readonly put: (key: string) => readonly (readonly string[])[];
-  /** Whether these responses mean that the request did what was asked. */
+  /** Whether these responses indicate success. */
   readonly succeeded: (op: Op, answers: readonly unknown[]) => boolean;
 }
 
@@ -43,7 +43,7 @@ export interface NatsTarget {
   readonly port: number;
   readonly get: (key: string) => NatsMessage;
   readonly put: (key: string) => NatsMessage;
-  /** Whether this response means that the request did what was asked. */
+  /** Whether this response indicates success. */
   readonly succeeded: (op: Op, answer: { readonly payload: Buffer }) => boolean;
 }
 

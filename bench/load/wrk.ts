@@ -25,7 +25,7 @@ export function hasWrk(): boolean {
   return spawnSync("wrk", ["-v"]).error === undefined;
 }
 
-/** One thread for each server: on the machine that also runs the servers, more would take from them. */
+/** One thread per server. More would take CPU from the servers, which run on the same machine. */
 export function driveWithWrk(load: Load, target: HttpTarget): Promise<LoadResult> {
   const { connections = CONNECTIONS, seconds } = load;
   const { otherUrls = [], url } = target;
@@ -60,7 +60,10 @@ async function runScript(
   }
 }
 
-/** Requests are put together from prepared texts, so that the script costs the same for each contender. */
+/**
+ * Requests are assembled from prepared strings, so that the script costs the same for each
+ * contender.
+ */
 export function wrkScript({ keys, keySet, getShare }: Load, target: HttpTarget): string {
   const names = Array.from(drawnKeys(keys, keySet), (index) =>
     target.encodeKey(keyName(keySet, index)),
@@ -84,7 +87,7 @@ export function wrkScript({ keys, keySet, getShare }: Load, target: HttpTarget):
   ].join("\n");
 }
 
-/** The first thread asks the first server, and so on. */
+/** The first thread targets the first server, and so on. */
 function eachItsOwn(urls: readonly string[]): readonly string[] {
   if (urls.length === 1) return [];
   const addresses = urls.map((url) => {

@@ -37,7 +37,7 @@ interface Build {
   readonly samples: Record<Op, Sample[]>;
 }
 
-/** Of one request. */
+/** Figures per request. */
 interface Sample {
   readonly mainMicros: number;
   readonly otherMicros: number;
@@ -68,7 +68,7 @@ async function sample(build: Build, op: Op): Promise<void> {
   build.samples[op].push({ mainMicros: micros("main"), otherMicros: micros("others") });
 }
 
-/** Other programs on the machine only ever add to the time of a request. */
+/** Other programs on the machine can only increase the time of a request. */
 function lowerQuartile(numbers: readonly number[]): number {
   return numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length / 4)] ?? Number.NaN;
 }
@@ -101,7 +101,7 @@ try {
   for (const op of ["get", "put"] as const) {
     for (const build of builds) await load(build, op, WARM_UP_SECONDS);
     for (let round = 0; round < rounds; round += 1) {
-      // Whoever comes first in a round comes last in the next.
+      // Reverse the order of the builds in every other round.
       for (const build of round % 2 === 0 ? builds : builds.toReversed()) await sample(build, op);
     }
   }

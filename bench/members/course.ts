@@ -13,12 +13,12 @@ import type { Tally } from "../steady/steady-load.ts";
 import type { MembersOptions } from "./options.ts";
 import { linesOf } from "./page.ts";
 
-/** One thing that the operator does, with what clients met until all keys had been read after it. */
+/** One operator action, with the clients' results until all keys had been read after it. */
 export interface Step extends Tally {
   readonly name: string;
-  /** Until the operator's command had ended. */
+  /** The time until the operator's command exited. */
   readonly tookSeconds: number;
-  /** From then on until `kv status` ended with 0; null: a node was dead. */
+  /** The time from then until `kv status` exited with 0; null if a node was dead. */
   readonly healthySeconds: number | null;
   /** What nodes copied from each other meanwhile. */
   readonly copiedBytes: number;
@@ -61,7 +61,7 @@ export class Course implements AsyncDisposable {
     return new Course(cluster, options);
   }
 
-  /** The operator, who asks the nodes that clients ask. */
+  /** The operator, who uses the same nodes as the clients. */
   get operator(): Operator {
     return new Operator(KV, { KV_ENDPOINTS: this.#serving.join() });
   }
@@ -70,13 +70,13 @@ export class Course implements AsyncDisposable {
     return this.#cluster.node(id);
   }
 
-  /** Tells clients and the operator which nodes to ask from now on. */
+  /** Points the clients and the operator at these nodes. */
   async serveBy(...ids: readonly string[]): Promise<void> {
     this.#serving = ids.map((id) => this.node(id).url);
     await this.#application.use(this.#serving);
   }
 
-  /** Starts nodes that are no members yet. @returns them as `kv` takes them */
+  /** Starts nodes that are not members yet. @returns them as an argument for `kv` */
   async startNew(...ids: readonly string[]): Promise<string> {
     const nodes = ids.map((id) => this.node(id));
     for (const node of nodes) node.start();
@@ -90,7 +90,7 @@ export class Course implements AsyncDisposable {
     this.#load.add(this.#keysOf(name, mode));
   }
 
-  /** Fills all keys, and has code compiled, before anything counts. */
+  /** Writes all keys and warms up the JIT before measuring. */
   async warmUp(): Promise<void> {
     await this.#load.fill();
     this.#load.take();

@@ -3,11 +3,11 @@ import { Course } from "./course.ts";
 import type { Step } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
 
-/** Five nodes lose a disk, then a node permanently, and go on changing without it. */
+/** A five-node cluster loses a disk, then a node permanently, and keeps changing without it. */
 export async function changeWithoutDead(options: MembersOptions): Promise<readonly Step[]> {
   await using course = await Course.begin({ nodes: 5, joiners: 1 }, options);
   const [n2, n4] = [course.node("n2"), course.node("n4")];
-  // One of four replicas may be away, with R=3 as with R=2.
+  // One of four replicas may be down, with R=3 as with R=2.
   await course.createBucket("carts", "siblings", "--n", "4");
   await course.warmUp();
   await course.step("n2 loses its disk and is whole again", async () => {

@@ -2,7 +2,7 @@ import { Course } from "./course.ts";
 import type { Step } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
 
-/** A cluster grows from one node to five, and gives up two, its first one among them. */
+/** A cluster grows from one node to five, then decommissions two, including its first. */
 export async function grow(options: MembersOptions): Promise<readonly Step[]> {
   await using course = await Course.begin({ nodes: 1, joiners: 4 }, options);
   const plan = async (...change: readonly string[]): Promise<void> => {

@@ -8,10 +8,10 @@ export interface MembersOptions {
   readonly only: ScenarioName | undefined;
   /** Requests per second. */
   readonly rate: number;
-  /** Of each bucket. */
+  /** Keys per bucket. */
   readonly keys: number;
   readonly valueBytes: number;
-  /** That of the nodes: every copy begins this long after its stage. */
+  /** The nodes' option: every transfer starts this long after its stage begins. */
   readonly requestTimeoutMaxMs: number;
   readonly out: string;
 }

@@ -6,7 +6,10 @@ import { keyOf, writeAt } from "./records.ts";
 
 const KEYS = 1_024;
 
-/** Measures merging, queueing and answering. The disk is memory, so LevelDB and fsync are not in it. */
+/**
+ * Measures merging, queueing and responding. The disk is in memory, so LevelDB and fsync are
+ * excluded.
+ */
 describe.each([1, 64, 512])("commit queue, memory disk, %i writes at once", async (writes) => {
   const { commits: queue } = await openRecords(await new MemoryDisk().open());
   const keys = Array.from({ length: KEYS }, (_, index) => keyOf(`key${index}`));

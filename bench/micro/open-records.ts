@@ -33,7 +33,7 @@ interface Records {
   readonly close: () => Promise<void>;
 }
 
-/** What reads and writes the records of a node, as a final cluster has it. */
+/** A node's record store, configured as in a finalised cluster. */
 export async function openRecords(
   inner: Storage,
   {

@@ -16,7 +16,7 @@ const LONG_MS = 3_600_000;
 const CONNECT_TRIES_MAX = 500;
 const echo: RequestHandler = (payload, answer) => answer((writer) => writer.bytes(payload));
 
-/** Two members on loopback; the second answers what it is sent. */
+/** Two members on loopback; the second responds to the first. */
 async function openPair(): Promise<{ asking: PeerTransport; close: () => Promise<void> }> {
   const ids = ["n1", "n2"].map((id) => parseNodeId(id));
   const ports = await freePorts(ids.length);

@@ -11,7 +11,7 @@ import { InFlight } from "../../src/core/limits/in-flight.ts";
  */
 const TIMES = 1_000;
 const UNDER_WAY = 64;
-/** Results go here, or V8 would leave the work out. */
+/** Results go here, or V8 would optimise the work away. */
 let sink: unknown;
 
 const map = new Map<number, object>();

@@ -24,7 +24,7 @@ export interface Write {
   readonly recent: RecentWrites;
 }
 
-/** A write as a coordinator mints it; later ones of a key have a greater `at`. */
+/** A write as a coordinator creates it. Later writes of a key have a greater `at`. */
 export function writeAt(
   at: number,
   { valueBytes = 100, actor = 0, value = new Uint8Array(valueBytes).fill(120) } = {},

@@ -1,7 +1,7 @@
 import { METRICS } from "../../src/ports/metrics.ts";
 import type { Metrics, Telemetry } from "../../src/ports/telemetry.ts";
 
-/** Takes everything and keeps nothing, so that a benchmark does not measure its own bookkeeping. */
+/** Discards all telemetry, so that a benchmark does not measure its own bookkeeping. */
 export function silentTelemetry(): Telemetry {
   const nothing = (): void => {};
   const instrument = { add: nothing, set: nothing, observe: nothing };

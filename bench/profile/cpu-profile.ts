@@ -17,7 +17,7 @@ export interface CpuProfile {
 /** A function in one place of the call tree. */
 export interface Frame {
   readonly name: string;
-  /** Where it stands, below the project's folder if it does. */
+  /** The source location, relative to the project root if it is inside it. */
   readonly place: string;
   readonly selfMicros: number;
   readonly totalMicros: number;
@@ -29,7 +29,7 @@ export interface Window {
   readonly toMicros: number;
 }
 
-/** Waiting for work is no work. */
+/** Idle time is not counted as work. */
 const IDLE = "(idle)";
 
 /** The call tree of what was sampled within the window: start-up, filling and idling left out. */
@@ -58,7 +58,7 @@ export function callTree(profile: CpuProfile, window: Window, root: string): Fra
   return frameOf(first.id);
 }
 
-/** Functions by their own time, wherever they were called. */
+/** Functions by self time, summed over all callers. */
 export function hottest(tree: Frame, count: number): readonly Omit<Frame, "children">[] {
   const byPlace = new Map<string, Omit<Frame, "children">>();
   const visit = ({ children, ...frame }: Frame): void => {

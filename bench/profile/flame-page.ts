@@ -36,7 +36,7 @@ type PackedFrame = readonly [
 /** A flame graph in one file that opens offline: a click on a frame makes it the whole width. */
 export function flamePage(title: string, about: string, tree: Frame): string {
   const least = tree.totalMicros * SHARE_LEAST;
-  // Within a script element nothing is unescaped but "<" could end it.
+  // Nothing is unescaped inside a script element, but "<" could close it.
   const data = JSON.stringify(packed(tree, least)).replaceAll("<", "\\u003c");
   const percent = (micros: number): string => `${((micros / tree.totalMicros) * 100).toFixed(1)} %`;
   const rows = hottest(tree, HOTTEST).map(({ name, place, selfMicros }) => [

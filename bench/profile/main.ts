@@ -97,7 +97,7 @@ try {
   try {
     driven = await driveCluster(cluster);
   } finally {
-    // The profiles are written when the nodes end.
+    // The profiles are written when the nodes exit.
     await cluster.stop();
   }
   await writePages(profiles, driven);

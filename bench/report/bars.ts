@@ -3,7 +3,7 @@ import { escapeMarkup, shortNumber } from "../../test/support/markup.ts";
 export interface Bar {
   readonly label: string;
   readonly value: number;
-  /** Least and most of the rounds, drawn as a whisker. */
+  /** The minimum and maximum over the rounds, drawn as a whisker. */
   readonly range?: readonly [least: number, most: number];
 }
 

@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-/** Saves figures for programs and a page for people under one name. @returns where they are, for the terminal. */
+/** Saves the data and an HTML page under one name. @returns their paths, for the terminal. */
 export async function save(
   out: string,
   name: string,

@@ -1,7 +1,7 @@
 import { median } from "../median.ts";
 import type { Gauges, SoakSample } from "./sample.ts";
 
-/** Until then caches fill and code is compiled, so growth is no leak. */
+/** Until then caches fill and the JIT compiles, so growth does not indicate a leak. */
 const WARM_AFTER_SECONDS = 600;
 
 /** How much higher a gauge may be in the last third of a run than in the middle third. */
@@ -31,8 +31,8 @@ export interface Judgement {
 }
 
 /**
- * Judges the nodes that ran throughout. Compares medians of thirds, because a garbage collection or a compaction in one
- * sample says nothing.
+ * Checks the nodes that ran throughout. Compares medians of thirds of the run, so that a garbage
+ * collection or a compaction in one sample has no effect.
  */
 export function judge(
   samples: readonly SoakSample[],

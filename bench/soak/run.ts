@@ -35,7 +35,7 @@ export interface Soak {
   readonly failed: number;
 }
 
-/** A steady load on all nodes, one of which is stopped and started again, over and over. */
+/** A steady load on all nodes, one of which is restarted repeatedly. */
 export async function soak(options: SoakOptions): Promise<Soak> {
   const machine = thisMachine();
   await using cluster = await startCluster({ nodes: 3, execArgv: KV_FLAGS });

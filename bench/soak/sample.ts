@@ -1,7 +1,7 @@
 import { metricsOf } from "../../test/support/processes/scrape.ts";
 import type { OpenLoadResult } from "../load/loops.ts";
 
-/** What must not grow in a process that runs for long. */
+/** Metrics that must not grow in a long-running process. */
 export interface Gauges {
   readonly residentBytes: number;
   readonly heapBytes: number;
@@ -14,7 +14,7 @@ export interface SoakSample {
   /** When the sample ended, since the load began. */
   readonly atSeconds: number;
   readonly load: OpenLoadResult;
-  /** By node; undefined for a node that did not answer. */
+  /** By node; undefined for a node that did not respond. */
   readonly gauges: Readonly<Record<string, Gauges | undefined>>;
 }
 
@@ -26,7 +26,7 @@ const METRICS: Readonly<Record<keyof Gauges, string>> = {
   loopP99Seconds: "nodejs_eventloop_lag_p99_seconds",
 };
 
-/** @returns undefined if the node does not answer. */
+/** @returns undefined if the node does not respond. */
 export async function gaugesOf(url: string): Promise<Gauges | undefined> {
   const metrics = await metricsOf(url).catch(() => undefined);
   if (metrics === undefined) return undefined;

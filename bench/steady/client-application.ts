@@ -12,7 +12,7 @@ export class ClientApplication implements Application, AsyncDisposable {
     this.#client = new KvClient({ endpoints });
   }
 
-  /** From now on it asks these. Resolves when the calls that were in flight have ended. */
+  /** Switches to these endpoints. Resolves when the calls in flight have ended. */
   async use(endpoints: readonly string[]): Promise<void> {
     const former = this.#client;
     this.#client = new KvClient({ endpoints });

@@ -1,9 +1,9 @@
 import type { Mode } from "../../src/core/buckets/bucket.ts";
 
-/** Beginning of a value, before what fills it up. */
+/** The length of the counter at the start of a value, before the padding. */
 const COUNT_CHARS = 12;
 
-/** What a write says of the version that it follows, in the words of the TypeScript client. */
+/** The options of the TypeScript client that tie a write to the preceding version. */
 export interface Conditions {
   readonly ifAbsent?: true;
   readonly ifMatch?: string | undefined;
@@ -15,13 +15,13 @@ export interface Write {
   readonly body: string;
 }
 
-/** What a response says of a version. */
+/** What a response reports about a version. */
 export interface Version {
   readonly etag: string | undefined;
   readonly context: string | undefined;
 }
 
-/** What a write was answered. */
+/** The response to a write. */
 export interface Acknowledged extends Version {
   /** Whether it took more than one attempt under its write id. */
   readonly isRepeated: boolean;
@@ -32,7 +32,7 @@ export interface Found extends Version {
   readonly bodies: readonly string[];
 }
 
-/** A key that one writer at a time counts up: each value is the number of the write that made it. */
+/** A key that one writer at a time increments: each value is the sequence number of its write. */
 export class CountedKey {
   readonly bucket: string;
   readonly name: string;
@@ -44,7 +44,7 @@ export class CountedKey {
   #isWriting = false;
   /** Whether a write may have been applied twice, which leaves siblings. */
   #wasRepeated = false;
-  /** What the next write has to say of the version that it follows; undefined: a read has to tell first. */
+  /** The conditions for the next write; undefined if a read must come first. */
   #conditions: Conditions | undefined;
 
   constructor(
@@ -62,7 +62,10 @@ export class CountedKey {
     return this.#acknowledged;
   }
 
-  /** @returns the next write; undefined: one is under way, or it is not known what the last one left. */
+  /**
+   * @returns the next write, or undefined if one is in flight or the result of the last one is
+   * unknown.
+   */
   beginWrite(): Write | undefined {
     if (this.#isWriting || this.#conditions === undefined) return undefined;
     this.#isWriting = true;
@@ -81,14 +84,14 @@ export class CountedKey {
     this.#wasRepeated ||= written?.isRepeated ?? true;
     if (written === undefined) return;
     this.#acknowledged = this.#sent;
-    // The response to a second attempt may not know what the first one left: the next read does.
+    // The response to a retry may not reflect what the first attempt left; the next read does.
     if (written.isRepeated && this.#mode === "siblings") return;
     this.#conditions = this.#conditionsOf(written);
   }
 
   /**
-   * Judges a read that began when `acknowledged` was the last write that had been acknowledged.
-   * @returns what is wrong with it
+   * Checks a read that began when `acknowledged` was the last acknowledged write. @returns the
+   * violation, if any
    */
   judge(acknowledged: number, found: Found | undefined): string | undefined {
     const bodies = found?.bodies ?? [];

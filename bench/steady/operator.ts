@@ -2,10 +2,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { kv } from "../../test/support/processes/real-kv.ts";
 
 const STATUS_PAUSE_MS = 250;
-/** After this long an operator asks for help. */
+/** How long to wait for a healthy status before giving up. */
 const STATUS_MS_MAX = 90_000;
 
-/** Does what the operations manual says, with the command `kv`. */
+/** Follows the operations manual, using `kv`. */
 export class Operator {
   readonly #command: string;
   readonly #env: Readonly<Record<string, string>>;
@@ -16,14 +16,14 @@ export class Operator {
     this.#env = env;
   }
 
-  /** @returns what it printed. @throws with what the command said if it fails */
+  /** @returns the command's output. @throws with its error output if it fails */
   async run(...argv: readonly string[]): Promise<string> {
     const { exitCode, stdout, stderr } = await this.#kv(argv);
     if (exitCode !== 0) throw new Error(`kv ${argv.join(" ")} ended with ${exitCode}: ${stderr}`);
     return stdout.toString();
   }
 
-  /** Waits until nothing is wrong. @returns how many seconds that took */
+  /** Waits until the cluster is healthy. @returns how many seconds that took */
   async untilHealthy(): Promise<number> {
     const began = performance.now();
     for (;;) {

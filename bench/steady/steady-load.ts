@@ -4,25 +4,25 @@ import type { Application } from "./application.ts";
 import type { CountedKey, Write } from "./key.ts";
 
 const WRITE_SHARE = 0.5;
-/** Keys that are read or written at a time beside the load. */
+/** How many keys are read or written concurrently, in addition to the load. */
 const AT_A_TIME = 8;
 
-/** What clients met since the last tally was taken. */
+/** The clients' results since the last tally. */
 export interface Tally {
   readonly seconds: number;
   readonly requests: number;
-  /** How often each kind of failure was met. */
+  /** The count of each kind of failure. */
   readonly failures: Readonly<Record<string, number>>;
-  /** Writes that were sent more than once under their write id, as responses said, and then succeeded. */
+  /** Writes that a response asked to retry under the same write id, and that then succeeded. */
   readonly again: number;
   readonly longestMs: number;
-  /** How late the driver itself was with a request at worst: it shares the processors with the nodes. */
+  /** The driver's own worst delay in sending a request. It shares the CPUs with the nodes. */
   readonly lateMs: number;
 }
 
 /**
- * Requests that are due at fixed times, whether or not earlier ones were answered. Each read is
- * judged by what was acknowledged before it began.
+ * An open loop: requests are due at fixed times, whether or not earlier ones have completed. Each
+ * read is checked against what was acknowledged before it began.
  */
 export class SteadyLoad {
   readonly #application: Application;
@@ -66,7 +66,7 @@ export class SteadyLoad {
     return tally;
   }
 
-  /** Writes every key beside the load. */
+  /** Writes every key, alongside the load. */
   async fill(): Promise<void> {
     await this.#each(async (key) => {
       const write = key.beginWrite();
@@ -74,7 +74,10 @@ export class SteadyLoad {
     });
   }
 
-  /** Reads every key beside the load. @returns how many do not hold what was acknowledged, or something later */
+  /**
+   * Reads every key, alongside the load. @returns how many have neither the acknowledged write nor
+   * a later one
+   */
   async missing(): Promise<number> {
     let missing = 0;
     await this.#each(async (key) => {
@@ -125,7 +128,7 @@ export class SteadyLoad {
     if (written?.isRepeated === true) this.#again += 1;
   }
 
-  /** @returns whether it shows what was acknowledged before, or something later */
+  /** @returns whether the read returned the last acknowledged write or a later one */
   async #read(key: CountedKey): Promise<boolean> {
     const { acknowledged } = key;
     const read = await this.#request("GET", async () => ({

@@ -17,7 +17,7 @@ import type { Trouble } from "./trouble.ts";
 const VALUE_BYTES = 100;
 const KEY_SET = keySetOf(VALUE_BYTES);
 const LOAD = { keySet: KEY_SET, keys: "uniform", getShare: 0.9 } as const;
-/** A delay with which a node never sends a hedged request in time. */
+/** A delay so long that a node effectively never hedges. */
 const NEVER_MS = "30000";
 
 const VARIANTS: readonly {
@@ -51,7 +51,10 @@ export interface Tail {
   readonly absent: readonly { readonly name: string; readonly why: string }[];
 }
 
-/** Makes each trouble on a fresh cluster of each variant, and takes latencies before, during and after it. */
+/**
+ * Injects each disturbance into a fresh cluster of each variant, and measures latency before,
+ * during and after it.
+ */
 export async function tail(options: TailOptions): Promise<Tail> {
   const machine = thisMachine();
   const series: TailSeries[] = [];
@@ -73,7 +76,7 @@ async function meet(
   cluster: Cluster,
   { seconds, rate }: TailOptions,
 ): Promise<readonly TailSecond[]> {
-  // The clients know only the two nodes to which nothing happens.
+  // The clients use only the two unaffected nodes.
   const targets = cluster.urls
     .slice(0, 2)
     .map((url) => quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES }));
@@ -111,7 +114,7 @@ function second(session: Session, rate: number): Promise<OpenLoadResult> {
   return offer(session, { ...LOAD, seconds: 1 }, rate);
 }
 
-/** Sums up one phase: its usual second, and its worst. */
+/** Summarises one phase: its typical second and its worst. */
 export function phaseOf({ seconds }: TailSeries, phase: Phase) {
   const loads = seconds.filter((one) => one.phase === phase).map(({ load }) => load);
   return {

@@ -7,19 +7,19 @@ import { offer } from "../load/loops.ts";
 
 const FSYNC_MS = 20;
 const BURST = 10;
-/** Large values: a few hundred of them fill a memtable of LevelDB, which merges its tables from then on. */
+/** Large values: a few hundred fill a LevelDB memtable, which triggers compactions. */
 const COMPACTED_BYTES = 16_384;
 const COMPACTED_PER_SECOND = 100;
 const COMPACTING_CONNECTIONS = 8;
 
-/** What happens to a cluster while its latencies are taken. */
+/** A disturbance applied to a cluster while its latency is measured. */
 export interface Trouble {
   readonly name: string;
-  /** Multiplies the load while the trouble lasts. */
+  /** Multiplies the load during the disturbance. */
   readonly factor: number;
-  /** What this machine would need to make it. */
+  /** What the disturbance requires of the machine. */
   readonly needs?: { readonly what: string; readonly met: () => boolean };
-  /** Begins the trouble, which ends when the result is disposed of. */
+  /** Starts the disturbance. Disposing of the result ends it. */
   begin(cluster: Cluster, seconds: number): Promise<AsyncDisposable>;
 }
 

@@ -20,7 +20,7 @@ import { ProxiedApplication } from "./proxied-application.ts";
 const CONNECTIONS = 64;
 
 export interface OperatedClusterOptions {
-  /** The command `kv` with which the operator makes users. */
+  /** The `kv` command with which the operator creates users. */
   readonly kv: string;
   /** What `node` runs as `kv` at the next start of a node. */
   readonly main: (id: string) => string;
@@ -28,12 +28,12 @@ export interface OperatedClusterOptions {
 }
 
 /**
- * Three nodes as the operations manual sets them up for users who need all of it: a secret, certificates, users, and
- * nginx in front, which clients reach over TLS, too.
+ * Three nodes with the full setup of the operations manual: a secret, certificates, users, and
+ * nginx in front, which clients also reach over TLS.
  */
 export interface OperatedCluster extends AsyncDisposable {
   readonly cluster: Cluster;
-  /** It is a user that may write. */
+  /** Authenticates as a user with write access. */
   readonly application: Application;
   /** Variables of the operator's shell. */
   readonly operator: Readonly<Record<string, string>>;
@@ -114,7 +114,7 @@ async function open(
   return { cluster, application, operator };
 }
 
-/** Whatever this process asks of nodes by itself, it asks under this name. */
+/** Makes this process use the certificate for its own requests to the nodes. */
 async function actAs({ cert, key }: Issued, ca: string): Promise<void> {
   const connect = { ca, cert: await readFile(cert, "utf8"), key: await readFile(key, "utf8") };
   setGlobalDispatcher(new Agent({ connect }));

@@ -4,7 +4,7 @@ import { positive } from "../options.ts";
 export interface UpgradeOptions {
   /** Requests per second. */
   readonly rate: number;
-  /** Which `nginx.conf` stands in front: operators upgrade nodes before proxies, or after. */
+  /** Which `nginx.conf` to use: operators may upgrade the nodes before or after the proxies. */
   readonly nginx: "former" | "present";
   readonly out: string;
 }

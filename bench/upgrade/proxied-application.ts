@@ -2,10 +2,13 @@ import type { Pool } from "undici";
 import type { Application } from "../steady/application.ts";
 import type { Acknowledged, Conditions, CountedKey, Found, Version, Write } from "../steady/key.ts";
 
-/** What one connection may keep waiting. A request that takes this long has failed for any user. */
+/** The response timeout. Any user would consider a slower request failed. */
 const ANSWER_MS_MAX = 10_000;
 
-/** In the problem document of a write that may have taken place: it is to be sent again under the same id. */
+/**
+ * Matches the problem document of a write with an unknown outcome, which must be retried with the
+ * same id.
+ */
 const RETRY = /^(?=.*"retry":"same-write-id").*"writeId":"([^"]+)"/;
 const CODE = /"code":"([a-z-]+)"/;
 

@@ -25,13 +25,13 @@ const LARGE_BYTES = 65_536;
 /** One key in so many holds a large value. */
 const LARGE_EVERY = 50;
 
-/** Seconds until `kv status` of either release ended with 0. */
+/** Seconds until `kv status` of each release exited with 0. */
 export interface Healthy {
   readonly former: number;
   readonly present: number;
 }
 
-/** A part of the way, with what clients met meanwhile. */
+/** One stage of the upgrade, with the clients' results during it. */
 export interface Stage extends Tally {
   readonly name: string;
   /** After each step of the operator. */
@@ -91,7 +91,7 @@ export async function upgrade(options: UpgradeOptions): Promise<Upgrade> {
     };
   const nodes = Object.values(operated.cluster.nodes);
   try {
-    // Opens connections, and has code compiled, before anything counts.
+    // Opens connections and warms up the JIT before measuring.
     await load.missing();
     await stage("upgraded", nodes.map(restartAs(after)));
     await stage("taken back", nodes.toReversed().map(restartAs(before)));

@@ -15,10 +15,10 @@ import { openReplica } from "./one-replica.ts";
 import type { Work } from "./one-replica.ts";
 
 const SIZES_KIB = [4, 16, 32, 64, 1_024];
-/** Interleaved, so that whatever else the machine does meets both. */
+/** Interleaved, so that other load on the machine affects both equally. */
 const ARRANGEMENTS = { inline: Infinity, apart: 0 };
 const ROUND_MS = 100;
-/** Last what writes, because LevelDB goes on compacting afterwards. */
+/** Writes come last, because LevelDB keeps compacting afterwards. */
 const WORKS: readonly Work[] = ["get", "digest", "scan", "put"];
 
 const { values } = parseArgs({ options: { rounds: { type: "string", default: "7" } } });

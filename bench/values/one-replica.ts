@@ -8,18 +8,18 @@ import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { DEADLINE, openRecords } from "../micro/open-records.ts";
 import { keyOf, writeAt } from "../micro/records.ts";
 
-/** Of all values together: more than LevelDB caches, and little enough for the system to keep it in memory. */
+/** The total size of the values: more than LevelDB caches, but small enough for the page cache. */
 const DATA_BYTES = 64 * 1_024 * 1_024;
 const SCANNED = 32;
 const ALL = { after: Uint8Array.of(0x72), before: Uint8Array.of(0x73) };
-/** No common divisor with the number of keys, so each has its turn, far from the one before. */
+/** Coprime with the number of keys, so every key is visited, each far from the previous one. */
 const STRIDE = 4_099;
 
-/** `scan` is what listings and comparisons need of each key. */
+/** `scan` is what listings and anti-entropy read of each key. */
 export type Work = "get" | "digest" | "scan" | "put";
 
 interface BenchReplica {
-  /** Each resolves with the number of keys that it was done for. */
+  /** Each resolves to the number of keys that it processed. */
   readonly works: Readonly<Record<Work, () => Promise<number>>>;
   readonly close: () => Promise<void>;
 }

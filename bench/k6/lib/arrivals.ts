@@ -31,7 +31,7 @@ export function rampingArrivals(startRate: number, stages: readonly Stage[]): Sc
   };
 }
 
-/** As many as are busy when a request takes 100 ms. */
+/** The number of VUs that are busy when a request takes 100 ms. */
 function preAllocated(rate: number): number {
   return Math.min(VUS_MAX, Math.max(10, Math.ceil(rate / 10)));
 }

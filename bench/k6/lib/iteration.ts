@@ -2,7 +2,10 @@ import { Rate } from "k6/metrics";
 
 const iterationsOk = new Rate("iterations_ok");
 
-/** k6 ends with success when an iteration throws; `iterations_ok` has a threshold in every script. */
+/**
+ * k6 exits successfully even if an iteration throws, so every script has a threshold on
+ * `iterations_ok`.
+ */
 export async function iteration(body: () => Promise<void>): Promise<void> {
   let ok = false;
   try {

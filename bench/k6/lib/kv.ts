@@ -7,11 +7,11 @@ import { URLS } from "./settings.ts";
 type Op = "get" | "put";
 type Answer = RefinedResponse<"text">;
 
-/** Requests that the cluster did not serve even at the retry. */
+/** Requests that failed even after the retry. */
 const unavailable = new Rate("kv_unavailable");
 const secondTries = new Rate("kv_second_tries");
 
-/** Nobody has written most keys yet: k6 must not call that a failure. */
+/** Most keys have not been written yet, so k6 must not count 404 as a failure. */
 const served = http.expectedStatuses({ min: 200, max: 399 }, 404);
 
 let writes = 0;
@@ -33,7 +33,7 @@ export function isServed({ status }: Answer): boolean {
   return (status >= 200 && status < 300) || status === 404;
 }
 
-/** What a client library or nginx does: one more try elsewhere when a node gave no good response. */
+/** Retries once on another node after a failure, as a client library or nginx does. */
 async function twice(
   op: Op,
   key: string,

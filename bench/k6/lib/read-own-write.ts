@@ -13,7 +13,7 @@ const KEYS_PER_VU = 10;
 export async function readOwnWrite(): Promise<void> {
   const { idInTest, iterationInInstance } = exec.vu;
   const key = `k6-own-${idInTest}-${iterationInInstance % KEYS_PER_VU}`;
-  // The time tells runs apart, because the same VUs overwrite the keys of an earlier run.
+  // The time distinguishes runs, because the same VUs overwrite the keys of an earlier run.
   const value = `${idInTest}.${iterationInInstance}.${Date.now()}`;
   const written = await put(key, value);
   check(written, { "write was served": isServed });

@@ -7,10 +7,10 @@ export const URLS: readonly string[] = (KV_URL || "http://127.0.0.1:7080").split
 export const RATE = Number(KV_RATE || "200");
 export const SECONDS = Number(KV_SECONDS || "30");
 
-/** A part of the run, never shorter than a second. */
+/** A fraction of the run's duration, at least one second. */
 export function seconds(share: number): string {
   return `${Math.max(1, Math.round(SECONDS * share))}s`;
 }
 
-/** Bound on the 99th percentile of the latency, in milliseconds. With few requests that is the slowest of them. */
+/** The limit on p99 latency, in milliseconds. With few requests, p99 is the slowest one. */
 export const P99_MS = Number(KV_P99_MS || 1_000);

@@ -2,7 +2,7 @@ interface Thresholds {
   [metric: string]: string[];
 }
 
-/** What every script must show; `more` adds to it. */
+/** The thresholds of every script; `more` adds to them. */
 export function thresholds(more: Thresholds = {}): Thresholds {
   const always: Thresholds = {
     checks: ["rate>0.999"],

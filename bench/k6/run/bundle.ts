@@ -12,7 +12,10 @@ export function scriptNames(): readonly string[] {
     .map((file) => file.slice(0, -".ts".length));
 }
 
-/** Bundles a script into one file that k6 0.48 to 2 take: the older parser knows no syntax above ES2017. */
+/**
+ * Bundles a script into one file for k6 0.48 to 2. The older parser supports no syntax above
+ * ES2017.
+ */
 export async function bundleForK6(script: string): Promise<string> {
   const outfile = join(BUNDLES, `${script}.js`);
   await build({

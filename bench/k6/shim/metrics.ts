@@ -1,4 +1,7 @@
-/** `k6/metrics` and the metrics that k6 has built in, kept whole: a run of the shim takes seconds. */
+/**
+ * `k6/metrics` and k6's built-in metrics. All samples are kept, because a run of the shim takes
+ * only seconds.
+ */
 import { currentTags } from "./vu.ts";
 
 export type Tags = Readonly<Record<string, string>>;

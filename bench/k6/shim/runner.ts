@@ -14,7 +14,7 @@ interface Script {
 /** The same exit code as k6's. */
 const EXIT_THRESHOLDS = 99;
 
-/** Runs a bundled script and ends the process as k6 would. */
+/** Runs a bundled script and exits as k6 would. */
 export async function runScript(script: Script): Promise<void> {
   const { scenarios, thresholds } = script.options;
   await Promise.all(

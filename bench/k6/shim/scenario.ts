@@ -91,7 +91,9 @@ async function arrivals(
   await Promise.all(running);
 }
 
-/** The rate changes evenly, so the number of iterations begun by any moment is the area below it. */
+/**
+ * The rate changes linearly, so the number of iterations started by any time is the area under it.
+ */
 async function stage(
   { from, to, ms }: { from: number; to: number; ms: number },
   begin: () => void,

@@ -15,7 +15,7 @@ const COMPARE: Readonly<Record<string, (a: number, b: number) => boolean>> = {
   "==": (a, b) => a === b,
 };
 
-/** @throws on a metric that the script does not have or a text that k6 would refuse. */
+/** @throws on an unknown metric, or an expression that k6 would reject. */
 export function judge(selector: string, expression: string): Verdict {
   const [, name = "", tag, tagValue] = /^(\w+)(?:\{(\w+):(.+)\})?$/.exec(selector) ?? [];
   const metric = Metric.all.get(name);
@@ -29,7 +29,7 @@ export function judge(selector: string, expression: string): Verdict {
   if (compare === undefined) throw new Error(`'${expression}' is no threshold`);
   const value = aggregated(aggregate, values);
   const threshold = `${selector}: ${expression}`;
-  // As in k6: where nothing was measured a rate or a percentile has nothing to break it.
+  // As in k6, a threshold on a rate or percentile passes if there are no samples.
   const empty = values.length === 0 && aggregate !== "count";
   return { threshold, value, holds: empty || compare(value, Number(bound)) };
 }
