@@ -11,11 +11,11 @@ const MAIN = join(PROJECT, "dist/test/jepsen-like/main.js");
 interface JepsenEnded {
   readonly status: number | null;
   readonly output: string;
-  /** Of each run that has left a folder. */
+  /** The results of each run that left a directory. */
   readonly results: () => readonly Results[];
 }
 
-/** `npm run jepsen -- …` in a process of its own, which leaves its runs in the folder `out`. */
+/** Runs `npm run jepsen -- …` in a child process, which writes its runs to the directory `out`. */
 export function jepsen(out: string, ...args: readonly string[]): JepsenEnded {
   const run = spawnSync(process.execPath, [MAIN, ...args, "--out", out], { encoding: "utf8" });
   const results = (): readonly Results[] =>

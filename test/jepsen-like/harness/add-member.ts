@@ -6,14 +6,16 @@ import type { Endpoint } from "../workload/session.ts";
 
 const TIMEOUT_MS = 2_000;
 const PAUSE_MS = 250;
-/** Longer than any fault lasts: each member has to be up. */
+/** Enough attempts to outlast any fault, because every member must be up. */
 const TRIES_MAX = 400;
 
-/** Adds a node that runs already. Resolves when the members have taken it; it gets its keys later. */
+/**
+ * Adds a running node. Resolves when the members have accepted it; its data is transferred later.
+ */
 export async function addMember(node: ClusterNode, members: readonly Endpoint[]): Promise<void> {
   for (let tries = 1; ; tries += 1) {
     const { client } = members[tries % members.length] ?? {};
-    // A fault may have ended the new node, too.
+    // A fault may have killed the new node too.
     const known = await membersOf(node).catch(() => []);
     const own = known.find(({ id }) => id === node.id);
     try {

@@ -11,7 +11,7 @@ import { nameOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
 import { runOnce } from "./run.ts";
 
-/** Makes one run, judges it and reports on it. @returns whether its verdict is `true`. */
+/** Performs one run, checks it and writes the report. @returns whether the verdict is `true`. */
 export async function runAndJudge(options: RunOptions, out: string): Promise<boolean> {
   const doctor = examine();
   const needs = needsOf(options, doctor);
@@ -30,7 +30,7 @@ export async function runAndJudge(options: RunOptions, out: string): Promise<boo
   return tell(folder, judged);
 }
 
-/** Judges a run by its files alone. */
+/** Checks an earlier run again, from its files alone. */
 export function checkAgain(folder: string): boolean {
   const { options, commit, began, ...ran } = readResults(folder);
   const { recovered, calm, exits, unread, changes, followed } = ran;

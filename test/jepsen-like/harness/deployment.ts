@@ -21,13 +21,13 @@ import { Passing } from "./passing.ts";
 import { nodesOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
 
-/** Short, so that data lost on a disk is copied soon. */
+/** Short, so that a resync after data loss starts soon. */
 const REQUEST_TIMEOUT_MAX_MS = 5_000;
 const WHOLE_MS_MAX = 60_000;
 const WHOLE_POLL_MS = 100;
 const ASK_TIMEOUT_MS = 1_000;
 
-/** The nodes of a run, their network and disks, and the endpoints that clients ask. */
+/** The nodes of a run, their network and disks, and the client endpoints. */
 export interface Deployment extends AsyncDisposable {
   readonly cluster: Cluster;
   readonly nodes: readonly ClusterNode[];
@@ -36,17 +36,23 @@ export interface Deployment extends AsyncDisposable {
   readonly disks: ReadonlyMap<string, LoopDisk>;
   /** One for each node. */
   readonly endpoints: readonly Endpoint[];
-  /** What the clients of the run ask: the members, or the proxy in front of them. */
+  /** The endpoints that the run's clients use: the members, or the proxy in front of them. */
   readonly asked: readonly Endpoint[];
-  /** Adds the node that runs beside the members. Resolves when they have taken it, whether or not it has its keys. */
+  /**
+   * Adds the extra node. Resolves when the members have accepted it, whether or not it has its data
+   * yet.
+   */
   readonly join: () => Promise<void>;
-  /** Nodes that the members have not taken yet. They are not ready before. */
+  /** Nodes that have not joined yet, and are therefore not ready. */
   readonly outsiders: ReadonlySet<ClusterNode>;
-  /** From now on the nodes without data stay. Resolves when they are ready. */
+  /** Stops restarting the coordinator-only nodes. Resolves when they are ready. */
   readonly settle: () => Promise<void>;
-  /** What restarts have run; undefined: the present release. */
+  /** The releases that restarts have run; undefined if only the current one is used. */
   readonly releases: DrawnReleases | undefined;
-  /** Whether no member joins any more, and all nodes are ready, see each other and lack nothing, within a time limit. */
+  /**
+   * Whether, within a time limit, no join is in progress and all nodes are ready, connected and in
+   * sync.
+   */
   isHealthy(opts?: { readonly withinMs?: number }): Promise<boolean>;
 }
 
@@ -96,7 +102,7 @@ async function open(
   });
   closeWith(() => cluster.stop());
   const endpointOf = (node: string | undefined, url: string): Endpoint => {
-    // Clients try once, because a run is about exactly what a second attempt would hide.
+    // Clients make one attempt, because a retry would hide exactly what a run looks for.
     const client = new KvClient({ endpoints: [url], attemptsMax: 1 });
     closeWith(() => client.close());
     return { node, client };

@@ -6,7 +6,8 @@ import { needsFormer } from "../../support/former/release.ts";
 import { needsNetwork } from "../nemesis/network.ts";
 
 /**
- * Why the machine cannot provide a need; undefined: it can. Proxies are not in it, because every machine can make them.
+ * For each requirement, why the machine does not meet it, or undefined if it does. Proxies are not
+ * listed, because they work everywhere.
  */
 export type Examination = ReadonlyMap<Need, string | undefined>;
 
@@ -17,12 +18,12 @@ const PROBES: readonly (readonly [need: Need, probe: () => boolean, lacks: strin
   ["history", needsFormer, "git, and the project's full history"],
 ];
 
-/** Tries out what faults need; nothing stays behind. */
+/** Probes the machine for what faults require, and leaves nothing behind. */
 export function examine(): Examination {
   return new Map(PROBES.map(([need, probe, lacks]) => [need, probe() ? undefined : lacks]));
 }
 
-/** What the machine lacks for these needs, in words. */
+/** Describes which of these requirements the machine does not meet. */
 export function lacking(examination: Examination, needs: readonly Need[]): readonly string[] {
   return [...new Set(needs)].flatMap((need) => {
     const lacks = examination.get(need);

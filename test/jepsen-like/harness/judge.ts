@@ -19,12 +19,12 @@ import type { RanRun, RecordedExit } from "./run.ts";
 
 const RESULTS_FORMAT = 2;
 /**
- * Longest time to an answer, in nanoseconds: the timeout of an operation, and what a busy machine adds before the
- * client hears.
+ * The longest response time, in nanoseconds: the operation timeout plus an allowance for a busy
+ * machine.
  */
 const ANSWER_NS_MAX = (TIMEOUT_MS + 1_000) * 1_000_000;
 
-/** What a run knew when it ended; the rest is judged from its files. */
+/** What a run knew when it ended. Everything else is read from its files. */
 export interface RunFacts extends RanRun {
   readonly commit: string;
   readonly began: string;
@@ -40,7 +40,9 @@ export interface Results extends RunFacts {
   readonly counts: Readonly<Record<"ok" | "fail" | "info", number>>;
   readonly verdict: Verdict;
   readonly findings: readonly object[];
-  /** What a strict store would not show, whether or not it was promised here. */
+  /**
+   * What a strict store would not show, whether or not this configuration guarantees against it.
+   */
   readonly anomalies: readonly object[];
   readonly sometimes: Readonly<Record<string, number>>;
   readonly neverSeen: readonly string[];
@@ -55,7 +57,7 @@ export interface Judged {
   readonly faults: readonly FaultSpan[];
 }
 
-/** Judges a run by its files alone, and writes down the results. */
+/** Checks a run from its files alone, and writes the results. */
 export function judge(folder: string, options: RunOptions, facts: RunFacts): Judged {
   const history = historyOf(folder);
   const findings = [
@@ -117,7 +119,7 @@ function linesOf(file: string): readonly string[] {
   return readFileSync(file, "utf8").split("\n");
 }
 
-/** How the nodes ended, and what they said. */
+/** How the nodes exited, and what they logged. */
 function eventsOf(folder: string, options: RunOptions, facts: RunFacts): readonly NodeEvents[] {
   return nodesOf(options).map((node) => ({
     node,
@@ -134,7 +136,7 @@ function exitText({ at, how, expected }: RecordedExit): string {
   return `${how} at ${(at / 1e9).toFixed(1)} s${expected ? "" : ", unexpectedly"}`;
 }
 
-/** A cluster that does not come back when everything is mended broke its promise of liveness. */
+/** A cluster that does not recover after all faults have ended violates liveness. */
 function recovery({ recovered, unread }: RunFacts): Finding {
   const sentences = [
     ...(recovered ? [] : ["The cluster did not recover after all faults were healed."]),
@@ -148,7 +150,7 @@ function recovery({ recovered, unread }: RunFacts): Finding {
   };
 }
 
-/** Whoever follows a bucket has a true copy once nothing changes any more. */
+/** A subscriber's copy must match the bucket once writes have stopped. */
 function followers({ told, wrong }: FollowedRun): Finding {
   return {
     checker: "followers",

@@ -5,14 +5,16 @@ import type { Workload } from "../workload/workloads.ts";
 
 const CLIENTS = 10;
 /**
- * Longest pause between two steps of a client. All clients together make some hundreds of steps a second, which disks
- * and checkers keep up with.
+ * The longest pause between two steps of a client. All clients together make a few hundred steps
+ * per second, which disks and checkers can keep up with.
  */
 const THINK_MS_MAX = 50;
-/** A client that was refused waits a little: without a pause dead nodes would use up the run. */
+/**
+ * A client backs off after a rejection. Otherwise requests to dead nodes would dominate the run.
+ */
 const REFUSED_PAUSE_MS = 200;
 
-/** The clients of a run, each doing one step after the other. */
+/** The clients of a run, each performing its steps sequentially. */
 export class Load {
   readonly #running: Promise<unknown>;
   #turn = 0;
@@ -27,7 +29,7 @@ export class Load {
     this.#running.catch(() => undefined);
   }
 
-  /** Lets the steps under way end. @throws if a client met something that no store may answer. */
+  /** Waits for the steps in flight. @throws if a client got a response that is never valid. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#running;

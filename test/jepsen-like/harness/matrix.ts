@@ -15,14 +15,16 @@ const LONG_SECONDS = 1_200;
 
 const FIVE_REPLICAS = { nodes: 5, n: 5, r: 3, w: 3 } as const;
 
-/** Nodes go to the present release and back, each by itself, while their peers, links and members change. */
+/**
+ * Nodes are independently upgraded and rolled back, while their peers, links and membership change.
+ */
 const UPGRADE = {
   faults: ["roll-all", "kill", "pause-one", "partition"],
   releases: "mixed",
   follow: true,
 } as const;
 
-/** What may make somebody who follows a bucket miss something. */
+/** Faults that could make a subscriber miss a change. */
 const FOLLOWED = {
   faults: ["kill", "wipe", "partition"],
   join: true,
@@ -89,7 +91,7 @@ export const MATRICES: ReadonlyMap<string, readonly Row[]> = new Map([
   ["nightly", [...NIGHTLY, ...LONG]],
 ]);
 
-/** Which of several invocations this is. Together they make all runs. */
+/** One of several invocations that together cover all runs. */
 export interface Shard {
   /** From 1. */
   readonly index: number;
@@ -99,8 +101,8 @@ export interface Shard {
 const WHOLE: Shard = { index: 1, count: 1 };
 
 /**
- * Makes the runs of a matrix, or of one shard of it, one after the other. Faults that the machine cannot make are
- * reported and left out of the row.
+ * Performs the runs of a matrix, or of one shard, sequentially. Faults that the machine cannot
+ * inject are reported and omitted from the row.
  */
 export async function runMatrix(
   name: string,

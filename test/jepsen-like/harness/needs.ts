@@ -9,9 +9,10 @@ export function faultsNamed(names: readonly string[]): readonly Fault[] {
 }
 
 /**
- * What a run needs from the machine. If its faults work with either kind of links, the run uses namespaces, or proxies
- * where the machine has none.
- * @throws if its faults want both kinds.
+ * What a run requires of the machine. If its faults work with either kind of link, the run uses
+ * namespaces, or proxies if namespaces are unavailable.
+ *
+ * @throws if its faults require both kinds.
  */
 export function needsOf(
   { faults, links, releases, join }: Pick<RunOptions, "faults" | "links" | "releases" | "join">,
@@ -20,7 +21,7 @@ export function needsOf(
   const needs = new Set(faultsNamed(faults).flatMap((fault) => fault.needs));
   if (links !== undefined) needs.add(links);
   if (releases === "mixed") needs.add("history");
-  // Proxies are there for the members that are known from the beginning.
+  // Proxies exist only for the initial members.
   if (join === true && needs.has("links")) needs.add("namespaces");
   if (needs.has("namespaces") && needs.has("proxies")) {
     const wanting = (need: Need): string =>

@@ -3,7 +3,7 @@ import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 
 const STAYS_MS = 3_000;
 
-/** Nodes without data, of which one after the other is killed, or stopped, and started again. */
+/** Coordinator-only nodes that are killed or stopped one at a time, and restarted. */
 export class Passing {
   readonly nodes: readonly ClusterNode[];
   readonly #over = new AbortController();
@@ -20,7 +20,7 @@ export class Passing {
     return new Passing(nodes);
   }
 
-  /** From now on they stay. Resolves when all are ready. */
+  /** Stops the restarts. Resolves when all nodes are ready. */
   async settle(): Promise<void> {
     await this.#rest();
     await Promise.all(this.nodes.map((node) => node.waitReady()));

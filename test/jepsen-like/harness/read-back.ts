@@ -19,14 +19,17 @@ interface At {
   readonly recorder: Recorder;
 }
 
-/** Reads every key at R = N through each node, which brings its replicas together. @returns what could not be read. */
+/**
+ * Reads every key at R = N through each node, which makes its replicas converge. @returns the reads
+ * that failed.
+ */
 export async function readBack(
   { readBack: how }: Workload,
   options: SessionOptions,
   { endpoints, recorder }: At,
 ): Promise<readonly string[]> {
   const unread: string[] = [];
-  // In a strong bucket a read always asks a majority.
+  // A read of a strong bucket always uses a majority.
   const r = options.etags === undefined ? options.n : options.r;
   const everything = { ...options, r, timeoutMs: TIMEOUT_MS };
   for (const endpoint of endpoints) {
@@ -59,7 +62,7 @@ export async function readBack(
   return unread;
 }
 
-/** Reads one key. Resolves to whether the read was answered. */
+/** Reads one key. Resolves to whether the read succeeded. */
 type Read = (key: string) => Promise<boolean>;
 
 function readerOf(
@@ -87,8 +90,8 @@ function readerOf(
 }
 
 /**
- * Brings the replicas of a strong key together. A write whose condition never holds changes nothing, but on the way
- * every replica is told what the key holds.
+ * Makes the replicas of a strong key converge. A write whose condition never holds changes nothing,
+ * but sends the key's current state to every replica.
  */
 async function propose(
   key: string,

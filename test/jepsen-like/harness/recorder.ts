@@ -16,7 +16,7 @@ export const REPLICAS_FILE = "replicas.jsonl";
 export const FAULTS_FILE = "faults.jsonl";
 export const RESULTS_FILE = "results.json";
 
-/** The one clock of a run, and the file to which every operation is written as it ends. */
+/** The run's single clock, and the history file to which each operation is written when it ends. */
 export class Recorder {
   readonly #file: string;
   readonly #begun = process.hrtime.bigint();
@@ -34,7 +34,7 @@ export class Recorder {
     return Number(process.hrtime.bigint() - this.#begun);
   }
 
-  /** A number that no other client of the run had or will have. */
+  /** A process number that is unique within the run. */
   newProcess(): number {
     return this.#processes++;
   }

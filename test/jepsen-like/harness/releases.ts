@@ -1,13 +1,13 @@
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 
-/** How often a node that starts again runs the other release than before. */
+/** The probability that a restart switches the node to the other release. */
 const CHANGE_SHARE = 0.8;
 
 export interface ReleasesOptions {
   /** What `node` runs as `kv`. */
   readonly former: string;
   readonly present: string;
-  /** Nodes that form the cluster, not those that join it later. */
+  /** The initial members, excluding nodes that join later. */
   readonly members: readonly string[];
 }
 
@@ -18,8 +18,9 @@ interface Starts {
 }
 
 /**
- * Which release each start of a node runs. The members begin with the former one, as in a cluster that is about to be
- * upgraded. From then on chance decides, so nodes are upgraded and taken back in any order.
+ * Chooses the release for each start of a node. Members start on the previous release, like a
+ * cluster about to be upgraded. After that the choice is random, so nodes are upgraded and rolled
+ * back in any order.
  */
 export class DrawnReleases {
   /** Restarts that changed the release. */
@@ -33,7 +34,7 @@ export class DrawnReleases {
     this.#rng = rng;
   }
 
-  /** What `node` runs as `kv` at the start of this node that comes now. */
+  /** The script to run as `kv` for this node's next start. */
   next(id: string): string {
     const node = this.#nodes.get(id) ?? this.#first(id);
     if (node.count > 0 && node.rng.fraction() < CHANGE_SHARE) {
@@ -45,7 +46,10 @@ export class DrawnReleases {
     return node.isFormer ? former : present;
   }
 
-  /** Each node has draws of its own, because the order in which nodes start is up to the machine. */
+  /**
+   * Each node has its own random stream, because the order in which nodes start is not
+   * deterministic.
+   */
   #first(id: string): Starts {
     const rng = this.#rng.fork(id);
     const isFormer = this.#options.members.includes(id) || rng.fraction() < 0.5;

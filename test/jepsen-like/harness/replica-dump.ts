@@ -29,8 +29,8 @@ export interface DumpedKeys {
 }
 
 /**
- * What the database of a stopped node holds of those of these keys of which it is a replica. It may not have dropped
- * others yet that have moved away.
+ * The records in a stopped node's database for those of the keys that it replicates. Other keys are
+ * skipped: it may not have dropped them yet after a handoff.
  */
 export async function dumpReplica(
   node: string,
@@ -59,7 +59,7 @@ export async function dumpReplica(
   return { node, records };
 }
 
-/** Leaves out keys of which no replica holds anything, because they say nothing. */
+/** Omits keys that no replica stores, because they carry no information. */
 export function withoutAbsent(states: readonly ReplicaState[]): readonly ReplicaState[] {
   const isHeld = (key: string): boolean =>
     states.some(({ records }) => records.has(key) && records.get(key)?.digest !== ABSENT.digest);
@@ -92,7 +92,7 @@ function recordOf(
   return { version: identityOf(version), stamp: version.stamp, tombstone, digest };
 }
 
-/** Leaves out later promises: the proposals that they were given for never came. */
+/** Omits later promises, whose proposals never arrived. */
 function acceptedBytes(address: RecordKey, { accepted, held }: StrongRecord): Uint8Array {
   return encodeStrong(address, { promised: accepted, accepted, held }).bytes;
 }

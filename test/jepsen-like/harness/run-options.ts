@@ -8,21 +8,24 @@ export interface RunOptions {
   readonly n: number;
   readonly r: number;
   readonly w: number;
-  /** Length of the faulty part, in seconds. */
+  /** The duration of the fault phase, in seconds. */
   readonly time: number;
   readonly seed: string;
   readonly through: "nodes" | "nginx";
-  /** What faults of links are made with; undefined: whatever suits the faults and the machine. */
+  /** How link faults are injected. Default: whatever suits the faults and the machine. */
   readonly links?: "namespaces" | "proxies" | undefined;
-  /** mixed: nodes begin with the former release, and with each restart chance picks which one runs next. */
+  /** mixed: nodes start on the previous release, and each restart picks a release at random. */
   readonly releases?: (typeof RELEASES)[number] | undefined;
-  /** One node more becomes a member while faults are made. */
+  /** One more node joins during the fault phase. */
   readonly join?: boolean | undefined;
-  /** So many nodes without data take requests, too, and are killed and started again all the time. */
+  /**
+   * The number of coordinator-only nodes, which also serve requests and are repeatedly killed and
+   * restarted.
+   */
   readonly coordinators?: number | undefined;
-  /** Somebody keeps a copy of the bucket by what is told to have changed. */
+  /** A subscriber maintains a copy of the bucket from the change feed. */
   readonly follow?: boolean | undefined;
-  /** A build that is broken on purpose, by its name in the table of mutants. */
+  /** The name of a mutant to run instead of the normal build. */
   readonly mutant?: string | undefined;
 }
 

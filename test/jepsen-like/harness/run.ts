@@ -25,45 +25,51 @@ import type { RunOptions } from "./run-options.ts";
 
 export const TIMEOUT_MS = 2_000;
 const VALUE_BYTES = 100;
-/** How long the clients go on after everything is mended and the cluster has reported that it is whole. */
+/**
+ * How long the clients continue after the faults have ended and the cluster has reported that it is
+ * healthy.
+ */
 const CALM_MS = 5_000;
-/** Damaged records are repaired some seconds after they were found. */
+/** Corrupt records are repaired a few seconds after they are found. */
 const SOUND_MS_MAX = 60_000;
 const SOUND_POLL_MS = 500;
 
-/** The faults before a further member comes, as a share of all. */
+/** The fraction of the fault phase that passes before the extra node joins. */
 const BEFORE_JOIN_SHARE = 0.25;
 
-/** How a process of a node ended. */
+/** How a node's process exited. */
 export interface RecordedExit {
   readonly node: string;
   /** On the clock of the history. */
   readonly at: number;
   /** `code 1`, `SIGKILL`. */
   readonly how: string;
-  /** A fault or the harness ended it, or did something to it that may end it. */
+  /** A fault or the harness killed the process, or did something that may make it exit. */
   readonly expected: boolean;
 }
 
 /** What is known of a run beyond what is in its files. */
 export interface RanRun {
-  /** Whether the cluster came back by itself once nothing was broken any more. */
+  /** Whether the cluster recovered unaided after the faults ended. */
   readonly recovered: boolean;
-  /** The span after mending in which the clients still worked; null: the cluster did not recover. */
+  /**
+   * The period after recovery in which the clients still ran; null if the cluster did not recover.
+   */
   readonly calm: QuiescentPeriod | null;
   readonly exits: readonly RecordedExit[];
   /** Keys that could not be read through every node in the end, with the last error. */
   readonly unread: readonly string[];
-  /** Restarts that changed the release of a node; null: all ran the present one. */
+  /** Restarts that changed a node's release; null if all nodes ran the current one. */
   readonly changes: { readonly upgrades: number; readonly downgrades: number } | null;
-  /** undefined: nobody followed the bucket, or the cluster did not recover. */
+  /** undefined if the run had no subscriber, or the cluster did not recover. */
   readonly followed?: FollowedRun | undefined;
 }
 
 /**
- * One run on real processes. Clients and faults work at the same time; then everything is mended, and the clients go on
- * for a calm moment. Then each key is read through every node at R = N, and the databases are dumped. The run leaves
- * its files in the folder, and they alone are judged.
+ * One run on real processes. Clients run while faults are injected; then all faults end, and the
+ * clients continue for a quiet period. Finally each key is read through every node at R = N, and
+ * the databases are dumped. The run writes its files to the directory, and the checkers use only
+ * those.
  */
 export async function runOnce(
   options: RunOptions,
@@ -141,7 +147,10 @@ export async function runOnce(
   return { recovered, calm, exits, unread, changes, followed };
 }
 
-/** Adds a member while faults are made, if the run has one to add. @returns a wait until the others have taken it. */
+/**
+ * Adds a member during the fault phase, if the run has one to add. @returns a function that waits
+ * until it is accepted.
+ */
 function joinLater({ join }: Deployment, options: RunOptions): () => Promise<void> {
   if (options.join !== true) return () => Promise.resolve();
   const joined = sleep(options.time * 1_000 * BEFORE_JOIN_SHARE).then(join);
@@ -150,7 +159,7 @@ function joinLater({ join }: Deployment, options: RunOptions): () => Promise<voi
   return () => joined;
 }
 
-/** Whether every replica vouches for all that it holds, within a time limit. */
+/** Whether, within a time limit, every replica confirms that all of its records are intact. */
 async function vouchesForAll(vouch: () => Promise<boolean>): Promise<boolean> {
   for (const until = performance.now() + SOUND_MS_MAX; performance.now() < until;) {
     if (await vouch().catch(() => false)) return true;
@@ -159,7 +168,7 @@ async function vouchesForAll(vouch: () => Promise<boolean>): Promise<boolean> {
   return false;
 }
 
-/** A replica vouches for a page only if every record in it is sound. */
+/** A replica returns a page as valid only if every record in it is intact. */
 async function listAll(
   [endpoint]: Deployment["endpoints"],
   options: { readonly bucket: string; readonly r: number },
@@ -168,7 +177,7 @@ async function listAll(
   return true;
 }
 
-/** Listings of a strong bucket ask a majority only, so all replicas of each key are asked instead. */
+/** Listings of a strong bucket query only a majority, so query all replicas of each key instead. */
 async function explainAll(
   [endpoint]: Deployment["endpoints"],
   { bucket, keys }: { readonly bucket: string; readonly keys: Iterable<string> },
@@ -180,7 +189,7 @@ async function explainAll(
   return true;
 }
 
-/** @returns a list that grows with every process that ends. */
+/** @returns a list that grows with every process exit. */
 function recordExits(nodes: Deployment["nodes"], recorder: Recorder): readonly RecordedExit[] {
   const exits: RecordedExit[] = [];
   for (const node of nodes) {
@@ -191,7 +200,7 @@ function recordExits(nodes: Deployment["nodes"], recorder: Recorder): readonly R
   return exits;
 }
 
-/** Ends whatever is left of faults, and starts the nodes again that have ended. */
+/** Ends the remaining faults and restarts the nodes that have exited. */
 async function mend(deployment: Deployment): Promise<boolean> {
   const { links, nodes, clocks } = deployment;
   links?.heal();
@@ -224,7 +233,7 @@ async function dumpAll(
   );
 }
 
-/** The nodes that hold a key follow from the ids of the nodes alone. */
+/** The replicas of a key depend only on the node ids. */
 function layoutOf(nodes: Deployment["nodes"]): Layout {
   const peers = nodes.map(({ id, url }) => `${id}=${new URL(url).host}`).join(",");
   return firstClusterConfig(parsePeers(peers)).layout;

@@ -7,11 +7,14 @@ import { Network } from "./network.ts";
 import { Proxies } from "./proxies.ts";
 import type { WallClocks } from "./wall-clocks.ts";
 
-/** What a fault may touch. Whatever it needs is there, because a run that lacks something does not begin. */
+/**
+ * What a fault may act on. Everything that it requires is present, because a run does not start
+ * otherwise.
+ */
 export interface FaultContext {
   readonly cluster: Cluster;
   readonly nodes: readonly ClusterNode[];
-  /** Those of them that are no members yet, and not ready before they are. */
+  /** The nodes that have not joined yet, and are therefore not ready. */
   readonly outsiders: ReadonlySet<ClusterNode>;
   readonly rng: SeededRng;
   readonly links: Links | undefined;
@@ -19,27 +22,27 @@ export interface FaultContext {
   readonly disks: ReadonlyMap<string, LoopDisk>;
   /** W of the bucket: W − 1 disks may be lost, one after the other. */
   readonly w: number;
-  /** Waits, for at most `withinMs`, until no node lacks anything that it once acknowledged. @returns whether it came. */
+  /** Waits at most `withinMs` until every node is in sync. @returns whether that happened. */
   readonly isHealthy: (opts?: { readonly withinMs?: number }) => Promise<boolean>;
-  /** Has every record on every disk checked, and waits until the damaged ones are repaired. */
+  /** Verifies every record on every disk, and waits until the corrupt ones are repaired. */
   readonly isSound: () => Promise<boolean>;
 }
 
 export interface ActiveFault {
-  /** For people: what was done, and to which nodes. */
+  /** A human-readable description of what was done to which nodes. */
   readonly what: string;
   /** Undoes what was done to links, disks, clocks and processes that run. */
   end(): Promise<void> | void;
   /**
-   * Nodes that the fault has ended. They are started again when all faults of the moment are undone, because a node
-   * needs its disk.
+   * Nodes that the fault killed. They restart only when all current faults are undone, because a
+   * node needs its disk.
    */
   readonly down?: readonly ClusterNode[];
-  /** Then waits until the next fault may come. */
+  /** Waits until the next fault may be injected. */
   recovered?(): Promise<unknown>;
 }
 
-/** What a fault needs of the machine, in the words of `doctor`. */
+/** What a fault requires of the machine, as `doctor` names it. */
 export type Need = "links" | "namespaces" | "proxies" | "loop disks" | "strace" | "history";
 
 export interface Fault {
@@ -70,7 +73,7 @@ export function diskOf({ disks }: FaultContext, { id }: ClusterNode): LoopDisk {
   return disk;
 }
 
-/** Draws as many nodes as the fault strikes. */
+/** Picks the random nodes that the fault affects. */
 export function someNodes(
   { nodes, rng }: FaultContext,
   share: "one" | "minority" | "majority" | "all",

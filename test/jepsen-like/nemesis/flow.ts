@@ -1,11 +1,13 @@
 import type { Socket } from "node:net";
 
-/** Most bytes that wait on their way. Above that the sender is paused, as a full send buffer would pause it. */
+/**
+ * The maximum number of buffered bytes. Above it the sender is paused, as by a full send buffer.
+ */
 const WAITING_BYTES_MAX = 1024 * 1024;
 
 /**
- * Resets a connection. One that is shutting down is closed instead: Node leaves the handle of a refused reset open for
- * ever, and then never exits.
+ * Resets a connection. One that is shutting down is closed instead: if a reset fails, Node leaks
+ * the handle and never exits.
  */
 export function sever(socket: Socket): void {
   if (socket.writableEnded) socket.destroy();
@@ -19,15 +21,15 @@ interface Item {
   readonly what: Buffer | "end" | "reset";
 }
 
-/** The state of a link, which its flows ask for at any moment. */
+/** The current state of a link, which its flows consult. */
 export interface Way {
   readonly isCut: boolean;
   readonly delayMs: number;
 }
 
 /**
- * One direction of a proxied connection. A cut loses nothing that TCP would send again: the bytes wait, and arrive in
- * their order when the link is back.
+ * One direction of a proxied connection. A partition loses nothing that TCP would retransmit: bytes
+ * are buffered, and arrive in order when the link is restored.
  */
 export class Flow {
   readonly #source: Socket;
@@ -48,7 +50,7 @@ export class Flow {
     sink.on("close", () => clearTimeout(this.#timer));
   }
 
-  /** Passes on what is due; called again whenever the link has changed. */
+  /** Forwards whatever is due. Called again whenever the link changes. */
   pump(): void {
     clearTimeout(this.#timer);
     for (let item = this.#items[0]; item !== undefined; item = this.#items[0]) {

@@ -14,19 +14,22 @@ export function needsFsyncFaults(): boolean {
   );
 }
 
-/** Command before `node`: each of its fsyncs takes this much longer. */
+/** A wrapper command for `node` that delays each fsync by this much. */
 export function slowFsync({ delayMs }: { delayMs: number }): readonly string[] {
   const inject = `inject=fdatasync:delay_exit=${delayMs * 1000}`;
   // Only fsyncs stop at the tracer, and the node itself stays the child of this process.
   return ["strace", "-D", "--seccomp-bpf", ...STRACE, "-e", inject];
 }
 
-/** Each fsync of a running node fails. */
+/** Makes every fsync of a running node fail. */
 export function failFsyncs(pid: number): Promise<AsyncDisposable> {
   return injectInto(pid, "error=EIO");
 }
 
-/** Each fsync of a running node takes this much longer, and everything else that the node does becomes slower too. */
+/**
+ * Delays each fsync of a running node by this much. Tracing also slows down everything else that
+ * the node does.
+ */
 export function slowFsyncs(
   pid: number,
   { delayMs }: { delayMs: number },
@@ -50,7 +53,7 @@ async function injectInto(pid: number, what: string): Promise<AsyncDisposable> {
   };
 }
 
-/** Threads that end meanwhile need no tracer; an fsync that fails at once ends them all. */
+/** Threads that exit meanwhile need no tracer; an fsync that fails immediately ends them all. */
 function isTraced(pid: number): boolean {
   let traced = true;
   attempt(() => {

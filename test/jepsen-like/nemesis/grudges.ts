@@ -9,9 +9,9 @@ export interface Grudge {
 
 type Ids = readonly string[];
 
-/** The shapes of cuts that Jepsen's nemeses use. */
+/** The network partition shapes that Jepsen's nemeses use. */
 export const GRUDGES = {
-  /** One node sees nobody. */
+  /** One node is isolated. */
   one(ids: Ids, rng: SeededRng): Grudge {
     const [alone = "", ...others] = shuffled(ids, rng);
     return { what: `one: ${alone} | ${names(others)}`, links: between([alone], others) };
@@ -43,7 +43,7 @@ export const GRUDGES = {
     const what = `bridge: ${names(some)} | ${middle} | ${names(rest)}`;
     return { what, links: between(some, rest) };
   },
-  /** One node is heard by all and hears nobody, or the other way round. */
+  /** One node can send but not receive, or the reverse. */
   "one-way"(ids: Ids, rng: SeededRng): Grudge {
     const [alone = "", ...others] = shuffled(ids, rng);
     const isDeaf = rng.fraction() < 0.5;

@@ -5,10 +5,10 @@ export interface Link {
   readonly to: string;
 }
 
-/** What no longer gets from one node to another: everything, or only what opens a connection. */
+/** What a link blocks: all packets, or only those that open a connection. */
 export type Cut = "everything" | "connects";
 
-/** The ways between nodes. Clients have their own, which no fault of a link touches. */
+/** The links between nodes. Link faults do not affect client connections. */
 export interface Links {
   /** Where and how each node of a cluster runs. */
   readonly placement: Pick<ClusterOptions, "host" | "wrap" | "dial">;

@@ -11,7 +11,7 @@ const IMAGE_SIZE = "320M";
 /** Less free space than this is not worth filling. */
 const BALLAST_BYTES_MIN = 64 * 1024;
 
-/** Whether this machine can cut the power of a file system. */
+/** Whether this machine can simulate a power loss on a file system. */
 export function needsLoopDisks(): boolean {
   const programs = ["mkfs.ext4", "mkfs.xfs", "xfs_io", "mount", "umount"].map(needs);
   return (
@@ -23,8 +23,8 @@ export function needsLoopDisks(): boolean {
 }
 
 /**
- * A file system in a file, for one node. When it is shut down it drops whatever no fsync has made durable, like a
- * machine that loses power, and takes no more writes.
+ * A loop-mounted file system for one node. On shutdown it drops everything that was not fsynced, as
+ * in a power loss, and accepts no more writes.
  */
 export class LoopDisk implements Disposable {
   /** Where it is mounted. */
@@ -57,7 +57,7 @@ export class LoopDisk implements Disposable {
     return join(this.path, "ballast");
   }
 
-  /** From this moment on nothing reaches the disk, not even what was on its way. */
+  /** From now on nothing reaches the disk, not even writes in flight. */
   shutDown(): void {
     run("xfs_io", "-x", "-c", "shutdown", this.path);
   }
@@ -79,7 +79,7 @@ export class LoopDisk implements Disposable {
     run("sync", "--file-system", this.path);
   }
 
-  /** Only after the users of the disk have ended. */
+  /** Call only after all processes that use the disk have exited. */
   remount(): void {
     run("umount", this.path);
     this.#mount();
@@ -96,8 +96,9 @@ export class LoopDisk implements Disposable {
 }
 
 /**
- * Cuts the power of all machines at once; the nodes stay down. The nodes are stopped before their disks: an fsync that
- * a shutdown of XFS overtakes may return success with nothing written, and no node may live to report that.
+ * Cuts the power of all machines simultaneously; the nodes stay down. The nodes are stopped before
+ * their disks: an fsync that races with an XFS shutdown may succeed with nothing written, and no
+ * node must live to acknowledge it.
  */
 export async function cutPower(
   machines: readonly { readonly node: ClusterNode; readonly disk: LoopDisk }[],

@@ -16,7 +16,7 @@ interface Active {
   readonly span: FaultSpan;
 }
 
-/** Breaks things as its seed says, one fault or two at a time, until it is told to stop. */
+/** Injects faults determined by its seed, one or two at a time, until it is stopped. */
 export class Nemesis {
   readonly spans: FaultSpan[] = [];
   readonly #faults: readonly Fault[];
@@ -36,7 +36,7 @@ export class Nemesis {
     });
   }
 
-  /** Resolves when what was broken is mended. @throws if a fault could not be made or undone. */
+  /** Resolves when all faults are undone. @throws if a fault could not be injected or undone. */
   async stop(): Promise<void> {
     this.#stopped.abort();
     await this.#running;
@@ -78,7 +78,7 @@ export class Nemesis {
   async #end(faults: readonly Active[]): Promise<void> {
     for (const { active } of faults.toReversed()) await active.end();
     const down = new Set(faults.flatMap(({ active }) => active.down ?? []));
-    // Whatever damaged a database starts its node itself.
+    // A fault that corrupted a database restarts its node itself.
     const sound = [...down].filter(({ mayEnd }) => !mayEnd);
     await Promise.all(sound.map((node) => this.#restart(node)));
     for (const { active, span } of faults) {

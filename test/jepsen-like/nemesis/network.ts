@@ -7,9 +7,12 @@ import type { Cut, Link, Links } from "./links.ts";
 const PREFIX_LENGTH = 24;
 const BRIDGE_HOST = 254;
 
-/** Sets of links of which a filter drops all packets, those that open a connection, or a part of all. */
+/**
+ * Sets of links on which a filter drops all packets, those that open a connection, or a random
+ * fraction.
+ */
 const SETS: readonly (Cut | "some")[] = ["everything", "connects", "some"];
-/** How many of a hundred packets are lost on the links in "some". */
+/** The packet loss, in percent, on the links in "some". */
 const LOST_OF_100 = 25;
 
 export function needsNetwork(): boolean {
@@ -38,7 +41,7 @@ export class Network implements Links, Disposable {
 
   constructor(ids: readonly string[]) {
     process.once("exit", this.#remove);
-    // Runs at the same time must not share a subnet, so it is made from the pid.
+    // Concurrent runs must not share a subnet, so it is derived from the pid.
     this.#subnet = `10.${64 + ((process.pid >> 8) % 128)}.${process.pid & 255}`;
     this.#hosts = new Map(ids.map((id, index) => [id, `${this.#subnet}.${index + 1}`]));
     run("ip", "link", "add", this.#name, "type", "bridge");
@@ -67,8 +70,9 @@ export class Network implements Links, Disposable {
   }
 
   /**
-   * What stands before a command that runs beside the node. It changes only the network: `ip netns exec` would also copy
-   * all mounts, and until the command has ended a disk whose power was cut could not be mounted anew.
+   * The command prefix that runs a program in the node's namespace. It changes only the network:
+   * `ip netns exec` would also copy all mounts, which would prevent remounting a disk after a power
+   * cut until the program exits.
    */
   wrap(id: string): readonly string[] {
     return ["nsenter", `--net=/run/netns/${this.#namespace(id)}`, "--"];
@@ -82,7 +86,7 @@ export class Network implements Links, Disposable {
     this.#change("delete", link, what);
   }
 
-  /** A part of all packets gets lost until the next call. */
+  /** Turns random packet loss on the link on or off. */
   lose(link: Link, { losing }: { losing: boolean }): void {
     this.#change(losing ? "add" : "delete", link, "some");
   }

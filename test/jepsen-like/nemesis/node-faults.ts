@@ -12,17 +12,14 @@ import { cutPower } from "./loop-disk.ts";
 
 const SHARES = ["one", "minority", "majority", "all"] as const;
 type Share = (typeof SHARES)[number];
-/** A starved node runs and pauses in turns: it gets a twentieth of a processor. */
+/** A starved node alternately runs and pauses, and gets a twentieth of a CPU. */
 const STARVED_MS = 10;
 const STARVED_PAUSE_MS = 190;
-/**
- * How far a wall clock jumps, there and back. Some jumps are within what a node may differ from its peers, some are
- * beyond.
- */
+/** The sizes of wall clock jumps. Some are within the allowed clock skew, and some exceed it. */
 const CLOCK_JUMPS_MS = [200, 400, 2_000, 60_000, 3_600_000] as const;
 const ROLL_PATIENCE_MS = 3_000;
 const SLOW_FSYNC_MS = 50;
-/** A fault that needs whole nodes waits this long for them, and otherwise does nothing. */
+/** A fault that needs all nodes in sync waits this long for that, and otherwise does nothing. */
 const WHOLE_MS_MAX = 5_000;
 const LOG_TAIL = 4_000;
 /** What a full disk has left: nothing at all, or less than the watermark of a node. */
@@ -51,7 +48,7 @@ function pause(context: FaultContext, share: Share): ActiveFault {
   };
 }
 
-/** Makes one fault for each share of the nodes, and one that draws the share. */
+/** Creates one fault for each fraction of the nodes, and one that picks the fraction at random. */
 function shared(
   name: string,
   { doc, needs = [] }: { readonly doc: string; readonly needs?: Fault["needs"] },
@@ -75,8 +72,8 @@ function shared(
 }
 
 /**
- * Makes one disk lose something. W − 1 of N disks may, one after the other, so with W = 1 none may. The next disk is
- * touched only when the one before is whole again.
+ * Makes one disk lose data. Up to W − 1 of N disks may, one after another, so with W = 1 none may.
+ * The next disk is touched only when the previous one is back in sync.
  */
 async function onALostDisk(
   context: FaultContext,
@@ -97,9 +94,10 @@ async function onALostDisk(
 }
 
 /**
- * Lets a node serve from what has rotted, and then salvages it. A node repairs single records by itself. But LevelDB may
- * come upon a block that it cannot read, or end the process over keys that are out of order, when it compacts their
- * table much later. That would count as a second lost disk if another fault had struck meanwhile.
+ * Lets a node serve from its corrupt database, and then salvages it. A node repairs single records
+ * automatically. But when LevelDB compacts the table much later, it may hit an unreadable block, or
+ * abort on keys that are out of order. That would count as a second lost disk if another fault had
+ * been injected meanwhile.
  */
 async function mendRot({ isHealthy, isSound }: FaultContext, node: ClusterNode): Promise<void> {
   for (const salvage of ["false", "true"]) {
@@ -112,8 +110,8 @@ async function mendRot({ isHealthy, isSound }: FaultContext, node: ClusterNode):
 }
 
 /**
- * Restarts nodes as an operator does, one after the other. Another fault may keep one from getting ready; then the next
- * one follows all the same.
+ * Performs a rolling restart. If another fault keeps a node from becoming ready, the next one is
+ * restarted anyway.
  */
 async function restartEach(nodes: readonly ClusterNode[]): Promise<void> {
   for (const node of nodes) {
@@ -228,7 +226,8 @@ export const NODE_FAULTS: readonly Fault[] = [
       const failing = await Promise.all(nodes.map(({ pid }) => failFsyncs(pid)));
       return {
         what: `EIO: ${idsOf(nodes)}`,
-        // A restart opens the directory anew, which ends all doubt, even where nothing was written.
+        // A restart reopens the data directory, which resolves any uncertainty, even if nothing was
+        // written.
         down: nodes,
         async end() {
           for (const it of failing) await it[Symbol.asyncDispose]();
@@ -287,7 +286,7 @@ export const NODE_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Whether a node that was started becomes ready. Otherwise it ends. */
+/** Whether a started node becomes ready rather than exiting. */
 function serves(node: ClusterNode): Promise<boolean> {
   const ended = node.ended().then(() => false);
   const ready = node.waitReady().then(() => true);

@@ -5,7 +5,7 @@ import { Flow, sever } from "./flow.ts";
 import type { Way } from "./flow.ts";
 import type { Cut, Link, Links } from "./links.ts";
 
-/** Who opens a connection says so in its first packet. */
+/** The dialler identifies itself in its first packet. */
 const DIALLER = /^kv-peer-from: *(\S+)/im;
 
 /** One direction between two nodes. */
@@ -29,15 +29,17 @@ interface Proxy {
   readonly back: ProxiedLink;
   readonly flows: Set<Flow>;
   readonly sockets: Set<Socket>;
-  /** Accepted here, but the packets that open them do not get through to the second node. */
+  /** Connections accepted here whose handshake cannot yet reach the second node. */
   readonly held: Set<Socket>;
 }
 
 /**
- * A TCP proxy on loopback for each ordered pair of nodes. It makes faults of links without root, and delays, which the
- * kernel may not offer. A connection from A to B carries A's bytes forth and B's bytes back. So cutting A → B stops the
- * way forth of connections that A opened, and the way back of those that B opened. Nodes tell each other where members
- * are, so a proxy ends the connections of all but its own dialler.
+ * A TCP proxy on loopback for each ordered pair of nodes. It injects link faults without root,
+ * including delays, which the kernel may not support.
+ *
+ * A connection from A to B carries bytes in both directions, so cutting A → B blocks the outbound
+ * direction of connections that A opened and the return direction of those that B opened. Nodes
+ * gossip addresses, so a proxy closes connections from any node but its own dialler.
  */
 export class Proxies implements Links, AsyncDisposable {
   readonly #links = new Map<string, ProxiedLink>();
@@ -149,7 +151,10 @@ export class Proxies implements Links, AsyncDisposable {
   }
 }
 
-/** Opens the second half of connections that wait for it, if the first two packets of a handshake get through. */
+/**
+ * Opens the upstream side of waiting connections, if the first two packets of a handshake can get
+ * through.
+ */
 function letThrough(proxy: Proxy): void {
   const { forth, from, back, held, target } = proxy;
   if (forth.isCut || back.isCut || forth.cuts.has("connects") || target === undefined) return;

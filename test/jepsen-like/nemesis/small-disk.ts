@@ -18,7 +18,7 @@ export function needsSmallDisks(): boolean {
   );
 }
 
-/** A file system of a few MiB in memory, for one node, so small that it fills up at once. */
+/** An in-memory file system of a few MiB for one node, small enough to fill instantly. */
 export class SmallDisk implements Disposable {
   readonly #folder = mkdtempSync(folderPrefix("disk"));
   readonly #path = join(this.#folder, "mounted");

@@ -1,6 +1,7 @@
 /**
- * Loaded into a node before its own code. The node's wall clock is off by the milliseconds in the file that
- * QUORATE_TEST_CLOCK names, and jumps when they change. Its monotonic clock and its timers stay right.
+ * Preloaded into a node. Offsets its wall clock by the milliseconds in the file that
+ * QUORATE_TEST_CLOCK names, so the clock jumps when the file changes. The monotonic clock and
+ * timers are unaffected.
  */
 import { readFileSync } from "node:fs";
 import process from "node:process";
@@ -19,7 +20,7 @@ function look() {
 look();
 setInterval(look, LOOK_MS).unref();
 Date.now = () => {
-  // A run takes the fault for ended as soon as the file is written.
+  // A run considers the fault over as soon as the file is written.
   if (offsetMs !== 0) look();
   return now() + offsetMs;
 };

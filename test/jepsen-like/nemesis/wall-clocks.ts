@@ -6,7 +6,7 @@ import { PROJECT } from "../../support/project.ts";
 
 const PRELOAD = pathToFileURL(join(PROJECT, "test/jepsen-like/nemesis/wall-clock.mjs")).href;
 
-/** Wall clocks of nodes that a run can make jump, on every machine and without rights. */
+/** Lets a run make the nodes' wall clocks jump, on any machine and without privileges. */
 export class WallClocks implements Disposable {
   /** Flags of `node` itself. */
   readonly execArgv = ["--import", PRELOAD] as const;
@@ -20,7 +20,10 @@ export class WallClocks implements Disposable {
     return { QUORATE_TEST_CLOCK: this.#file(id) };
   }
 
-  /** A moment later the node's wall clock is off by this much. One that is set right is right at once. */
+  /**
+   * Sets the node's wall clock offset. It applies after a short delay; a reset to zero applies
+   * immediately.
+   */
   set(id: string, offsetMs: number): void {
     writeFileSync(this.#file(id), String(offsetMs));
   }

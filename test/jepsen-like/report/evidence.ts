@@ -23,8 +23,9 @@ interface Row {
 }
 
 /**
- * Clients and faults as bars on one axis, and what the replicas held in the end. Each instant is one step further on
- * the axis: operations take milliseconds while seconds lie between them, and a violation turns on their order.
+ * Draws clients and faults as bars on one axis, with the final state of the replicas. The axis
+ * shows event order rather than time: operations take milliseconds with seconds between them, and a
+ * violation depends on their order.
  */
 export function evidence(
   { key, operations }: Violation,

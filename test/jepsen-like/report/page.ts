@@ -3,12 +3,12 @@ import { htmlPage, escapeMarkup, paragraph, table } from "../../support/markup.t
 import type { Judged } from "../harness/judge.ts";
 import { evidence, STYLE } from "./evidence.ts";
 
-/** So that a loud checker does not bury the others. The rest is in results.json. */
+/** Keeps a checker with many violations from burying the others. The rest is in results.json. */
 export const DRAWN_OF_CHECKER_MAX = 3;
 
 const WORDS = { true: "passed", false: "violated", unknown: "undecided" } as const;
 
-/** report.html: the verdicts, the evidence against each broken promise, and the faults. */
+/** report.html: the verdicts, the evidence for each violated guarantee, and the faults. */
 export function reportPage(judged: Judged): string {
   const { results, findings, anomalies, faults } = judged;
   const { name, verdict, command, commit, counts, neverSeen } = results;

@@ -11,7 +11,7 @@ import { Session } from "./session.ts";
 import { Stalls } from "./stalls.ts";
 
 const CLIENTS = 64;
-/** A request that takes longer is one that somebody notices. */
+/** A request that takes longer is noticeable to users. */
 const SLOW_MS = 1_000;
 const KEYS = 1_000;
 const REQUESTS = {
@@ -22,13 +22,15 @@ const REQUESTS = {
   timeoutMs: 5_000,
   valueBytes: 1_024,
 } as const;
-/** A client that was refused waits a little: without a pause one dead node uses up the machine. */
+/**
+ * A client backs off after a rejection. Otherwise requests to one dead node would use up the CPU.
+ */
 const REFUSED_PAUSE_MS = 20;
 const SECOND_MS = 1_000;
 /** After this time code is compiled and connections are open. */
 const WARM_UP_MS = 1_000;
 const SECONDS_BEFORE = 2;
-/** After this time the nodes know of a fault, and no request may wait for it. */
+/** By this time the nodes have detected a fault, and no request may be delayed by it. */
 const DETECTION_MS = 2_000;
 const AFTER_MS = 2_000;
 /** Each client may meet the fault once when it begins and once when it ends. */
@@ -42,15 +44,18 @@ export interface Fault {
 }
 
 export interface FaultRun {
-  /** Those that were not acknowledged or answered. The node of an operation is its url. */
+  /** Operations that failed or got no response. An operation's node is its URL. */
   readonly failed: readonly Operation[];
-  /** Broken promises, among them reads that found nothing, although all keys hold something. */
+  /** Violated guarantees, including reads that found nothing although every key has a value. */
   readonly broken: readonly string[];
-  /** Successes a second: in the slower one before the fault, and in the last one of the fault. */
+  /**
+   * Successes per second: in the slower second before the fault, and in the last second of the
+   * fault.
+   */
   readonly before: number;
   readonly lastSecond: number;
   readonly slow: readonly Operation[];
-  /** Slow requests that began after the fault was known and before it ended. */
+  /** Slow requests that began after the fault was detected and before it ended. */
   readonly slowOnceKnown: readonly Operation[];
 }
 
@@ -90,11 +95,11 @@ export async function runFault(fault: Fault, urls: readonly string[]): Promise<F
 }
 
 interface Clients extends AsyncDisposable {
-  /** Lets operations under way end. */
+  /** Waits for the operations in flight. */
   readonly stop: () => Promise<unknown>;
 }
 
-/** They begin when each key has a value. */
+/** The clients start once every key has a value. */
 async function startClients(urls: readonly string[], seen: Operation[]): Promise<Clients> {
   let processes = 0;
   const recorder = {
@@ -111,7 +116,8 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
     const endpoints = [{ node: url, client }];
     return { client, rng, session: new Session(REQUESTS, { recorder, endpoints, rng }) };
   });
-  // The write ids of a client are those of its namesake in the run before, but for other keys.
+  // A client reuses the write ids of the same-named client of the previous run, but for different
+  // keys.
   const run = randomUUID();
   const keys = Array.from({ length: KEYS }, (_, nth) => `${run}/${nth}`);
   const queue = keys.values();
@@ -143,7 +149,10 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
   };
 }
 
-/** What a fault may cost clients whose quorum is elsewhere. */
+/**
+ * Asserts the limits on how much a fault may affect clients whose quorum does not need the faulty
+ * node.
+ */
 export function expectUnhurt(run: FaultRun): void {
   const { failed, broken, before, lastSecond, slow, slowOnceKnown } = run;
   expect(new Set(failed.map(({ kind, error }) => `${kind}: ${error}`))).toEqual(new Set());

@@ -11,7 +11,7 @@ export interface Merging<V extends readonly string[] | number> {
     texts: readonly string[],
     addition: { readonly process: number; readonly nth: number },
   ) => string;
-  /** What the texts amount to together. */
+  /** The merged value of the texts. */
   readonly read: (texts: readonly string[]) => V;
   /** What one addition adds. */
   readonly amount: (addition: {
@@ -27,7 +27,7 @@ export const ELEMENTS: Merging<readonly string[]> = {
   read: (texts) => [...elementsOf(texts)],
 };
 
-/** Each process has an entry of its own. An entry only grows, so the greatest one that is found counts. */
+/** Each process has its own entry. An entry only grows, so the greatest value found wins. */
 export const COUNTS: Merging<number> = {
   amount: () => 1,
   add(texts, { process }) {
@@ -38,7 +38,7 @@ export const COUNTS: Merging<number> = {
   read: (texts) => [...countsOf(texts).values()].reduce((sum, count) => sum + count, 0),
 };
 
-/** Most rounds of reading, merging and writing for one update, in case other writers get in its way. */
+/** The maximum number of read-merge-write rounds for one update under contention. */
 const ROUNDS_MAX = 12;
 
 /** One client of such a key: it reads, merges and writes with the context of what it has read. */

@@ -36,7 +36,7 @@ export interface SessionOptions {
   readonly silent?: boolean;
   /** Only for a bucket that keeps siblings. */
   readonly siblings?: { readonly blindWrites: BlindWrites; readonly siblingsMax: number };
-  /** Only for a strong bucket, whose requests choose neither R nor W: what all its clients have written. */
+  /** For a strong bucket, whose requests set neither R nor W: the writes of all its clients. */
   readonly etags?: Etags;
 }
 
@@ -47,7 +47,7 @@ type Plan = Pick<Operation, "kind" | "key" | "condition"> & {
   readonly context?: string | undefined;
 };
 
-/** What an answer told of a key. */
+/** What a response reported about a key. */
 interface Told {
   readonly version?: string | undefined;
   readonly stamp?: number | undefined;
@@ -58,8 +58,9 @@ interface Told {
 }
 
 /**
- * One client. It does one operation at a time, each through a random node, and records what it saw. After an unknown
- * outcome it goes on as a new process, because it might see its last write only later, like a write of somebody else.
+ * One client. It performs one operation at a time, each through a random node, and records the
+ * result. After an unknown outcome it continues as a new process, because its last write may become
+ * visible only later, like another client's.
  */
 export class Session {
   readonly #options: SessionOptions;
@@ -77,7 +78,7 @@ export class Session {
     return this.#process;
   }
 
-  /** A value, or the name of an element, that is written once in a run. */
+  /** A value, or an element name, that is unique within the run. */
   newVersion(): string {
     this.#written += 1;
     return `${this.#process}.${this.#written}`;
@@ -105,8 +106,8 @@ export class Session {
   }
 
   /**
-   * As a put. A delete of a key that was seen to be absent is unconditional, because no condition of a delete says
-   * that.
+   * Like a put. Deleting a key that was seen to be absent is unconditional, because a delete has no
+   * such condition.
    */
   async delete(key: string, seen?: Told): Promise<boolean> {
     const writeId = this.newVersion();
@@ -120,7 +121,7 @@ export class Session {
     return told !== undefined;
   }
 
-  /** @returns what the answer told; undefined: there was none. */
+  /** @returns what the response reported, or undefined if there was none. */
   get(key: string, r = this.#options.r): Promise<Told | undefined> {
     const { bucket, timeoutMs, siblings, etags } = this.#options;
     return this.#record({ kind: "get", key, r }, async (client) => {
@@ -217,7 +218,7 @@ export function deletedBy(writeId: string): string {
   return `${writeId} deleted`;
 }
 
-/** An ETag begins with the stamp of the version. */
+/** An ETag begins with the version's timestamp. */
 function timestampOf(etag: string | undefined): number | undefined {
   const text = /^"([0-9a-z]+)-/.exec(etag ?? "")?.[1];
   return text === undefined ? undefined : Number.parseInt(text, 36);
@@ -256,7 +257,7 @@ function siblingsOf(reading: Reading): Told {
   }
 }
 
-/** Stamp and write id name a minted version on every replica. */
+/** Timestamp and write id identify a version on every replica. */
 export function seen(
   version: string,
   { stamp, writeId }: { readonly stamp: number; readonly writeId: string },

@@ -4,12 +4,12 @@ interface Span {
 }
 
 const TICK_MS = 20;
-/** A later tick than that shows that the process stood still. */
+/** A tick that is later than this means that the process stalled. */
 const LATE_MS = 50;
 
 /**
- * Notes when this process stood still. On a machine that is shared everything may, clients and nodes alike, and nobody
- * is slow for that.
+ * Records when this process stalled. On a shared machine clients and nodes may stall together,
+ * which must not count as a slow request.
  */
 export class Stalls implements Disposable {
   readonly #stalls: Span[] = [];
@@ -25,7 +25,7 @@ export class Stalls implements Disposable {
     }, TICK_MS);
   }
 
-  /** How much of this time the process stood still, in milliseconds. */
+  /** How many milliseconds of this period the process was stalled. */
   within({ from, to }: Span): number {
     return this.#stalls.reduce(
       (ms, stall) => ms + Math.max(0, Math.min(to, stall.to) - Math.max(from, stall.from)),

@@ -4,37 +4,37 @@ import type { ChangedValue } from "../../../src/client/client.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { Endpoint } from "./session.ts";
 
-/** How long the follower stays at one node. */
+/** How long the subscriber stays with one node. */
 const STAY_MS_MAX = 3_000;
 const REFUSED_PAUSE_MS = 200;
 /** Values that expire while the run lasts, and the pause between two of them. */
 const BRIEF_SECONDS_MAX = 3;
 const BRIEF_PAUSE_MS = 50;
 const ANSWER_MS_MAX = 5_000;
-/** By then followers have heard of the last expiry. */
+/** By then subscribers have received the last expiry. */
 const TOLD_MS_MAX = 30_000;
 
-/** What came of following the bucket of a run. */
+/** The result of subscribing to the run's bucket. */
 export interface FollowedRun {
-  /** How often the follower went on at another node. */
+  /** How often the subscriber switched to another node. */
   readonly moves: number;
   readonly told: number;
   /** Values that have expired. */
   readonly brief: number;
-  /** Keys of which the copy and the bucket held different things in the end, with both. */
+  /** Keys whose final values differ between the copy and the bucket, with both values. */
   readonly wrong: readonly string[];
 }
 
 interface FollowerModules {
   readonly bucket: string;
-  /** Of the nodes through which it follows; there may be more of them later. */
+  /** The nodes through which it subscribes. More may be added later. */
   readonly endpoints: readonly Endpoint[];
   readonly rng: SeededRng;
 }
 
 /**
- * Keeps a copy of the bucket of a run by what it is told to have changed, at one node after the other. Meanwhile it writes
- * values that expire, which the workloads do not.
+ * Maintains a copy of the run's bucket from the change feed, switching between nodes. It also
+ * writes expiring values, which the workloads do not.
  */
 export class Follower implements Disposable {
   readonly #modules: FollowerModules;
@@ -54,7 +54,7 @@ export class Follower implements Disposable {
     this.#working.catch(() => undefined);
   }
 
-  /** To be called when nobody writes any more and nothing is broken. Compares the copy with what the bucket holds. */
+  /** Compares the copy with the bucket. Call after all writes and faults have ended. */
   async end(): Promise<FollowedRun> {
     this.#ended.abort();
     await this.#working;
@@ -68,7 +68,7 @@ export class Follower implements Disposable {
     return { moves: this.#moves, told: this.#told, brief: this.#brief, wrong };
   }
 
-  /** It would go on for ever after a run that has failed, and keep the process from ending. */
+  /** Without this, the subscriber would keep the process alive after a failed run. */
   [Symbol.dispose](): void {
     this.#ended.abort();
   }
@@ -162,7 +162,7 @@ type Held =
   | { readonly kind: "value"; readonly writeId: string | undefined }
   | { readonly kind: "siblings"; readonly siblings: readonly { readonly writeId: string }[] };
 
-/** Names the writes that a reader is shown. */
+/** Identifies the writes that a read returns. */
 function heldBy(held: Held): string {
   if (held.kind === "value") return held.writeId ?? "";
   const writeIds = held.siblings.map(({ writeId }) => writeId);

@@ -9,7 +9,9 @@ export function valueOf(version: string, bytes: number): Buffer {
   return Buffer.concat([head, new SeededRng(version).bytes(Math.max(0, bytes - head.length))]);
 }
 
-/** @returns the version of a value; for bytes that no client has written, a version that no client has written. */
+/**
+ * @returns the version of a value. Bytes that no client wrote yield a version that no client wrote.
+ */
 export function versionOf(value: Uint8Array): string {
   const bytes = Buffer.from(value);
   const version = bytes.subarray(0, Math.max(0, bytes.indexOf("\n"))).toString("latin1");

@@ -3,7 +3,7 @@ import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
 import type { Endpoint, SessionModules, SessionOptions } from "./session.ts";
 
-/** Keys in use at a time, few enough that clients meet. */
+/** The number of keys in use at a time: few enough that clients contend. */
 const HOT_KEYS = 4;
 /**
  * After this many operations on a key new keys are used, because a checker's work grows with the operations on one key.
@@ -14,11 +14,11 @@ export const SET = "set";
 export const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 } as const;
 
 export interface WorkloadModules extends SessionModules {
-  /** Operations that were begun so far, by all clients. */
+  /** The number of operations that all clients have started so far. */
   readonly turn: () => number;
 }
 
-/** What one client does, again and again. @returns whether its last request was answered. */
+/** One iteration of a client. @returns whether its last request got a response. */
 type Step = () => Promise<boolean>;
 
 export interface Workload {
@@ -59,7 +59,7 @@ function chain(options: SessionOptions, modules: WorkloadModules): Step {
   };
 }
 
-/** Most writes follow what the client has just read of the key; now and then one follows nothing. */
+/** Most writes are based on the client's preceding read of the key; some are blind. */
 function informed(shares: { readonly delete: number }): Workload["client"] {
   return (options, modules) => {
     const session = new Session(options, modules);
@@ -147,7 +147,7 @@ const ALL: readonly Workload[] = [
 
 export const WORKLOADS: ReadonlyMap<string, Workload> = new Map(ALL.map((it) => [it.name, it]));
 
-/** @returns the bucket of the workload, made through the first node. */
+/** @returns the workload's bucket, created through the first node. */
 export async function createBucket(
   { mode }: Workload,
   [first]: readonly Endpoint[],
