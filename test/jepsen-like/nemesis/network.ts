@@ -26,11 +26,11 @@ export function needsNetwork(): boolean {
 }
 
 /**
- * Each node in a network namespace of its own, all on one bridge. The clients sit at the bridge's own
- * address, where no cut between nodes reaches them:
+ * Runs each node in its own network namespace, all on one bridge. The clients use the address of
+ * the bridge itself, so partitions between nodes do not affect them:
  *
  *     n1 ──┐
- *     n2 ──┼── bridge (clients) ── cuts are filters of what it forwards
+ *     n2 ──┼── bridge (clients) ── partitions filter forwarded packets
  *     n3 ──┘
  */
 export class Network implements Links, Disposable {
