@@ -90,7 +90,11 @@ export function keyOf(text: string, encoding: KeyFlags["keyEncoding"]): Uint8Arr
     return wordBytes(text, "Write the key as base64url, with --key-encoding base64url.");
   }
   const key = fromBase64url(text);
-  if (key === undefined) throw new CliError(EXIT.usage, `'${text}' is not unpadded base64url`);
+  if (key === undefined)
+    throw new CliError(
+      EXIT.usage,
+      `the key is not unpadded base64url, which --key-encoding base64url requires`,
+    );
   return key;
 }
 
@@ -109,7 +113,9 @@ const QUORUMS = "a number, one, quorum or all (default: the bucket's)";
 function quorum(text: string): QuorumChoice {
   if (text === "one" || text === "quorum" || text === "all") return text;
   if (/^[1-9]\d{0,3}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError("It must be a whole number from 1, or one, quorum or all.");
+  throw new InvalidArgumentError(
+    "It must be a number of replicas (1 or more), or 'one', 'quorum' or 'all'.",
+  );
 }
 
 /** Each concurrent row costs memory, even before the first one is read. */
@@ -118,11 +124,11 @@ const CONCURRENCY_MAX = 10_000;
 export function parseConcurrency(text: string): number {
   const value = wholeNumber(text);
   if (value <= CONCURRENCY_MAX) return value;
-  throw new InvalidArgumentError(`At most ${CONCURRENCY_MAX}.`);
+  throw new InvalidArgumentError(`It must be at most ${CONCURRENCY_MAX}.`);
 }
 
 export function wholeNumber(text: string): number {
   const value = wholeNumberOf(text);
   if (value !== undefined) return value;
-  throw new InvalidArgumentError("It must be a whole number from 1.");
+  throw new InvalidArgumentError("It must be a whole number, 1 or more.");
 }

@@ -90,5 +90,8 @@ function quorumSize(name: "r" | "w", choice: QuorumChoice, n: number): number {
   if (choice === "quorum") return majority(n);
   if (choice === "all") return n;
   if (Number.isInteger(choice) && choice >= 1 && choice <= n) return choice;
-  throw new KvError("parameter-invalid", `${name} must be 1 to ${n}, one, quorum or all`);
+  throw new KvError(
+    "parameter-invalid",
+    `${name} must be a number of replicas from 1 to ${n}, or 'one', 'quorum' or 'all', not ${choice}`,
+  );
 }

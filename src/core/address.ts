@@ -1,4 +1,4 @@
-import { KvError } from "./errors.ts";
+import { KvError, excerpt } from "./errors.ts";
 
 /** Host and port of a listening socket; IPv6 hosts are written in brackets. */
 export interface Address {
@@ -12,7 +12,10 @@ export function parseAddress(text: string): Address {
   const host = match?.[1];
   const port = Number(match?.[2]);
   if (host === undefined || port > 65_535 || !URL.canParse(`http://${text}`)) {
-    throw new KvError("option-invalid", `'${text}' is not HOST:PORT`);
+    throw new KvError(
+      "option-invalid",
+      `${excerpt(text)} is not a valid address: write a host and a port as HOST:PORT, such as 10.0.0.1:7180 or [::1]:7180`,
+    );
   }
   return { host: host.replace(/^\[|\]$/g, ""), port };
 }

@@ -161,3 +161,10 @@ export function hasCode<Code extends ErrorCode>(
 export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(ERRORS, text);
 }
+
+const EXCERPT_LENGTH_MAX = 80;
+
+/** Quotes rejected input for an error message, and shortens it if it is long. Not for stored values or secrets. */
+export function excerpt(text: string): string {
+  return `'${text.slice(0, EXCERPT_LENGTH_MAX)}${text.length > EXCERPT_LENGTH_MAX ? "…" : ""}'`;
+}

@@ -1,4 +1,4 @@
-import { KvError } from "./errors.ts";
+import { KvError, excerpt } from "./errors.ts";
 
 /**
  * Branded identifiers. Text from outside becomes one only through its `parse…` or `is…` function, so a value of
@@ -34,14 +34,20 @@ export function isNodeId(text: string): text is NodeId {
 
 export function parseNodeId(text: string): NodeId {
   if (!isNodeId(text)) {
-    throw new KvError("option-invalid", `'${text}' is not a node id: use 1 to 31 of a-z 0-9 -`);
+    throw new KvError(
+      "option-invalid",
+      `${excerpt(text)} is not a node id: use 1 to 31 characters (lower-case letters, digits and hyphens), starting with a letter or digit`,
+    );
   }
   return text;
 }
 
 export function parseClusterId(text: string): ClusterId {
   if (!CLUSTER_ID.test(text)) {
-    throw new KvError("option-invalid", `'${text}' is not a cluster id: use 1 to 63 of a-z 0-9 -`);
+    throw new KvError(
+      "option-invalid",
+      `${excerpt(text)} is not a cluster id: use 1 to 63 characters (lower-case letters, digits and hyphens), starting with a letter or digit`,
+    );
   }
   return text as ClusterId;
 }
@@ -50,7 +56,7 @@ export function parseZone(text: string): Zone {
   if (!ZONE.test(text)) {
     throw new KvError(
       "option-invalid",
-      `'${text}' is not a zone: use 1 to 63 of A-Z a-z 0-9 . _ -`,
+      `${excerpt(text)} is not a zone name: use 1 to 63 characters (letters, digits, dots, underscores and hyphens), starting with a letter or digit`,
     );
   }
   return text as Zone;
@@ -64,7 +70,7 @@ export function parseBucketName(text: string): BucketName {
   if (!isBucketName(text)) {
     throw new KvError(
       "bucket-name-invalid",
-      `'${text.slice(0, 80)}' is not a bucket name: use 1 to 63 of a-z 0-9 . _ -, starting with a letter or digit`,
+      `${excerpt(text)} is not a bucket name: use 1 to 63 characters (lower-case letters, digits, dots, underscores and hyphens), starting with a letter or digit`,
     );
   }
   return text as BucketName;
@@ -82,7 +88,11 @@ export function parseKey(bytes: Uint8Array): Key {
 }
 
 export function parseActorId(text: string): ActorId {
-  if (!ACTOR_ID.test(text)) throw new KvError("option-invalid", `'${text}' is not an actor id`);
+  if (!ACTOR_ID.test(text))
+    throw new KvError(
+      "option-invalid",
+      `${excerpt(text)} is not an actor id, which has 24 lower-case hexadecimal digits`,
+    );
   return text as ActorId;
 }
 
@@ -90,7 +100,7 @@ export function parseWriteId(text: string): WriteId {
   if (!WRITE_ID.test(text)) {
     throw new KvError(
       "header-invalid",
-      `KV-Write-Id must be 1 to ${WRITE_ID_LENGTH_MAX} of A-Z a-z 0-9 . _ : -`,
+      `KV-Write-Id must be 1 to ${WRITE_ID_LENGTH_MAX} characters (letters, digits, dots, underscores, colons and hyphens), not ${excerpt(text)}`,
     );
   }
   return text as WriteId;

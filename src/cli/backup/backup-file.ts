@@ -87,7 +87,10 @@ async function opened(path: string): Promise<OpenFile> {
   try {
     const found = await stat(path);
     if (found.isDirectory()) {
-      throw new CliError(EXIT.usage, `'${path}' is a directory: name a backup in it`);
+      throw new CliError(
+        EXIT.usage,
+        `'${path}' is a directory: name one of the backup files in it`,
+      );
     }
     if (!found.isFile()) {
       throw new CliError(
@@ -124,7 +127,10 @@ async function manifestIn(path: string, { handle, bytes }: OpenFile): Promise<Ma
   if (manifest === undefined) throw new Damaged(`'${path}' is damaged: its manifest is unreadable`);
   if (manifest.format <= FORMAT) return manifest;
   const { release } = manifest;
-  throw new CliError(EXIT.usage, `'${path}' was written by a newer kv (${release}): use that one`);
+  throw new CliError(
+    EXIT.usage,
+    `'${path}' was written by a newer kv (${release}): use that release of kv to read it`,
+  );
 }
 
 async function read(

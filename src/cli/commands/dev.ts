@@ -107,13 +107,13 @@ async function runCluster(
 
 function nodeCount(text: string): number {
   const value = wholeNumber(text);
-  if (value > NODES_MAX) throw new InvalidArgumentError(`At most ${NODES_MAX}.`);
+  if (value > NODES_MAX) throw new InvalidArgumentError(`It must be at most ${NODES_MAX}.`);
   return value;
 }
 
 function portNumber(text: string): number {
   const value = wholeNumber(text);
-  if (value > PORT_MAX) throw new InvalidArgumentError(`At most ${PORT_MAX}.`);
+  if (value > PORT_MAX) throw new InvalidArgumentError(`It must be at most ${PORT_MAX}.`);
   return value;
 }
 

@@ -48,7 +48,7 @@ function addSave(group: KvCommand, { env }: Shell, exits: Exits): void {
         throw new CliError(
           EXIT.usage,
           `'${name}' cannot be the name of a profile`,
-          `A name has letters, digits and . _ -, begins with a letter or digit, and is not '${NO_PROFILE}'.`,
+          `A name consists of letters, digits, dots, underscores and hyphens, begins with a letter or digit, and is not '${NO_PROFILE}'.`,
         );
       }
       const given = givenFlags(self);

@@ -101,7 +101,10 @@ async function readAll(stream: Readable): Promise<Uint8Array> {
     const bytes: Uint8Array = Buffer.from(chunk as Uint8Array | string);
     length += bytes.length;
     if (length > VALUE_BYTES_MAX) {
-      throw new KvError("value-too-large", `no bucket takes more than ${VALUE_BYTES_MAX} bytes`);
+      throw new KvError(
+        "value-too-large",
+        `the value has more than ${VALUE_BYTES_MAX} bytes, the limit for any bucket`,
+      );
     }
     chunks.push(bytes);
   }

@@ -77,7 +77,10 @@ function checkChoice(key: string | undefined, { r, prefix, since, values }: Watc
     ...(values ? [] : ["--no-values"]),
   ];
   if (ineffective.length > 0)
-    throw new CliError(EXIT.usage, `${ineffective.join(", ")}: not with a single KEY`);
+    throw new CliError(
+      EXIT.usage,
+      `${ineffective.join(", ")} cannot be used when watching a single KEY`,
+    );
 }
 
 async function watchKey(

@@ -67,7 +67,7 @@ export function replicaCounts(text: string, before?: Pairs<number>): Pairs<numbe
 
 function replicas(text: string): number {
   if (/^[1-9]\d?$/.test(text)) return Number(text);
-  throw new InvalidArgumentError("N must be a whole number from 1.");
+  throw new InvalidArgumentError("N must be a whole number, 1 or more.");
 }
 
 function pairs<T>(

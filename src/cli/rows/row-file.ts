@@ -38,7 +38,10 @@ interface Options {
 export async function openRowFile(file: string, options: Options): Promise<RowFile> {
   const { choice, keysOnly, shell, onNote } = options;
   if (choice.encoding !== undefined && !(await isEncoding(choice.encoding))) {
-    throw new CliError(EXIT.usage, `'${choice.encoding}' is not a supported encoding`);
+    throw new CliError(
+      EXIT.usage,
+      `'${choice.encoding}' is not a supported encoding; give --encoding a name such as utf-8 or windows-1252`,
+    );
   }
   const source = await openSource(file, shell);
   try {
@@ -63,7 +66,10 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
       pick: pickOf(options),
     };
     if (format.kind === "etcd" && reading.pick !== undefined) {
-      throw new CliError(EXIT.usage, "the keys of etcd have no columns to choose from");
+      throw new CliError(
+        EXIT.usage,
+        "an etcd export has no columns to choose from: omit --key-column and --value-column",
+      );
     }
     const name = nameOfFormat(format, choice);
     const parts = [name, compression?.name, isUtf8(encoding) ? undefined : encoding];

@@ -124,7 +124,7 @@ function checkFields(fields: Fields, known: readonly string[], where = ""): void
 function bytesOf(fields: Fields, plain: string, encoded: string): Uint8Array {
   const [text, base64] = [textOf(fields, plain), textOf(fields, encoded)];
   if (text !== undefined && base64 !== undefined) {
-    throw malformed(`'${plain}' and '${encoded}' are both given`);
+    throw malformed(`'${plain}' and '${encoded}' are both given; use only one of them`);
   }
   if (text !== undefined) {
     if (/\p{Surrogate}/u.test(text)) throw malformed(`'${plain}' is not valid Unicode`);
@@ -149,11 +149,13 @@ function endOf(fields: Fields): Pick<Content, "expiresAt" | "ttlSeconds"> {
   const expiresAt = instantOf(fields, "expiresAt");
   const ttl = fields.get("ttl");
   if (ttl === undefined) return { expiresAt };
-  if (expiresAt !== undefined) throw malformed("'expiresAt' and 'ttl' are both given");
+  if (expiresAt !== undefined)
+    throw malformed("'expiresAt' and 'ttl' are both given; use only one of them");
   // CSV cells are always strings.
   const ttlSeconds =
     typeof ttl === "string" || typeof ttl === "number" ? wholeNumberOf(`${ttl}`) : undefined;
-  if (ttlSeconds === undefined) throw malformed("'ttl' is not a whole number of seconds from 1");
+  if (ttlSeconds === undefined)
+    throw malformed("'ttl' is not a whole number of seconds, 1 or more");
   return { ttlSeconds };
 }
 

@@ -47,7 +47,11 @@ export function refusalOfProblem(problem: ReadonlyMap<string, unknown>, status: 
   const data = dataOf(problem);
   if (!isErrorCode(code)) {
     return {
-      error: new KvError("answer-invalid", `unknown error code '${code}': ${detail}`, data),
+      error: new KvError(
+        "answer-invalid",
+        `the response has the unknown error code '${code}': ${detail}`,
+        data,
+      ),
       retry: retry ?? "no",
     };
   }

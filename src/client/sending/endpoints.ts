@@ -42,7 +42,10 @@ export class EndpointSet {
     { now, random }: Pick<ClientModules, "now" | "random">,
   ) {
     if (urls.length === 0)
-      throw new KvError("option-invalid", "no endpoint is given: endpoints is empty");
+      throw new KvError(
+        "option-invalid",
+        "no endpoint is given: the option endpoints needs at least one URL, such as http://127.0.0.1:7080",
+      );
     this.#limits = limits;
     this.#now = now;
     this.#endpoints = urls.map((url) => this.#open(parseEndpoint(url), credentials));
@@ -148,7 +151,7 @@ function checkedToken(token: string): string {
   if (/^[\w.~+/-]+=*$/.test(token)) return token;
   throw new KvError(
     "option-invalid",
-    "the token has characters other than A-Z a-z 0-9 - . _ ~ + / =",
+    "the token has characters that are not allowed: it may contain only letters, digits and the characters - . _ ~ + / =",
   );
 }
 

@@ -141,10 +141,14 @@ export class Admission {
     if (this.#inflight >= operationsMax) {
       metrics.refused.with("operationsMax").add();
       metrics.requests.with(op, mode, "overloaded").add();
-      throw new KvError("overloaded", `${this.#inflight} operations are in flight on this node`, {
-        outcome: refused,
-        retryAfterMs: OVERLOAD_RETRY_AFTER_MS,
-      });
+      throw new KvError(
+        "overloaded",
+        `${this.#inflight} operations are in flight on this node; retry later`,
+        {
+          outcome: refused,
+          retryAfterMs: OVERLOAD_RETRY_AFTER_MS,
+        },
+      );
     }
     const spentMs = clock.now() - begun;
     const deadline = new Deadline(clock, timeoutMs - spentMs, requestTimeoutMaxMs - spentMs);

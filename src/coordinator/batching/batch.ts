@@ -76,5 +76,10 @@ export function sizeOf({ version, siblings }: ReadResult): number {
 function known(error: unknown, { log }: Telemetry): KvError {
   if (error instanceof KvError) return error;
   log.error({ err: error }, "internal error in a batch item");
-  return new KvError("internal", "see the node's log", {}, { cause: error });
+  return new KvError(
+    "internal",
+    "this operation of the batch failed unexpectedly; see the node's log",
+    {},
+    { cause: error },
+  );
 }

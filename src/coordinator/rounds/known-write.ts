@@ -27,7 +27,7 @@ export async function confirmKnown(
   const same = witnesses.filter(({ write }) => write.contentHash === contentHash);
   const newest = same.toSorted((a, b) => b.write.stamp - a.write.stamp)[0];
   if (newest === undefined) {
-    const detail = `'${writeId}' was already used for a write with different content`;
+    const detail = `the write id '${writeId}' was already used for a write with different content`;
     throw new KvError("write-id-reused", detail, { writeId });
   }
   const { stamp } = newest.write;

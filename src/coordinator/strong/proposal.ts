@@ -159,7 +159,7 @@ export class Proposal {
     const known = held && findRecent(held.recent, identity.idHash);
     if (known !== undefined) {
       if (known.contentHash !== identity.contentHash) {
-        const detail = `'${identity.writeId}' was already used for a write with different content`;
+        const detail = `the write id '${identity.writeId}' was already used for a write with different content`;
         throw new KvError("write-id-reused", detail, { writeId: identity.writeId });
       }
       telemetry.metrics.knownWrites.with().add();

@@ -1,5 +1,5 @@
 import { hex, utf8 } from "../encoding/bytes.ts";
-import { KvError } from "../errors.ts";
+import { KvError, excerpt } from "../errors.ts";
 import { parseFileJson } from "../encoding/file-json.ts";
 import { Mac } from "../encoding/hash.ts";
 import { isBucketName } from "../ids.ts";
@@ -54,11 +54,11 @@ export function checkAllowed(user: User, role: Role, bucket?: BucketName): void 
   if (ROLES.indexOf(user.role) < ROLES.indexOf(role)) {
     throw new KvError(
       "forbidden",
-      `'${name}' has the role ${user.role}, but this request needs ${role}`,
+      `user '${name}' has the role ${user.role}, but this request needs ${role}`,
     );
   }
   if (bucket === undefined || mayUse(user, bucket)) return;
-  throw new KvError("forbidden", `'${name}' has no access to bucket '${bucket}'`);
+  throw new KvError("forbidden", `user '${name}' has no access to bucket '${bucket}'`);
 }
 
 /** Whether the user has access to the bucket. Users do not even see the names of other buckets. */
@@ -73,7 +73,7 @@ export function mayUse({ buckets }: User, bucket: BucketName): boolean {
 export function parseUsers(text: string): Users {
   const { users, ...others } = fieldsOf(jsonOf(text), "the file");
   if (users === undefined || Object.keys(others).length > 0)
-    throw invalid('the file must be {"users": {…}}');
+    throw invalid('the file must have the form {"users": {…}}');
   const parsed = new Map(
     Object.entries(fieldsOf(users, "users")).map(([name, about]) => [name, userOf(name, about)]),
   );
@@ -81,7 +81,8 @@ export function parseUsers(text: string): Users {
   for (const { name, tokenSha256 } of parsed.values()) {
     if (tokenSha256 === undefined) continue;
     const other = owners.get(tokenSha256);
-    if (other !== undefined) throw invalid(`'${other}' and '${name}' have the same token`);
+    if (other !== undefined)
+      throw invalid(`the users '${other}' and '${name}' have the same token; each needs its own`);
     owners.set(tokenSha256, name);
   }
   return parsed;
@@ -115,7 +116,9 @@ export function markOf(users: Users, secret: string): string {
 
 function userOf(name: string, about: unknown): User {
   if (!isUserName(name)) {
-    throw invalid(`'${name}': a name is 1 to ${NAME_LENGTH_MAX} printable ASCII characters`);
+    throw invalid(
+      `${excerpt(name)} is not a user name: use 1 to ${NAME_LENGTH_MAX} printable ASCII characters`,
+    );
   }
   const fields = fieldsOf(about, `'${name}'`);
   const unknownField = Object.keys(fields).find((field) => !FIELDS.has(field));

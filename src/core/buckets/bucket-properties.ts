@@ -1,6 +1,6 @@
 import { majority, SIBLINGS_MAX, VALUE_BYTES_MAX } from "./bucket.ts";
 import type { BucketProperties, Mode } from "./bucket.ts";
-import { KvError } from "../errors.ts";
+import { KvError, excerpt } from "../errors.ts";
 import { integer, oneOf } from "../config/option-values.ts";
 import { TTL_SECONDS_MAX } from "../version/version.ts";
 
@@ -123,7 +123,9 @@ export function parseProperties(json: unknown): Partial<BucketProperties> {
   const given = Object.entries(json).map(([key, value]: [string, unknown]) => {
     const name = NAMES.find((candidate) => candidate === key);
     if (name === undefined)
-      throw invalid(`'${key.slice(0, 80)}' is unknown; valid properties are ${NAMES.join(", ")}`);
+      throw invalid(
+        `the property ${excerpt(key)} is unknown; valid properties are ${NAMES.join(", ")}`,
+      );
     return [name, parseProperty(name, value)];
   });
   return Object.fromEntries(given) as Partial<BucketProperties>;
@@ -132,7 +134,10 @@ export function parseProperties(json: unknown): Partial<BucketProperties> {
 function parseProperty(name: PropertyName, value: unknown): unknown {
   const { json, parse } = PROPERTIES[name];
   const text = textOf(value, json);
-  if (text === undefined) throw invalid(`${name} must be a ${json}`);
+  if (text === undefined)
+    throw invalid(
+      `${name} must be a ${json === "text" ? "string" : json}, not ${JSON.stringify(value ?? null).slice(0, 80)}`,
+    );
   try {
     return parse(text);
   } catch (error) {
@@ -180,7 +185,9 @@ function checkMode({ mode, n }: BucketProperties, given: Partial<BucketPropertie
     given[name] !== undefined && given[name] !== PROPERTIES[name].default({ members: 0, n });
   const idle = NAMES.find((name) => !hasProperty(mode, name) && isChosen(name));
   if (idle === undefined) return;
-  throw invalid(`${idle}: only buckets of mode ${PROPERTIES[idle].modes?.join(" or ")} have it`);
+  throw invalid(
+    `${idle}: only buckets of mode ${PROPERTIES[idle].modes?.join(" or ")} have this property, and this bucket has mode ${mode}`,
+  );
 }
 
 /** The bucket with the given properties changed. @throws KvError `bucket-property-invalid`, `bucket-exists` */
@@ -191,7 +198,10 @@ export function changedBucket(
 ): BucketProperties {
   for (const name of NAMES) {
     if (PROPERTIES[name].fixed && name in given && given[name] !== bucket[name]) {
-      throw new KvError("bucket-exists", `${name} is ${bucket[name]} and cannot change`);
+      throw new KvError(
+        "bucket-exists",
+        `the bucket's ${name} is ${bucket[name]} and cannot change after the bucket is created`,
+      );
     }
   }
   checkMode(bucket, given);

@@ -42,7 +42,7 @@ export interface BucketProperties {
 }
 
 export function bucketNotFound(name: BucketName): KvError {
-  return new KvError("bucket-not-found", `'${name}' was never created, or was removed`);
+  return new KvError("bucket-not-found", `bucket '${name}' was never created, or was removed`);
 }
 
 export const DEFAULT_BUCKET: BucketName = parseBucketName("default");

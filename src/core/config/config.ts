@@ -1,6 +1,6 @@
 import { addressText, parseAddress } from "../address.ts";
 import type { Address } from "../address.ts";
-import { KvError } from "../errors.ts";
+import { KvError, excerpt } from "../errors.ts";
 import { parseClusterId, parseNodeId, parseZone } from "../ids.ts";
 import type { ClusterId, NodeId, Zone } from "../ids.ts";
 import { flag, integer, nonEmpty, oneOf, orZero } from "./option-values.ts";
@@ -207,10 +207,17 @@ export function parsePeers(text: string): readonly PeerEntry[] {
   const peers = text.split(",").map((entry): PeerEntry => {
     const [name = "", address, ...rest] = entry.trim().split("=");
     if (address === undefined || rest.length > 0) {
-      throw new KvError("option-invalid", `'${entry}' is not ID=HOST:PORT or ID@ZONE=HOST:PORT`);
+      throw new KvError(
+        "option-invalid",
+        `the entry ${excerpt(entry)} does not have the form ID=HOST:PORT or ID@ZONE=HOST:PORT`,
+      );
     }
     const [id = "", zone, ...more] = name.split("@");
-    if (more.length > 0) throw new KvError("option-invalid", `'${entry}' names two zones`);
+    if (more.length > 0)
+      throw new KvError(
+        "option-invalid",
+        `the entry ${excerpt(entry)} names two zones, but a node has at most one: write ID@ZONE=HOST:PORT`,
+      );
     return {
       id: parseNodeId(id),
       zone: zone === undefined ? undefined : parseZone(zone),
@@ -218,7 +225,7 @@ export function parsePeers(text: string): readonly PeerEntry[] {
     };
   });
   if (new Set(peers.map((peer) => peer.id)).size !== peers.length) {
-    throw new KvError("option-invalid", "a node id is given twice");
+    throw new KvError("option-invalid", "a node id is given twice; each entry needs its own id");
   }
   return peers;
 }

@@ -1,4 +1,4 @@
-import { KvError } from "../errors.ts";
+import { KvError, excerpt } from "../errors.ts";
 
 export interface Limits {
   readonly min: number;
@@ -9,7 +9,10 @@ export function integer({ min, max }: Limits): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (!/^\d+$/.test(text) || !Number.isSafeInteger(value) || value < min || value > max) {
-      throw new KvError("option-invalid", `'${text}' is not an integer from ${min} to ${max}`);
+      throw new KvError(
+        "option-invalid",
+        `${excerpt(text)} is not an integer from ${min} to ${max}`,
+      );
     }
     return value;
   };
@@ -24,7 +27,7 @@ export function oneOf<const T extends string>(...choices: readonly T[]): (text: 
   return (text) => {
     const choice = choices.find((candidate) => candidate === text);
     if (choice === undefined) {
-      throw new KvError("option-invalid", `'${text}' is not one of ${choices.join(", ")}`);
+      throw new KvError("option-invalid", `${excerpt(text)} is not one of ${choices.join(", ")}`);
     }
     return choice;
   };
@@ -32,7 +35,7 @@ export function oneOf<const T extends string>(...choices: readonly T[]): (text: 
 
 export function flag(text: string): boolean {
   if (text !== "true" && text !== "false") {
-    throw new KvError("option-invalid", `'${text}' is neither true nor false`);
+    throw new KvError("option-invalid", `${excerpt(text)} is neither true nor false`);
   }
   return text === "true";
 }

@@ -120,7 +120,10 @@ function checkRelations(config: Config): void {
   }
   for (const [least, most] of ORDERED) {
     if (config[least] > config[most]) {
-      throw new KvError("option-invalid", `${flagOf(least)} exceeds ${flagOf(most)}`);
+      throw new KvError(
+        "option-invalid",
+        `${flagOf(least)} exceeds ${flagOf(most)} (${config[least]} is more than ${config[most]}); lower the first or raise the second`,
+      );
     }
   }
   for (const [given, needed] of NEEDED) {
@@ -139,7 +142,10 @@ function checkSecrets(config: Config): void {
   const given = (["secret", "secretFormer"] as const).map((name) => {
     const file = `${name}File` as const;
     if (config[name] !== undefined && config[file] !== undefined) {
-      throw new KvError("option-invalid", `${flagOf(name)} and ${flagOf(file)} are both given`);
+      throw new KvError(
+        "option-invalid",
+        `${flagOf(name)} and ${flagOf(file)} are both given; use only one of them`,
+      );
     }
     return config[name] ?? config[file];
   });

@@ -62,7 +62,10 @@ function withBucket(
   const after = withChangeFeed(config, before, properties);
   if (before !== undefined && sameProperties(before, after)) return config;
   if (before !== undefined && expect === "absent") {
-    throw new KvError("bucket-exists", `'${name}' exists with ${JSON.stringify(before)}`);
+    throw new KvError(
+      "bucket-exists",
+      `bucket '${name}' already exists with the properties ${JSON.stringify(before)}`,
+    );
   }
   // Buckets with equal properties share one object, as in a parsed configuration.
   const alike = [...config.buckets.values()].find((one) => sameProperties(one, after));
@@ -100,7 +103,10 @@ function withChangeFeed(config: ClusterConfig, before: Bucket | undefined, bucke
 
 function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
   if (name === DEFAULT_BUCKET) {
-    throw new KvError("bucket-property-invalid", `the bucket '${name}' always exists`);
+    throw new KvError(
+      "bucket-property-invalid",
+      `the bucket '${name}' always exists and cannot be removed`,
+    );
   }
   if (config.removed.has(name)) return config;
   if (!config.buckets.has(name)) throw bucketNotFound(name);

@@ -130,7 +130,7 @@ export function isSameMember(a: Member, b: Member): boolean {
 
 export function memberNotFound({ layout }: ClusterConfig, id: NodeId): KvError {
   const members = layout.members.map((member) => member.id).join(", ");
-  return new KvError("member-not-found", `'${id}' is not one of ${members}`);
+  return new KvError("member-not-found", `node '${id}' is not one of the members (${members})`);
 }
 
 export function refusedMembers(why: string): KvError {

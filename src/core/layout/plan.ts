@@ -226,7 +226,7 @@ function resized(
 ): ReadonlyMap<BucketName, Bucket> {
   for (const name of wanted.keys()) {
     if (config.buckets.has(name)) continue;
-    throw new KvError("bucket-not-found", `'${name}' was never created, or was removed`);
+    throw new KvError("bucket-not-found", `bucket '${name}' was never created, or was removed`);
   }
   return mapped(config.buckets, (bucket, name) => {
     const { next: before, ...own } = bucket;

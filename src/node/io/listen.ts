@@ -26,7 +26,7 @@ export async function listen(server: Server, address: Address): Promise<void> {
     const detail = `${addressText(address)}: ${await holderOf(address)}`;
     throw new KvError("address-in-use", detail, {}, { cause: error });
   }
-  const detail = `${addressText(address)}: ${error.message}`;
+  const detail = `cannot listen on ${addressText(address)}: ${error.message}`;
   throw new KvError("option-invalid", detail, {}, { cause: error });
 }
 

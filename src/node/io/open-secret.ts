@@ -28,7 +28,7 @@ async function textOf(
   const file = options[name];
   if (file === undefined) return undefined;
   const text = await readFile(file, "utf8").catch((error: unknown) => {
-    throw new KvError("option-invalid", `${flagOf(name)} ${file}: ${String(error)}`);
+    throw new KvError("option-invalid", `${flagOf(name)} ${file} cannot be read: ${String(error)}`);
   });
   if (text.trim() === "") throw new KvError("option-invalid", `${flagOf(name)} ${file} is empty`);
   return text.trim();

@@ -200,10 +200,10 @@ describe("what is printed can be pasted", () => {
 });
 
 test.for([
-  [["--port", "70000"], "At most 65535"],
+  [["--port", "70000"], "It must be at most 65535"],
   [["--port", "65500"], "is too high: the peer ports"],
-  [["--nodes", "51"], "At most 50"],
-  [["--nodes", "0"], "whole number from 1"],
+  [["--nodes", "51"], "It must be at most 50"],
+  [["--nodes", "0"], "whole number, 1 or more"],
 ] as const)("kv dev %j is a usage error", async ([flags, message]) => {
   const ran = await kv(["dev", "--data", join(folder, "x"), ...flags]);
   expect(ran.exitCode).toBe(2);

@@ -157,7 +157,7 @@ describe("answers that are not a node's", () => {
     const client = new KvClient({ endpoints: [node.url] });
     expect(await errorOf(client.put("k", "v"))).toMatchObject({
       code: "answer-invalid",
-      message: "unknown error code 'too-new': of the future",
+      message: "the response has the unknown error code 'too-new': of the future",
       outcome: "not-applied",
     });
     await client.close();

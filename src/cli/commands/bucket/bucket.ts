@@ -168,7 +168,7 @@ function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
       if (flags.yes !== true) {
         throw new CliError(
           EXIT.usage,
-          `this permanently removes '${name}' and all its keys`,
+          `this permanently removes bucket '${name}' and all its keys`,
           "To confirm, add --yes.",
         );
       }

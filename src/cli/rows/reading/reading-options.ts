@@ -30,5 +30,5 @@ function columns(text: string): readonly string[] {
 function delimiter(text: string): string {
   if (text === "tab" || text === String.raw`\t`) return "\t";
   if (text.length === 1 && !/["\r\n]/.test(text)) return text;
-  throw new InvalidArgumentError("It must be one character, or tab.");
+  throw new InvalidArgumentError("It must be one character, or the word 'tab'.");
 }

@@ -335,7 +335,10 @@ export class HttpApi {
     const route = routeOf(url) ?? this.#modules.console?.routeOf(url);
     if (route === undefined || !isHere(route, this.#modules)) {
       const all = ROUTES.filter((one) => isHere(one, this.#modules)).map(({ path }) => path);
-      throw new KvError("route-not-found", `no such route; the routes are ${all.join(", ")}`);
+      throw new KvError(
+        "route-not-found",
+        `no route matches the path of the request; the routes are ${all.join(", ")}`,
+      );
     }
     const preflight = this.#cors.preflight(request, route.methods);
     if (preflight !== undefined) return exchange.respond(204, preflight);

@@ -92,7 +92,11 @@ export class KnownUsers {
     // The look-up need not take constant time: to guess a hash byte by byte, an attacker would need
     // tokens with chosen hashes.
     const user = this.#byToken.get(createHash("sha256").update(token).digest("hex"));
-    if (user === undefined) throw new KvError("unauthenticated", "the token belongs to no user");
+    if (user === undefined)
+      throw new KvError(
+        "unauthenticated",
+        "the token belongs to no user in this node's users file",
+      );
     return user;
   }
 

@@ -77,7 +77,12 @@ export function directoryError({ data }: { readonly data: string }, error: unkno
   const isOfSystem = error instanceof Error && "syscall" in error;
   if (!isOfSystem && !(error instanceof StorageError)) return error;
   const code = ENDING_CODES[storageError(error).kind];
-  return new KvError(code, `${data}: ${error.message}`, {}, { cause: error });
+  return new KvError(
+    code,
+    `a file operation in ${data} failed: ${error.message}`,
+    {},
+    { cause: error },
+  );
 }
 
 async function openOrSalvage(

@@ -68,7 +68,12 @@ export class LevelStorage implements Storage {
     } catch (error) {
       const cause = storageError(error);
       const code = isLocked(error) ? "directory-in-use" : ENDING_CODES[cause.kind];
-      throw new KvError(code, `${path}: ${cause.message}`, {}, { cause });
+      throw new KvError(
+        code,
+        `the database in ${path} could not be opened: ${cause.message}`,
+        {},
+        { cause },
+      );
     }
   }
 
@@ -81,7 +86,12 @@ export class LevelStorage implements Storage {
       await Level.repair(path);
     } catch (error) {
       const cause = storageError(error);
-      throw new KvError("directory-damaged", `${path}: ${cause.message}`, {}, { cause });
+      throw new KvError(
+        "directory-damaged",
+        `the damaged database in ${path} could not be repaired (${cause.message}); if the other replicas are in sync, start the node with an empty data directory and it resyncs from them`,
+        {},
+        { cause },
+      );
     }
   }
 

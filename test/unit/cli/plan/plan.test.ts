@@ -86,7 +86,7 @@ describe("kv plan make", () => {
     [["--weight", "n1=0"], "from 1 to 100"],
     [["--weight", "n1=2,n1=3"], "n1 is given twice"],
     [["--n", "default=many"], "N must be a whole number"],
-    [["--add", "n6"], "is not ID=HOST:PORT"],
+    [["--add", "n6"], "does not have the form ID=HOST:PORT"],
   ])("%j is refused before a node is asked", async (flags, why) => {
     await using node = await FakeNode.open(() => "hang");
     const ran = await kv(["plan", "make", ...flags, "-e", node.url]);

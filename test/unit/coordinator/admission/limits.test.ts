@@ -201,7 +201,7 @@ describe("requests that cannot be met are refused before any message is sent", (
     const cluster = await VirtualCluster.open();
     const error = await cluster.errorOf(cluster.node(1).get("k", { r }));
     expect(error).toMatchObject({ code: "parameter-invalid", status: 400 });
-    expect(error.message).toMatch(/^r must be 1 to 3/);
+    expect(error.message).toMatch(/^r must be a number of replicas from 1 to 3,/);
     expect(cluster.requests).toEqual([]);
   });
 
@@ -209,7 +209,7 @@ describe("requests that cannot be met are refused before any message is sent", (
     const cluster = await VirtualCluster.open();
     const error = await cluster.errorOf(cluster.node(1).put("k", "v", { w }));
     expect(error).toMatchObject({ code: "parameter-invalid", outcome: "not-applied" });
-    expect(error.message).toMatch(/^w must be 1 to 3/);
+    expect(error.message).toMatch(/^w must be a number of replicas from 1 to 3,/);
     expect(cluster.requests).toEqual([]);
     expect(cluster.stored("k")).toEqual([undefined, undefined, undefined]);
   });

@@ -55,10 +55,13 @@ describe("the file of users", () => {
   test.each([
     ["{", "the file is not JSON"],
     ["[]", "the file is not a JSON object"],
-    ["{}", 'the file must be {"users": {…}}'],
-    ['{"users": {}, "groups": {}}', 'the file must be {"users": {…}}'],
+    ["{}", 'the file must have the form {"users": {…}}'],
+    ['{"users": {}, "groups": {}}', 'the file must have the form {"users": {…}}'],
     [text([]), "users is not a JSON object"],
-    [text({ "": { role: "reader" } }), "'': a name is 1 to 64 printable ASCII characters"],
+    [
+      text({ "": { role: "reader" } }),
+      "'' is not a user name: use 1 to 64 printable ASCII characters",
+    ],
     [text({ a: "reader" }), "'a' is not a JSON object"],
     [text({ a: {} }), "the role of 'a' must be one of reader, writer, operator"],
     [text({ a: { role: "root" } }), "the role of 'a' must be one of reader, writer, operator"],

@@ -35,8 +35,8 @@ describe("properties of a bucket", () => {
   test.each([
     [[], /^the properties must be a JSON object/],
     ["r", /^the properties must be a JSON object/],
-    [{ replicas: 3 }, /^'replicas' is unknown; valid properties are mode, n, r, w/],
-    [{ __proto__x: 3 }, /^'__proto__x'/],
+    [{ replicas: 3 }, /^the property 'replicas' is unknown; valid properties are mode, n, r, w/],
+    [{ __proto__x: 3 }, /^the property '__proto__x'/],
     [{ r: "2" }, /^r must be a number/],
     [{ r: null }, /^r: 'none' is not an integer/],
     [{ w: 0 }, /^w: '0' is not/],
@@ -44,7 +44,7 @@ describe("properties of a bucket", () => {
     [{ mode: "raft" }, /^mode: 'raft' is not one of/],
     [{ mode: "siblings", siblingsMax: 33 }, /^siblingsMax: '33' is not/],
     [{ blindWrites: "merge" }, /^blindWrites: 'merge' is not one of/],
-    [{ durability: true }, /^durability must be a text/],
+    [{ durability: true }, /^durability must be a string/],
     [{ valueBytesMax: 1024 * 1024 + 1 }, /^valueBytesMax: /],
   ])("%j is refused by the name of what is wrong", (json, detail) => {
     expect(() => parseProperties(json)).toThrow(detail);
@@ -56,7 +56,7 @@ describe("properties of a bucket", () => {
     [{ n: 4 }, /^n: 4 replicas need 4 members, but there are 3/],
     [{ n: 2, r: 3 }, /^r: 3 replicas cannot/],
     [{ w: 4 }, /^w: 4 replicas cannot/],
-    [{ siblingsMax: 3 }, /^siblingsMax: only buckets of mode siblings have it/],
+    [{ siblingsMax: 3 }, /^siblingsMax: only buckets of mode siblings have this property/],
     [
       { mode: "lww", blindWrites: "refuse" } as const,
       /^blindWrites: only buckets of mode siblings/,

@@ -395,7 +395,7 @@ describe("a real node", () => {
     const { body } = await expectAnswer(named("batch"), 207, {
       body: JSON.stringify({ operations }),
     });
-    const taken = [...body.matchAll(/'unheardOf': a \w+ takes ([\w, ]+)/g)];
+    const taken = [...body.matchAll(/'unheardOf' is not accepted: a \w+ takes ([\w, ]+)/g)];
     expect(taken).toHaveLength(operations.length);
     const fields = new Set(taken.flatMap(([, list = ""]) => list.split(", ")));
     expect(new Set(Object.keys(api.schema("BatchOperation")["properties"] ?? {}))).toEqual(fields);

@@ -214,15 +214,15 @@ describe("who asks a node with users", () => {
     const { results } = (await answer.json()) as { results: { error: { detail: string } }[] };
     expect(results.map(({ error }) => error.detail)).toEqual([
       UNDONE.message,
-      "'r' has the role reader, but this request needs writer",
-      "'r' has no access to bucket 'default'",
+      "user 'r' has the role reader, but this request needs writer",
+      "user 'r' has no access to bucket 'default'",
     ]);
   });
 
   test.each([
     ["Basic cjp0", "the Authorization header must be `Bearer TOKEN`"],
     ["Bearer", "the Authorization header must be `Bearer TOKEN`"],
-    ["Bearer other", "the token belongs to no user"],
+    ["Bearer other", "the token belongs to no user in this node's users file"],
   ])("with 'Authorization: %s' gets 401: %s", async (authorization, detail) => {
     await add("o", "--role", "operator");
     const answer = await fetchFrom(api, "/metrics", { headers: { authorization } });

@@ -20,7 +20,10 @@ export function checkConditionals(request: RequestHead, kind: "read" | "write"):
   const names = ["if-match", "if-unmodified-since", ...(kind === "write" ? ["if-none-match"] : [])];
   const name = names.find((candidate) => headers[candidate] !== undefined);
   if (name === undefined) return;
-  throw new KvError("conditional-needs-strong-bucket", `'${name}' works only on writes of one key`);
+  throw new KvError(
+    "conditional-needs-strong-bucket",
+    `the header '${name}' works only on writes of one key`,
+  );
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Durability } from "../../../../core/buckets/bucket.ts";
-import { KvError } from "../../../../core/errors.ts";
+import { KvError, excerpt } from "../../../../core/errors.ts";
 import { KEY_BYTES_MAX, parseWriteId } from "../../../../core/ids.ts";
 import type { Key, WriteId } from "../../../../core/ids.ts";
 import { CONTENT_HEADER_LENGTH_MAX, TTL_SECONDS_MAX } from "../../../../core/version/version.ts";
@@ -105,10 +105,11 @@ export function parseQuery(query: string, kind: RequestKind): Parameters {
     if (!allowed.includes(name) || rest.length > 0) {
       throw new KvError(
         "parameter-invalid",
-        `'${pair.slice(0, 80)}': this request takes ${allowed.join(", ") || "no parameters"}`,
+        `the query parameter ${excerpt(pair)} is not accepted: this request takes ${allowed.join(", ") || "no parameters"}`,
       );
     }
-    if (values.has(name)) throw new KvError("parameter-invalid", `'${name}' is given twice`);
+    if (values.has(name))
+      throw new KvError("parameter-invalid", `the query parameter '${name}' is given twice`);
     values.set(name, value);
   }
   return {
@@ -133,14 +134,17 @@ export function parseQuery(query: string, kind: RequestKind): Parameters {
 
 function parseFlag(name: string, text = "false"): boolean {
   if (text === "true" || text === "false") return text === "true";
-  throw new KvError("parameter-invalid", `${name} must be true or false`);
+  throw new KvError("parameter-invalid", `${name} must be true or false, not ${excerpt(text)}`);
 }
 
 function parseQuorum(name: string, text: string | undefined): QuorumChoice | undefined {
   if (text === undefined) return undefined;
   if (text === "one" || text === "quorum" || text === "all") return text;
   if (/^[1-9]\d{0,2}$/.test(text)) return Number(text);
-  throw new KvError("parameter-invalid", `${name} must be 1 to n, one, quorum or all`);
+  throw new KvError(
+    "parameter-invalid",
+    `${name} must be a number of replicas from 1 to the bucket's n, or 'one', 'quorum' or 'all', not ${excerpt(text)}`,
+  );
 }
 
 function parseTimeout(text: string | undefined): number | undefined {
@@ -148,7 +152,7 @@ function parseTimeout(text: string | undefined): number | undefined {
   if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
   throw new KvError(
     "parameter-invalid",
-    "timeout must be a whole number of milliseconds, at least 1",
+    `timeout must be a whole number of milliseconds from 1 to 999999999, not ${excerpt(text)}`,
   );
 }
 
@@ -156,21 +160,27 @@ function parseTtl(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const seconds = Number(text);
   if (/^[1-9]\d{0,9}$/.test(text) && seconds <= TTL_SECONDS_MAX) return seconds;
-  throw new KvError("parameter-invalid", `ttl must be 1 to ${TTL_SECONDS_MAX} whole seconds`);
+  throw new KvError(
+    "parameter-invalid",
+    `ttl must be a whole number of seconds from 1 to ${TTL_SECONDS_MAX}, not ${excerpt(text)}`,
+  );
 }
 
 function parseVersion(text: string | undefined): string | undefined {
   if (text === undefined || DOT.test(text)) return text;
   throw new KvError(
     "parameter-invalid",
-    "version must be the version of a sibling from an earlier response",
+    `version must be the version of a sibling from an earlier response, not ${excerpt(text)}`,
   );
 }
 
 function parseExplain(text: string | undefined): ExplainChoice | undefined {
   if (text === "") return "all";
   if (text === undefined || text === "placement") return text;
-  throw new KvError("parameter-invalid", "explain takes no value, or placement");
+  throw new KvError(
+    "parameter-invalid",
+    `explain does not take the value ${excerpt(text)}: write ?explain or ?explain=placement`,
+  );
 }
 
 function parseWait(text: string | undefined): boolean {
@@ -215,12 +225,15 @@ function parseLimit(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const limit = Number(text);
   if (/^[1-9]\d{0,3}$/.test(text) && limit <= LIST_LIMIT_MAX) return limit;
-  throw new KvError("parameter-invalid", `limit must be 1 to ${LIST_LIMIT_MAX}`);
+  throw new KvError(
+    "parameter-invalid",
+    `limit must be a whole number from 1 to ${LIST_LIMIT_MAX}, not ${excerpt(text)}`,
+  );
 }
 
 function parseDurability(text: string | undefined): Durability | undefined {
   if (text === undefined || text === "sync" || text === "async") return text;
-  throw new KvError("parameter-invalid", "durability must be sync or async");
+  throw new KvError("parameter-invalid", `durability must be sync or async, not ${excerpt(text)}`);
 }
 
 /** @throws KvError `header-invalid` for a KV header that is not known here */
@@ -234,7 +247,7 @@ export function checkKvHeaders(request: RequestHead, kind: keyof typeof KV_HEADE
     }
     const lower = name.toLowerCase();
     if (lower.startsWith("kv-") && !known.has(lower)) {
-      throw new KvError("header-invalid", `this request does not take the header '${name}'`);
+      throw new KvError("header-invalid", `this request does not take the header ${excerpt(name)}`);
     }
   }
 }
@@ -281,7 +294,7 @@ export function attemptOf(request: RequestHead): number {
 export function parseAttempt(name: string, text: string): number {
   const attempt = Number(text);
   if (/^[1-9]\d{0,3}$/.test(text) && attempt <= ATTEMPT_MAX) return attempt;
-  throw new KvError("header-invalid", `${name} must be 1 to ${ATTEMPT_MAX}`);
+  throw new KvError("header-invalid", `${name} must be a whole number from 1 to ${ATTEMPT_MAX}`);
 }
 
 /** A header that is stored with the value. */

@@ -37,14 +37,14 @@ export function parsePlanRequest(body: unknown): PlanRequest {
     for (const item of listIn(given, name)) {
       if (fields !== undefined) knownFields(item, fields, `each item of ${name}`);
       if (asRequestError(() => parsePlan({ [name]: [item] })) === undefined) {
-        throw invalid(`${name}: ${shown(item)} is not ${looks}`);
+        throw invalid(`each item of ${name} must be ${looks}, not ${shown(item)}`);
       }
     }
   }
   for (const [bucket, sizes] of knownFields(given.get("sizes") ?? {}, undefined, "sizes")) {
     knownFields(sizes, ["n", "r", "w"], `sizes of ${bucket}`);
     if (asRequestError(() => parsePlan({ sizes: { [bucket]: sizes } })) === undefined) {
-      throw invalid(`sizes of ${bucket}: ${shown(sizes)} is not ${SIZES}`);
+      throw invalid(`the sizes of bucket '${bucket}' must be ${SIZES}, not ${shown(sizes)}`);
     }
   }
   const isDry = flagIn(given, "dryRun");
@@ -63,7 +63,8 @@ function checkSense({ acceptsLoss, adjust, dead, join, leave, sizes }: PlanChang
   if (twice !== undefined)
     throw invalid(`${twice} is named twice: a plan can make only one change to each member`);
   const idle = adjust.find(({ weight, zone }) => weight === undefined && zone === undefined);
-  if (idle !== undefined) throw invalid(`adjust: ${idle.id} needs a zone or a weight`);
+  if (idle !== undefined)
+    throw invalid(`the entry for ${idle.id} in adjust needs a zone or a weight`);
   if (acceptsLoss && dead.length === 0) {
     throw invalid("acceptDataLoss requires at least one member in dead");
   }

@@ -1,4 +1,4 @@
-import { KvError } from "../../../../core/errors.ts";
+import { KvError, excerpt } from "../../../../core/errors.ts";
 import type { RequestHead } from "./request-head.ts";
 
 /**
@@ -29,13 +29,19 @@ export function hasBody({ method, headers }: RequestHead): boolean {
 export function checkBody({ method, headers }: RequestHead): void {
   const { expect, "transfer-encoding": coding } = headers;
   if (!takesBody(method) && isSentWithBody(headers)) {
-    throw new KvError("request-invalid", `a ${method} must not have a body`);
+    throw new KvError("request-invalid", `a ${method} request must not have a body`);
   }
   if (coding !== undefined && coding.toLowerCase() !== "chunked") {
-    throw new KvError("request-invalid", "the only supported transfer coding is 'chunked'");
+    throw new KvError(
+      "request-invalid",
+      `the Transfer-Encoding header must be 'chunked', not ${excerpt(coding)}`,
+    );
   }
   if (expect !== undefined && expect.toLowerCase() !== "100-continue") {
-    throw new KvError("request-invalid", "the only supported expectation is 100-continue");
+    throw new KvError(
+      "request-invalid",
+      `the Expect header must be '100-continue', not ${excerpt(expect)}`,
+    );
   }
 }
 

@@ -53,7 +53,7 @@ export function parseKeyTarget(url: string): KeyTarget {
   if (keyAt === 0)
     throw new KvError(
       "route-not-found",
-      "a key is at /v1/kv/{bucket}/{key}, the list of all keys at /v1/kv/{bucket}/",
+      "the path has no slash after the bucket name: use /v1/kv/{bucket}/{key} for one key, or /v1/kv/{bucket}/ to list the keys",
     );
   const bucket = parseBucketName(path.slice(bucketAt, keyAt - 1));
   const rest = path.slice(keyAt);
@@ -62,14 +62,21 @@ export function parseKeyTarget(url: string): KeyTarget {
 
 function base64urlKey(text: string): Uint8Array {
   const bytes = fromBase64url(text);
-  if (bytes === undefined) throw new KvError("key-invalid", "the key is not unpadded base64url");
+  if (bytes === undefined)
+    throw new KvError(
+      "key-invalid",
+      "the key is not unpadded base64url, which paths under /v1/kv64/ require",
+    );
   return bytes;
 }
 
 function percentKey(text: string): Uint8Array {
   const bytes = percentBytes(text);
   if (bytes === undefined) {
-    throw new KvError("key-invalid", "each '%' must be followed by two hexadecimal digits");
+    throw new KvError(
+      "key-invalid",
+      "each '%' in the key must be followed by two hexadecimal digits; write a percent sign itself as %25",
+    );
   }
   if (bytes.includes(0)) {
     throw new KvError("key-invalid", "a key with a NUL byte must be written as /v1/kv64/…");

@@ -1,6 +1,6 @@
 import { DEFAULT_BUCKET } from "../../../../core/buckets/bucket.ts";
 import { fromBase64, fromBase64url, utf8 } from "../../../../core/encoding/bytes.ts";
-import { KvError } from "../../../../core/errors.ts";
+import { KvError, excerpt } from "../../../../core/errors.ts";
 import { parseBucketName, parseKey, parseWriteId } from "../../../../core/ids.ts";
 import type { Content } from "../../../../core/version/version.ts";
 import type { BatchItem } from "../../../../ports/operations.ts";
@@ -20,6 +20,13 @@ const QUERY_FIELDS: Readonly<Record<Op, readonly string[]>> = {
   put: ["w", "durability", "ttl"],
   delete: ["w", "durability"],
 };
+const QUORUM_FORM = "a number of replicas, or 'one', 'quorum' or 'all'";
+const QUERY_FORMS: Readonly<Record<string, string>> = {
+  r: QUORUM_FORM,
+  w: QUORUM_FORM,
+  durability: "sync or async",
+  ttl: "a whole number of seconds",
+};
 type Op = "get" | "put" | "delete";
 type Fields = ReadonlyMap<string, unknown>;
 
@@ -34,7 +41,10 @@ export function parseBatchItem(item: unknown): BatchItem {
   const fields = new Map<string, unknown>(Object.entries(item));
   const op = fields.get("op");
   if (op !== "get" && op !== "put" && op !== "delete") {
-    throw new KvError("request-invalid", "op must be get, put or delete");
+    throw new KvError(
+      "request-invalid",
+      "the field 'op' of an operation must be get, put or delete",
+    );
   }
   const { r, w, durability, ttlSeconds } = parseQuery(queryOf(fields, op), QUERY_KINDS[op]);
   const bucket = parseBucketName(textOf(fields, "bucket") ?? DEFAULT_BUCKET);
@@ -72,13 +82,16 @@ function queryOf(fields: Fields, op: Op): string {
     if (QUERY_FIELDS[op].includes(name)) {
       const text = typeof value === "number" ? String(value) : value;
       if (typeof text !== "string" || !/^[a-z0-9.-]{1,20}$/.test(text)) {
-        throw new KvError("parameter-invalid", `'${name}' has an invalid value`);
+        throw new KvError(
+          "parameter-invalid",
+          `the field '${name}' must be ${QUERY_FORMS[name]}, not ${JSON.stringify(value).slice(0, 80)}`,
+        );
       }
       parameters.push(`${name}=${text}`);
     } else if (!FIELDS[op].includes(name)) {
       throw new KvError(
         "parameter-invalid",
-        `'${name.slice(0, 80)}': a ${op} takes ${[...FIELDS[op], ...QUERY_FIELDS[op]].join(", ")}`,
+        `the field ${excerpt(name)} is not accepted: a ${op} takes ${[...FIELDS[op], ...QUERY_FIELDS[op]].join(", ")}`,
       );
     }
   }
@@ -105,22 +118,28 @@ function bytesOf(
   if ((text === undefined) === (code === undefined)) {
     throw new KvError(
       "request-invalid",
-      `exactly one of '${plain}' and '${encoded}' must be given`,
+      `exactly one of the fields '${plain}' and '${encoded}' must be given`,
     );
   }
   if (text !== undefined) {
     // UTF-8 has no half surrogates: each would become U+FFFD.
     if (!/\p{Surrogate}/u.test(text)) return utf8(text);
-    throw new KvError("request-invalid", `'${plain}' is not valid Unicode`);
+    throw new KvError(
+      "request-invalid",
+      `the field '${plain}' is not valid Unicode; send arbitrary bytes in '${encoded}'`,
+    );
   }
   const bytes = decode(code ?? "");
   if (bytes === undefined)
-    throw new KvError("request-invalid", `'${encoded}' is not encoded correctly`);
+    throw new KvError(
+      "request-invalid",
+      `the field '${encoded}' is not valid ${decode === fromBase64url ? "unpadded base64url" : "base64"}`,
+    );
   return bytes;
 }
 
 function textOf(fields: Fields, name: string): string | undefined {
   const value = fields.get(name);
   if (value === undefined || typeof value === "string") return value;
-  throw new KvError("request-invalid", `'${name}' must be a string`);
+  throw new KvError("request-invalid", `the field '${name}' must be a string`);
 }

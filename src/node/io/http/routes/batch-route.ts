@@ -92,7 +92,7 @@ function operationsOf(body: Uint8Array): readonly unknown[] {
   const fields = fieldsOf(json);
   const operations: unknown = fields?.get("operations");
   if (!Array.isArray(operations) || fields?.size !== 1) {
-    throw new KvError("request-invalid", 'the body must be {"operations": [...]}');
+    throw new KvError("request-invalid", 'the body must have the form {"operations": [...]}');
   }
   if (operations.length > BATCH_ITEMS_MAX) throw tooLarge(`${BATCH_ITEMS_MAX} operations`);
   return operations;

@@ -52,7 +52,10 @@ function expectOf({ request }: Exchange): "any" | "absent" | "present" {
   const { "if-match": present, "if-none-match": absent } = request.headers;
   const all = [present, absent].filter((value) => value !== undefined);
   if (all.length > 1 || all.some((value) => value.trim() !== "*")) {
-    throw new KvError("header-invalid", "buckets take only If-Match: * or If-None-Match: *");
+    throw new KvError(
+      "header-invalid",
+      "a request for a bucket takes only the conditions If-Match: * and If-None-Match: *",
+    );
   }
   if (present !== undefined) return "present";
   return absent === undefined ? "any" : "absent";

@@ -67,7 +67,10 @@ function checkFrom(from: Key, prefix: Uint8Array, cursor: string | undefined): v
     );
   }
   if (!beginsWith(from, prefix)) {
-    throw new KvError("parameter-invalid", "from must begin with the prefix");
+    throw new KvError(
+      "parameter-invalid",
+      "the key in the parameter 'from' must begin with the value of the parameter 'prefix'",
+    );
   }
 }
 

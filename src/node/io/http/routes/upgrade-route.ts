@@ -27,7 +27,10 @@ export async function handleUpgrade(
   const release = path.slice(PATH.length);
   const shown = release.slice(0, 40);
   if (!isRelease(release))
-    throw new KvError("request-invalid", `'${shown}' is not a release number`);
+    throw new KvError(
+      "request-invalid",
+      `'${shown}' is not a release number such as ${FIRST_FINAL_RELEASE}`,
+    );
   if (isEarlier(release, FIRST_FINAL_RELEASE)) {
     const detail = `cannot finalise ${shown}: ${FIRST_FINAL_RELEASE} is the first release that supports finalisation`;
     throw new KvError("request-invalid", detail);

@@ -79,7 +79,7 @@ describe("PUT /v1/buckets/{bucket}", () => {
     [{ r: 4 }, 400, "bucket-property-invalid", /^r: 4 replicas cannot/],
     [{ w: 4 }, 400, "bucket-property-invalid", /^w: 4 replicas cannot/],
     [{ n: 4 }, 400, "bucket-property-invalid", /^n: 4/],
-    [{ consistency: 1 }, 400, "bucket-property-invalid", /^'consistency'/],
+    [{ consistency: 1 }, 400, "bucket-property-invalid", /^the property 'consistency'/],
     [`{"r":${"1".repeat(17_000)}}`, 413, "value-too-large", /16384/],
   ])("%j is refused by name", async (body, status, code, detail) => {
     const ask = await open();

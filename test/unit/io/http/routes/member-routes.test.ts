@@ -104,7 +104,7 @@ describe("/v1/members/{id}", () => {
     ["n4", "{", /not JSON/],
     ["n4", {}, /"address": "HOST:PORT"/],
     ["n4", [], /"address": "HOST:PORT"/],
-    ["n4", { address: "h4" }, /'h4' is not HOST:PORT/],
+    ["n4", { address: "h4" }, /'h4' is not a valid address: .* HOST:PORT/],
     ["n4", { address: "h4:4", zone: "a b" }, /'a b' is not a zone/],
     ["n4", { address: "h4:4", zone: 3 }, /"zone": "NAME" or null/],
     ["n4", { address: "h4:4", weight: 0 }, /0 is not a weight: use an integer from 1 to 100/],

@@ -99,7 +99,7 @@ test("a member that is connected, or asked itself, is not dead, whatever an oper
 test("until the upgrade is final no plan is made", async () => {
   const { ask } = await open(FIRST);
   const refused = await statusOf(await ask("POST", { leave: ["n3"] }));
-  const detail = "plans work once the upgrade to 0.3.0 or a later release is final";
+  const detail = "plans are available once the upgrade to 0.3.0 or a later release is final";
   expect(refused).toMatchObject({ status: 409, code: "upgrade-incomplete", detail });
 });
 
@@ -109,20 +109,26 @@ describe("POST names what is wrong in", () => {
     [{}, /contains no change/],
     [{ remove: ["n1"] }, /the plan takes the fields join, .*, not "remove"/],
     [{ leave: "n1" }, /leave must be a list, not "n1"/],
-    [{ leave: [1] }, /leave: 1 is not "ID"/],
+    [{ leave: [1] }, /each item of leave must be "ID", not 1/],
     [{ dead: ["N1"] }, /'N1' is not a node id/],
     [
       { join: ["n5"] },
       /each item of join takes the fields id, address, zone, weight: "n5" is not an object/,
     ],
-    [{ join: [{ id: "n5" }] }, /join: \{"id":"n5"\} is not .*"address": "HOST:PORT"/],
+    [
+      { join: [{ id: "n5" }] },
+      /each item of join must be .*"address": "HOST:PORT".*, not \{"id":"n5"\}/,
+    ],
     [{ join: [{ id: "n5", adress: "h:1" }] }, /not "adress"/],
-    [{ join: [{ id: "n5", address: "h" }] }, /'h' is not HOST:PORT/],
+    [{ join: [{ id: "n5", address: "h" }] }, /'h' is not a valid address: .* HOST:PORT/],
     [{ adjust: [{ id: "n1", weight: 0 }] }, /0 is not a weight: use an integer from 1 to 100/],
     [{ adjust: [{ id: "n1", weight: "2" }] }, /"2" is not a weight/],
-    [{ adjust: [{ id: "n1" }] }, /n1 needs a zone or a weight/],
+    [{ adjust: [{ id: "n1" }] }, /n1 in adjust needs a zone or a weight/],
     [{ sizes: { default: 5 } }, /sizes of default takes the fields n, r, w: 5 is not an object/],
-    [{ sizes: { default: { r: 1 } } }, /sizes of default: \{"r":1\} is not \{"n": 1 to 999\}/],
+    [
+      { sizes: { default: { r: 1 } } },
+      /sizes of bucket 'default' must be \{"n": 1 to 999\}.*, not \{"r":1\}/,
+    ],
     [{ leave: ["n1"], dead: ["n1"] }, /n1 is named twice/],
     [{ leave: ["n1"], acceptDataLoss: true }, /requires at least one member in dead/],
     [{ leave: ["n1"], dryRun: "yes" }, /dryRun must be true or false, not "yes"/],
