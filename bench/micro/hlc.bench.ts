@@ -4,12 +4,12 @@ import { Hlc, NO_TIMESTAMP, timestampAfter } from "../../src/core/hlc.ts";
 describe("hybrid logical clock", () => {
   const still = new Hlc();
   bench("a stamp while the wall clock stands still", () => {
-    still.mint(1_700_000_000_000);
+    still.assign(1_700_000_000_000);
   });
   const running = new Hlc();
   let wallMs = 1_700_000_000_000;
   bench("a stamp while it runs", () => {
-    running.mint((wallMs += 1));
+    running.assign((wallMs += 1));
   });
   bench("a stamp above what a learn round saw", () => {
     timestampAfter({ own: still.last, newest: NO_TIMESTAMP });

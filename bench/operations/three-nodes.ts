@@ -30,8 +30,8 @@ export async function openThreeNodes(): Promise<{
 }> {
   const ports = await freePorts(3);
   const peers = parsePeers(ports.map((port, i) => `n${i + 1}=127.0.0.1:${port}`).join(","));
-  const document = firstClusterConfig(peers);
-  const { members } = document.layout;
+  const clusterConfig = firstClusterConfig(peers);
+  const { members } = clusterConfig.layout;
   const defaults = Object.fromEntries(
     Object.entries(OPTIONS).map(([name, { default: value }]) => [name, value]),
   ) as Config;
@@ -45,7 +45,7 @@ export async function openThreeNodes(): Promise<{
         rng,
         telemetry,
         storage: await new MemoryDisk().open(),
-        document,
+        clusterConfig,
         transport: new PeerTransport(
           {
             ...config,
@@ -62,7 +62,7 @@ export async function openThreeNodes(): Promise<{
       });
     }),
   );
-  await Promise.all(nodes.map((node) => node.judged()));
+  await Promise.all(nodes.map((node) => node.startupChecked()));
   const [first] = nodes;
   if (first === undefined) throw new Error("three nodes");
   for (const [name, mode] of [

@@ -59,7 +59,7 @@ export async function openReplica(
       records.reads.read({ key: nextKey(), withValues }, DEADLINE, (answer) => {
         if (answer.kind !== "ok") return reject(new Error(answer.reason));
         const known = answer.value;
-        const isFound = known.kind === "outlined" || known.record !== undefined;
+        const isFound = known.kind === "metadata" || known.record !== undefined;
         return isFound ? resolve(1) : reject(new Error("the key is there"));
       }),
     );
@@ -68,8 +68,9 @@ export async function openReplica(
     const bounds = { entriesMax: SCANNED, bytesMax: DATA_BYTES };
     const { entries, ended } = await records.storage.scanMetadata({ ...ALL, after }, bounds);
     for (const { key, value: bytes } of entries) {
-      const outlined = decodeMetadataRecord(key as RecordKey, bytes);
-      if (outlined.kind === "outlined") metadataOf(key as RecordKey, outlined.record, true);
+      const metadataRecord = decodeMetadataRecord(key as RecordKey, bytes);
+      if (metadataRecord.kind === "metadata")
+        metadataOf(key as RecordKey, metadataRecord.record, true);
     }
     after = ended ? ALL.after : (entries.at(-1)?.key ?? ALL.after);
     return entries.length;

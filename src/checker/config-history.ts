@@ -5,7 +5,7 @@ import type { ConfigChange } from "../core/layout/config-change.ts";
 export interface SeenConfig {
   readonly node: string;
   readonly at: number;
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
 }
 
 /** One attempt to change the cluster configuration, as its caller saw it. */
@@ -15,7 +15,7 @@ export interface RequestedChange {
   /** As for a client operation: an `unknown` attempt may take effect at any time, or never. */
   readonly outcome: "ok" | "not-applied" | "unknown";
   /** If the outcome is ok: the configuration in the response, which contains the change. */
-  readonly document: ClusterConfig | undefined;
+  readonly clusterConfig: ClusterConfig | undefined;
 }
 
 /** The history of the cluster configuration in one run. */

@@ -6,8 +6,8 @@ import type { AnyOperation } from "./history.ts";
 export function wording(operation: AnyOperation | undefined): string {
   if (operation === undefined) return "no operation of the history";
   const { kind, client, call, end, outcome } = operation;
-  const answer = outcome === "ok" ? "" : `, ${outcome}`;
-  const when = `${call}, ${end ?? "no response"}${answer}`;
+  const outcomeText = outcome === "ok" ? "" : `, ${outcome}`;
+  const when = `${call}, ${end ?? "no response"}${outcomeText}`;
   if (isOfCollection(operation))
     return `${collectionWording(operation)} by client ${client} [${when}]`;
   const { version, stamp, expired, condition, found } = operation;
@@ -15,9 +15,10 @@ export function wording(operation: AnyOperation | undefined): string {
     version === undefined ? (kind === "get" ? "nothing" : "an unnamed version") : quoted(version);
   const gone = outcome === "ok" && expired ? ", expired" : "";
   const stamped = stamp === undefined ? "" : `, timestamp ${stamp}`;
-  const asked = condition === undefined ? "" : `, if the key held ${quoted(condition.version)}`;
+  const conditionText =
+    condition === undefined ? "" : `, if the key held ${quoted(condition.version)}`;
   const unmet = found === undefined ? "" : `, and it held ${quoted(found.version)}`;
-  return `${kind} of ${what} by client ${client} [${when}${gone}${stamped}${asked}${unmet}]`;
+  return `${kind} of ${what} by client ${client} [${when}${gone}${stamped}${conditionText}${unmet}]`;
 }
 
 /** Only counts the elements of a set, which are too many for a sentence. */

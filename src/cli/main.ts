@@ -5,8 +5,7 @@ import { fileURLToPath } from "node:url";
 import { EXIT, Interrupted } from "./exit-code.ts";
 import { fileError } from "./files/file-error.ts";
 import { run } from "./program.ts";
-import { openReadEnd } from "./output/read-end.ts";
-import { openStdout } from "./output/stdout.ts";
+import { openReadEnd, openStdout } from "./output/stdout.ts";
 
 const interruption = new AbortController();
 const interrupt = (cause: string): void => {

@@ -70,8 +70,8 @@ export interface CoordinatorOptions extends AdmissionOptions {
 export interface CoordinatorModules
   extends Omit<ProtocolModules, "backgroundRepairs" | "generateWriteId">, AdmissionModules {
   readonly cursors: CursorTokens;
-  readonly document: () => ClusterConfig;
-  readonly news: WaitingSubscribers;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly subscribers: WaitingSubscribers;
   readonly rng: Rng;
   readonly watches: Watches;
 }
@@ -142,8 +142,8 @@ export class Coordinator implements Operations {
     return result;
   }
 
-  watch(request: ReadRequest, isNews: (found: ReadResult) => boolean): Promise<ReadResult> {
-    return this.#watcher.watch(request, isNews);
+  watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult> {
+    return this.#watcher.watch(request, isChanged);
   }
 
   write(request: WriteRequest): Promise<WriteResult> {
@@ -164,7 +164,7 @@ export class Coordinator implements Operations {
       await configWait;
       timeoutMs = Math.max(1, until - clock.now());
     }
-    const { valueBytesMax: bytesMax } = bucketFor(this.#modules.document(), request);
+    const { valueBytesMax: bytesMax } = bucketFor(this.#modules.clusterConfig(), request);
     return this.#writeWithinBudget(request, await receive({ bytesMax, timeoutMs, refused }));
   }
 
@@ -206,8 +206,8 @@ export class Coordinator implements Operations {
     if (content !== undefined) metrics.valueSize.with("write").observe(content.value.length);
     const facts = { op, mode, key, request, timeoutMs, begun, refused } as const;
     return await this.#admission.run(facts, async (deadline) => {
-      const asked = { request, content, target, w, deadline };
-      const written = await PROTOCOLS[mode].write(asked, this.#modules);
+      const requested = { request, content, target, w, deadline };
+      const written = await PROTOCOLS[mode].write(requested, this.#modules);
       const leaseCheck = this.#checkLease(resolved, "unknown", deadline);
       if (leaseCheck !== undefined) await leaseCheck;
       return written;
@@ -224,9 +224,9 @@ export class Coordinator implements Operations {
     name: "r" | "w",
     choice: QuorumChoice | undefined,
   ): ResolvedRequest {
-    const document = this.#modules.document();
-    const target = targetOf(document, request);
-    return { target, size: quorumOf(name, choice, target), version: document.version };
+    const clusterConfig = this.#modules.clusterConfig();
+    const target = targetOf(clusterConfig, request);
+    return { target, size: quorumOf(name, choice, target), version: clusterConfig.version };
   }
 
   /** Checks the configuration lease after an operation whose quorum depends on it. @returns as {@link checkLease} */
@@ -246,7 +246,7 @@ export class Coordinator implements Operations {
     wanted: AdmissionRequest,
   ): Promise<void> | undefined {
     if (!dependsOnConfig(size, target.replicas)) return undefined;
-    return this.#admission.rightToAct(outcome, until, wanted);
+    return this.#admission.awaitLease(outcome, until, wanted);
   }
 
   list(request: ListRequest): Promise<ListResult> {
@@ -274,11 +274,11 @@ export class Coordinator implements Operations {
   }
 
   locate(bucket: BucketName, key: Key): Placement {
-    return placementOf(this.#modules.document(), bucket, key);
+    return placementOf(this.#modules.clusterConfig(), bucket, key);
   }
 
   async explain(request: ExplainRequest): Promise<ExplainResult> {
-    const target = targetOf(this.#modules.document(), request);
+    const target = targetOf(this.#modules.clusterConfig(), request);
     const { properties, key } = target;
     const about = { op: "explain", mode: properties.mode, key } as const;
     const { timeoutMs } = request;
@@ -300,10 +300,10 @@ export class Coordinator implements Operations {
   }
 
   async #readAndRepair(key: RecordKey, replicas: number): Promise<KvRecord | undefined> {
-    const { clock, document } = this.#modules;
-    const bucket = propertiesOf(document(), bucketOfRecordKey(key));
+    const { clock, clusterConfig } = this.#modules;
+    const bucket = propertiesOf(clusterConfig(), bucketOfRecordKey(key));
     const { mode } = bucket;
-    const set = document().layout.replicaSet(partitionOfRecordKey(key), bucket);
+    const set = clusterConfig().layout.replicaSet(partitionOfRecordKey(key), bucket);
     const { extra, list: preferenceList, w } = set;
     // N may have been lowered since the caller counted the replicas.
     const r = Math.min(set.n, Math.max(1, replicas - extra));

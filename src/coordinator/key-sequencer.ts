@@ -19,7 +19,7 @@ export interface KeySequencer {
    *
    * @param unlock releases the lock; called exactly once, possibly after the operation has ended
    */
-  mint(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse>;
+  sequence(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse>;
 }
 
 export function notSequenced(plan: ForwardPlan, why: string): KvError {

@@ -37,7 +37,7 @@ export class Hlc {
     return this.#last;
   }
 
-  mint(wallMs: number): HlcTimestamp {
+  assign(wallMs: number): HlcTimestamp {
     const wall = timestampOfMs(wallMs);
     this.#last = (wall > this.#last ? wall : this.#last + 1) as HlcTimestamp;
     assert(Number.isSafeInteger(this.#last), "timestamps are exhausted");

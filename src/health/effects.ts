@@ -90,8 +90,9 @@ interface Situation {
 }
 
 function countsOf(bucket: Sizes, situation: Situation): Counts {
-  const standings = standingsOf(bucket, situation);
-  const count = (holds: (standing: Standing) => boolean): number => standings.filter(holds).length;
+  const availabilities = availabilityOf(bucket, situation);
+  const count = (holds: (availability: PartitionAvailability) => boolean): number =>
+    availabilities.filter(holds).length;
   return {
     unreadable: count(({ isReadable }) => !isReadable),
     unwritable: count(({ isWritable }) => !isWritable),
@@ -100,7 +101,7 @@ function countsOf(bucket: Sizes, situation: Situation): Counts {
 }
 
 /** What clients can do with the keys of one partition. */
-export interface Standing {
+export interface PartitionAvailability {
   readonly isReadable: boolean;
   readonly isWritable: boolean;
   /** It cannot be read with a smaller r either. */
@@ -108,10 +109,10 @@ export interface Standing {
 }
 
 /** One for each partition of the bucket. */
-export function standingsOf(
+export function availabilityOf(
   { mode, n, next, r, w }: Sizes,
   { absent, layout, status }: Situation,
-): readonly Standing[] {
+): readonly PartitionAvailability[] {
   const { down, full, unread } = absent;
   const hasMajority = !isInMinority(status, layout, absent);
   const properties: Bucket = { ...newBucket({}, n), n, r, w, next };

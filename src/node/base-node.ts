@@ -40,12 +40,12 @@ export abstract class BaseNode {
     return this.#parts.cluster.reports;
   }
 
-  get document(): ClusterConfig {
+  get clusterConfig(): ClusterConfig {
     return this.#parts.cluster.configManager.current;
   }
 
-  get isInformed(): boolean {
-    return this.#parts.cluster.configManager.isInformed;
+  get hasClusterConfig(): boolean {
+    return this.#parts.cluster.configManager.hasClusterConfig;
   }
 
   get clockProblem(): string | undefined {

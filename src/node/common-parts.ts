@@ -34,7 +34,7 @@ export interface CommonModules {
   readonly secret?: ClusterSecret;
   readonly telemetry: Telemetry;
   /** The cluster configuration for the first start. A data directory may hold a newer one. */
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   /** Not open yet. The node opens and closes it. */
   readonly transport: Transport;
 }
@@ -50,7 +50,7 @@ export interface Environment {
   /** Holds the current cluster configuration. */
   readonly current: CurrentConfig;
   /** Reads the current cluster configuration. */
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** Only for opening, closing and serving. Requests to peers go through `membership.transport`. */
   readonly transport: Transport;
 }
@@ -58,9 +58,9 @@ export interface Environment {
 export function createEnvironment(self: NodeId, modules: CommonModules): Environment {
   const { buggify = NEVER, clock, rng, telemetry, transport } = modules;
   const secret = modules.secret ?? new ClusterSecret(undefined);
-  const current = new CurrentConfig(modules.document);
-  const document = current.get;
-  return { self, buggify, clock, rng, secret, telemetry, current, document, transport };
+  const current = new CurrentConfig(modules.clusterConfig);
+  const clusterConfig = current.get;
+  return { self, buggify, clock, rng, secret, telemetry, current, clusterConfig, transport };
 }
 
 /** The node's view of the cluster: its peers and its configuration. */
@@ -70,7 +70,7 @@ export interface ClusterParts {
   readonly configManager: ConfigManager;
   readonly reports: Reports;
   /** The checks that a request must pass before this node coordinates it. */
-  readonly guards: Pick<CoordinatorModules, "caughtUp" | "checkClock" | "rightToAct">;
+  readonly guards: Pick<CoordinatorModules, "caughtUp" | "checkClock" | "awaitLease">;
 }
 
 /** How the two kinds of node differ in their relation to the cluster. */
@@ -78,26 +78,26 @@ interface ClusterRole {
   /** The coordinator-only nodes that are connected to this node; undefined if it is one itself. */
   readonly coordinators: Coordinators | undefined;
   /** Whether a configuration still includes this node. */
-  readonly hasPart: (document: ClusterConfig) => boolean;
+  readonly hasPart: (clusterConfig: ClusterConfig) => boolean;
   /** Where the configuration is persisted. */
-  readonly store: Pick<Store, "hadConfig" | "putDocument">;
+  readonly store: Pick<Store, "hadConfig" | "putClusterConfig">;
   readonly voter: () => Voter;
 }
 
 export function createClusterParts(
   options: MembershipOptions,
-  { self, clock, current, document, telemetry, transport }: Environment,
+  { self, clock, current, clusterConfig, telemetry, transport }: Environment,
   { coordinators, hasPart, store, voter }: ClusterRole,
 ): ClusterParts {
   const membership = new Membership(options, {
     clock,
     coordinators,
-    document,
+    clusterConfig,
     telemetry,
     transport,
     voter,
   });
-  const client = new ConfigClient({ clock, document, transport: membership.transport });
+  const client = new ConfigClient({ clock, clusterConfig, transport: membership.transport });
   const configManager = new ConfigManager({
     self,
     client,
@@ -108,11 +108,11 @@ export function createClusterParts(
     store,
     telemetry,
   });
-  const reports = new Reports({ self, clock, coordinators, document, membership });
+  const reports = new Reports({ self, clock, coordinators, clusterConfig, membership });
   const guards = {
     caughtUp: configManager.caughtUp.bind(configManager),
     checkClock: (): void => membership.clockGuard.check(),
-    rightToAct: membership.configLease.held.bind(membership.configLease),
+    awaitLease: membership.configLease.whenValid.bind(membership.configLease),
   };
   return { membership, client, configManager, reports, guards };
 }
@@ -129,21 +129,21 @@ interface CoordinationRole extends Pick<
 
 export function createCoordination(
   options: CoordinationOptions,
-  { buggify, clock, document, rng, secret, telemetry }: Environment,
+  { buggify, clock, clusterConfig, rng, secret, telemetry }: Environment,
   { guards }: ClusterParts,
   { tombstoneGc, sequencers, replicas, hedging, timestamps }: CoordinationRole,
 ): Coordination {
-  const { caughtUp, checkClock, rightToAct } = guards;
+  const { caughtUp, checkClock, awaitLease } = guards;
   return new Coordination(options, {
     buggify,
     caughtUp,
     checkClock,
     clock,
-    document,
+    clusterConfig,
     tombstoneGc,
     sequencers,
     replicas,
-    rightToAct,
+    awaitLease,
     rng,
     secret,
     hedging,

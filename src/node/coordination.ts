@@ -18,7 +18,13 @@ export interface CoordinationOptions extends CoordinatorOptions {
 
 interface CoordinationModules extends Omit<
   CoordinatorModules,
-  "cursors" | "highestWatermark" | "clusterWatermark" | "news" | "sessions" | "tokens" | "watches"
+  | "cursors"
+  | "highestWatermark"
+  | "clusterWatermark"
+  | "subscribers"
+  | "sessions"
+  | "tokens"
+  | "watches"
 > {
   readonly tombstoneGc: Pick<TombstoneGc, "highestWatermark" | "clusterWatermark">;
   /** Signs causal contexts and other tokens. Without a cluster secret, signatures detect mistakes but not forgery. */
@@ -29,13 +35,13 @@ interface CoordinationModules extends Omit<
 export class Coordination {
   readonly coordinator: Coordinator;
   readonly watches = new Watches();
-  readonly #news = new WaitingSubscribers();
+  readonly #subscribers = new WaitingSubscribers();
 
   constructor(options: CoordinationOptions, given: CoordinationModules) {
-    const { document, tombstoneGc, secret } = given;
+    const { clusterConfig, tombstoneGc, secret } = given;
     const secrets = secret.textsOr(options.clusterId);
     const signer = (): number => secret.signer;
-    const identity = (): TokenIdentity => tokenIdentityOf(document());
+    const identity = (): TokenIdentity => tokenIdentityOf(clusterConfig());
     this.coordinator = new Coordinator(options, {
       ...given,
       clusterWatermark: () => tombstoneGc.clusterWatermark,
@@ -43,7 +49,7 @@ export class Coordination {
       tokens: new ContextTokens(secrets, signer, identity),
       cursors: new CursorTokens(secrets, signer, identity),
       sessions: new SessionTokens(secrets, signer, identity),
-      news: this.#news,
+      subscribers: this.#subscribers,
       watches: this.watches,
     });
   }
@@ -55,12 +61,12 @@ export class Coordination {
   /** Called when this node's record for the key has changed. */
   changed(key: RecordKey): void {
     this.watches.changed(key);
-    this.#news.changed(key);
+    this.#subscribers.changed(key);
   }
 
   /** Ends all watches and change feed waits. Each waiting client immediately gets the current state. */
   endWaits(): void {
     this.watches.end();
-    this.#news.end();
+    this.#subscribers.end();
   }
 }

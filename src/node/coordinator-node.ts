@@ -61,26 +61,26 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     modules: CommonModules,
   ): Promise<CoordinatorNode> {
     const environment = createEnvironment(options.id, modules);
-    const { self, clock, document, telemetry, transport } = environment;
+    const { self, clock, clusterConfig, telemetry, transport } = environment;
     const cluster = createClusterParts(options, environment, {
       coordinators: undefined,
       hasPart: () => true,
-      store: { hadConfig: false, putDocument: async () => {} },
+      store: { hadConfig: false, putClusterConfig: async () => {} },
       voter: () => NO_VOTE,
     });
     const { client, configManager, membership } = cluster;
     const timestamps = await openEphemeralTimestamps(options, environment, cluster);
-    const watermarks = new PeerWatermarks(() => document().layout.members.map(({ id }) => id));
+    const watermarks = new PeerWatermarks(() => clusterConfig().layout.members.map(({ id }) => id));
     const replicas = new MemberReplicas(self, {
       clock,
-      document,
+      clusterConfig,
       isInbound: () => false,
       membership,
       replica: undefined,
     });
     const missedWrites = new MissedWritesReporter({
       clock,
-      document,
+      clusterConfig,
       membership,
       transport: membership.transport,
     });
@@ -100,13 +100,14 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     await transport.open({
       // No peer connects to a coordinator-only node.
       handler: () => {},
-      layout: () => document().layout,
-      introduction: (peer) => introductionOf(document(), peer),
-      refusalOfPeer: (peer, said) => refusalOf(self, document(), { peer, said }),
+      layout: () => clusterConfig().layout,
+      introduction: (peer) => introductionOf(clusterConfig(), peer),
+      refusalOfPeer: (peer, introduction) =>
+        refusalOf(self, clusterConfig(), { peer, introduction }),
       onConnected: (peer) => {
         membership.connected(peer);
         // Members send no heartbeats to this node, because it has no data directory that they could check.
-        membership.asked(peer);
+        membership.recordRequest(peer);
         heartbeats.beat(peer);
       },
     });
@@ -127,7 +128,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
 
   get upgrade(): UpgradeView {
     const { membership } = this.#parts.cluster;
-    const programs = this.document.layout.members.map(({ id }): MemberReleaseInfo => {
+    const programs = this.clusterConfig.layout.members.map(({ id }): MemberReleaseInfo => {
       const { directoryId, identity, release, since } = membership.introductionOf(id) ?? {};
       return { id, release, since, identity, directoryId };
     });
@@ -136,14 +137,14 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
 
   showState(): void {
     const { metrics } = this.#parts.environment.telemetry;
-    metrics.layoutEpoch.with().set(this.document.layout.epoch.number);
-    metrics.documentVersion.with().set(this.document.version);
+    metrics.layoutEpoch.with().set(this.clusterConfig.layout.epoch.number);
+    metrics.documentVersion.with().set(this.clusterConfig.version);
   }
 
   /** Resolves when the node has the newest cluster configuration. It has no data directory to verify. */
-  judged(): Promise<void> {
+  startupChecked(): Promise<void> {
     const { configManager } = this.#parts.cluster;
-    if (configManager.isInformed) return Promise.resolve();
+    if (configManager.hasClusterConfig) return Promise.resolve();
     return new Promise((resolve) => {
       configManager.watch(resolve);
     });
@@ -166,20 +167,20 @@ export function passingId(id: NodeId, rng: Rng): NodeId {
 /** The members' responses to its heartbeats give this node the GC watermarks and the newest configuration version. */
 function createHeartbeats(
   options: CoordinatorNodeOptions,
-  { clock, document, rng }: Environment,
+  { clock, clusterConfig, rng }: Environment,
   { configManager, membership, reports }: ClusterParts,
   watermarks: PeerWatermarks,
 ): CoordinatorHeartbeat {
   return new CoordinatorHeartbeat(options, {
     clock,
-    document,
+    clusterConfig,
     membership,
-    onHeard: (peer, response) => {
-      if (response.wantsReport === true) void reports.tell(peer);
-      watermarks.onHeard(peer, response);
+    onHeartbeatResponse: (peer, response) => {
+      if (response.wantsReport === true) void reports.sendReport(peer);
+      watermarks.onHeartbeatResponse(peer, response);
       const { documentVersion } = response;
       // Version 0 means that the member does not report its version yet. This node has no stored one, so it waits.
-      if (documentVersion > 0) configManager.onHeard(peer, documentVersion);
+      if (documentVersion > 0) configManager.onHeartbeatResponse(peer, documentVersion);
     },
     onTold: () => {},
     rng,
@@ -200,11 +201,11 @@ function openEphemeralTimestamps(
 /** A member that was removed as dead may come back. The other members ignore it, so this node refuses it too. */
 function refusalOf(
   id: NodeId,
-  document: ClusterConfig,
-  member: { readonly peer: NodeId; readonly said: Introduction | undefined },
+  clusterConfig: ClusterConfig,
+  member: { readonly peer: NodeId; readonly introduction: Introduction | undefined },
 ): string | undefined {
-  if (document.layout.isDead(member.peer)) return removalOf(document, member);
-  return refusalOfPeer({ id, finality: document.finality }, member);
+  if (clusterConfig.layout.isDead(member.peer)) return removalOf(clusterConfig, member);
+  return refusalOfPeer({ id, finality: clusterConfig.finality }, member);
 }
 
 function introductionOf({ finality, layout }: ClusterConfig, to: NodeId): Introduction {

@@ -22,13 +22,13 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get access() {
       return access();
     },
-    get document() {
-      return node.document;
+    get clusterConfig() {
+      return node.clusterConfig;
     },
     get state() {
       if (isDraining()) return "draining";
       if (status?.isMember === false) return "left";
-      if (!node.isInformed) return "starting";
+      if (!node.hasClusterConfig) return "starting";
       return status?.readOnly === true ? "read-only" : "ready";
     },
     clockOffsetMaxMs: config.clockOffsetMaxMs,
@@ -64,6 +64,6 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     },
     member: (id) => node.member(id),
     reports: () => node.reports.others(),
-    bucket: (name) => node.document.buckets.get(name),
+    bucket: (name) => node.clusterConfig.buckets.get(name),
   };
 }

@@ -99,7 +99,7 @@ export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<
     node,
   });
   // The storage may fail while the node waits.
-  await Promise.race([judged(node), ended.promise]);
+  await Promise.race([startupChecked(node), ended.promise]);
   const api = await openApi(config, { node, view }, outside).catch(async (error: unknown) => {
     // Without a clean close, the next start would treat this run as a crash.
     await node.close();
@@ -231,7 +231,7 @@ async function openCoordinator(config: Config, outside: Outside): Promise<Opened
     clock,
     rng,
     telemetry,
-    document: firstClusterConfig(config.peers),
+    clusterConfig: firstClusterConfig(config.peers),
     transport: transportOf(config, { clock, rng }, outside),
     secret,
   });
@@ -253,7 +253,7 @@ async function openMember(
       rng,
       storage,
       telemetry,
-      document: firstClusterConfig(config.peers),
+      clusterConfig: firstClusterConfig(config.peers),
       transport: transportOf(config, { clock: systemClock, rng }, outside),
       secret: outside.secret,
       onStorageError,
@@ -286,10 +286,10 @@ function isDamage(error: unknown): boolean {
  * only after that, because the local replica might otherwise respond from a data directory that is missing acknowledged
  * writes.
  */
-async function judged(node: ServedNode): Promise<void> {
+async function startupChecked(node: ServedNode): Promise<void> {
   await new Promise<void>((resolve) => {
     const enough = systemClock.after(PEER_REPORTS_MS_MAX, resolve);
-    void node.judged().then(() => {
+    void node.startupChecked().then(() => {
       enough.cancel();
       resolve();
     });

@@ -37,7 +37,7 @@ interface MaintenanceModules {
   readonly changes: ConfigChanges;
   readonly clock: Clock;
   readonly coordinator: Coordinator;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly configManager: ConfigManager;
   readonly ownership: Ownership;
   readonly membership: Membership;
@@ -63,7 +63,7 @@ export class Maintenance {
   readonly #damageRepair: DamageRepair;
 
   constructor(options: MaintenanceOptions, modules: MaintenanceModules) {
-    const { changes, clock, coordinator, document, configManager, ownership } = modules;
+    const { changes, clock, coordinator, clusterConfig, configManager, ownership } = modules;
     const { membership, programs, replicas, rng, store, telemetry } = modules;
     const { commits, storage, stored } = store;
     const { tombstoneGc } = ownership;
@@ -74,7 +74,7 @@ export class Maintenance {
 
     this.antiEntropy = new AntiEntropy(options, {
       clock,
-      document,
+      clusterConfig,
       repair,
       replicas,
       telemetry,
@@ -94,7 +94,7 @@ export class Maintenance {
     this.stage = new Stage({ self, configManager, ownership, membership });
     this.#hints = new Hints(options, {
       clock,
-      document,
+      clusterConfig,
       isServing: () => coordinator.isServing,
       repair,
       replicas,
@@ -105,7 +105,7 @@ export class Maintenance {
       clock,
       clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
       commits,
-      document,
+      clusterConfig,
       isBehind: () => configManager.isBehind,
       storage,
       telemetry,
@@ -114,7 +114,7 @@ export class Maintenance {
     this.#removedNames = new RemovedBucketNames(options, {
       changes,
       clock,
-      document,
+      clusterConfig,
       isSteady: () => membership.propagation.isSteady,
       replicas,
       telemetry,
@@ -163,13 +163,13 @@ export class Maintenance {
 
 function createDamageRepair(
   options: MaintenanceOptions,
-  { clock, document, replicas, store, telemetry }: MaintenanceModules,
+  { clock, clusterConfig, replicas, store, telemetry }: MaintenanceModules,
 ): DamageRepair {
   return new DamageRepair(options, {
     actor: () => store.directory.actor,
     clock,
     commits: store.commits,
-    document,
+    clusterConfig,
     quarantine: store.quarantine,
     renewActor: () => store.renewActor(),
     replicas,

@@ -102,7 +102,7 @@ export class Node extends BaseNode implements ServedNode {
   /** Creates the parts in dependency order, and accepts connections from peers once all of them exist. */
   static async open(options: NodeOptions, modules: NodeModules): Promise<Node> {
     const environment = createEnvironment(options.id, modules);
-    const { self, clock, current, document, rng, telemetry } = environment;
+    const { self, clock, current, clusterConfig, rng, telemetry } = environment;
     // The raw storage is only for loading metadata here. All records, and all writes, go through the store.
     const { apartBytesMin, onStorageError, storage } = modules;
     const store = await Store.open(options, {
@@ -117,7 +117,7 @@ export class Node extends BaseNode implements ServedNode {
     });
     const coordinators = await Coordinators.open(storage, {
       clock,
-      document,
+      clusterConfig,
       put: (write) => store.put(write),
       telemetry,
     });
@@ -137,7 +137,7 @@ export class Node extends BaseNode implements ServedNode {
     });
     const ownership = await Ownership.open(options, {
       clock,
-      document,
+      clusterConfig,
       configManager,
       membership,
       store,
@@ -156,7 +156,7 @@ export class Node extends BaseNode implements ServedNode {
       store,
     });
     const persistent = { store, coordinators, timestamps, ownership, ballots };
-    const zone = modules.document.layout.members.find(({ id }) => id === self)?.zone;
+    const zone = modules.clusterConfig.layout.members.find(({ id }) => id === self)?.zone;
     const control = createControlParts(
       options,
       { environment, cluster, persistent, requests },
@@ -166,7 +166,7 @@ export class Node extends BaseNode implements ServedNode {
     await peering.open();
     for (const part of [peering, ownership, store, requests.coordination, maintenance])
       part.start();
-    const { epoch } = document().layout;
+    const { epoch } = clusterConfig().layout;
     telemetry.log.info({ actor: store.directory.actor, epoch: epoch.number }, "node is open");
     return new Node({ environment, cluster, persistent, requests, control });
   }
@@ -180,8 +180,8 @@ export class Node extends BaseNode implements ServedNode {
   }
 
   /** Resolves when every peer has reported, and it is known whether the data directory is in sync. */
-  judged(): Promise<void> {
-    return this.#parts.persistent.ownership.resync.judged();
+  startupChecked(): Promise<void> {
+    return this.#parts.persistent.ownership.resync.startupChecked();
   }
 
   /** Closes the parts that send requests before the parts that serve them. */
@@ -205,7 +205,7 @@ function createRequestParts(
   cluster: ClusterParts,
   { ownership, timestamps, store }: Pick<PersistentParts, "ownership" | "timestamps" | "store">,
 ): RequestParts {
-  const { self, buggify, clock, document, rng, telemetry } = environment;
+  const { self, buggify, clock, clusterConfig, rng, telemetry } = environment;
   const { guards, membership } = cluster;
   const { inboundTransfers, tombstoneGc, resync } = ownership;
   const replica = new Replica(options, {
@@ -224,7 +224,13 @@ function createRequestParts(
     telemetry,
   });
   const isInbound = (): boolean => !inboundTransfers.isFullyInSync;
-  const replicas = new MemberReplicas(self, { clock, document, isInbound, membership, replica });
+  const replicas = new MemberReplicas(self, {
+    clock,
+    clusterConfig,
+    isInbound,
+    membership,
+    replica,
+  });
   // The sequencer and the coordinator share one budget of hedged requests.
   const hedging = new Hedging(options);
   const sequencer = new LocalSequencer(options, {
@@ -232,13 +238,13 @@ function createRequestParts(
     caughtUp: guards.caughtUp,
     checkClock: guards.checkClock,
     clock,
-    document,
-    hasHeardAll: () => resync.hasHeardAll,
+    clusterConfig,
+    hasAllPeerReports: () => resync.hasAllPeerReports,
     isReadOnly: () => store.space.readOnly,
     refusalOf: (record) => store.commits.refusalOf({ record }, "client"),
     renewActor: () => store.renewActor(),
     replicas,
-    rightToAct: guards.rightToAct,
+    awaitLease: guards.awaitLease,
     rng,
     hedging,
     timestamps,
@@ -261,13 +267,13 @@ function createControlParts(
   parts: Omit<NodeParts, "control">,
   zone: string | undefined,
 ): ControlParts {
-  const { self, clock, document, rng, telemetry, transport } = parts.environment;
+  const { self, clock, clusterConfig, rng, telemetry, transport } = parts.environment;
   const { configManager, membership, reports } = parts.cluster;
   const { ballots, coordinators, ownership, store } = parts.persistent;
   const { coordination, sequencer, replica, replicas } = parts.requests;
   const introductions = new Introductions({
     self,
-    document,
+    clusterConfig,
     configManager,
     membership,
     resync: ownership.resync,
@@ -280,7 +286,7 @@ function createControlParts(
     changes,
     clock,
     coordinator: coordination.coordinator,
-    document,
+    clusterConfig,
     configManager,
     ownership,
     membership,
@@ -295,7 +301,7 @@ function createControlParts(
     changes,
     clock,
     coordinators,
-    document,
+    clusterConfig,
     configManager,
     ownership,
     introductions,
@@ -310,7 +316,7 @@ function createControlParts(
     maintenance,
   });
   const gauges = new StateGauges(options, {
-    document,
+    clusterConfig,
     ownership,
     membership,
     replica,

@@ -20,7 +20,7 @@ export type OwnershipOptions = CopierOptions & TombstoneGcOptions & ResyncStateO
 
 interface OwnershipModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly configManager: ConfigManager;
   readonly membership: Membership;
   readonly store: Store;
@@ -58,14 +58,14 @@ export class Ownership {
   }
 
   static async open(options: OwnershipOptions, modules: OwnershipModules): Promise<Ownership> {
-    const { clock, document, configManager, membership, store, telemetry } = modules;
+    const { clock, clusterConfig, configManager, membership, store, telemetry } = modules;
     const { changeLog, commits, directory, floor, quarantine, storage, stored } = store;
     const put = store.put.bind(store);
     const checkInEffect = (): boolean => membership.propagation.checkInEffect();
     const resync = await Resync.open(options, {
       clock,
       directory,
-      document,
+      clusterConfig,
       put,
       storage,
       telemetry,
@@ -74,7 +74,7 @@ export class Ownership {
     });
     const inboundTransfers = await InboundTransfers.open(options.id, {
       clock,
-      document,
+      clusterConfig,
       checkInEffect,
       put,
       storage,
@@ -83,7 +83,7 @@ export class Ownership {
     const handoffCleanup = await HandoffCleanup.open(options, {
       clock,
       commits,
-      document,
+      clusterConfig,
       checkInEffect,
       put,
       storage,
@@ -96,10 +96,10 @@ export class Ownership {
       put,
       telemetry,
       floor,
-      peers: () => document().layout.others(options.id),
+      peers: () => clusterConfig().layout.others(options.id),
       isSteady: () => membership.propagation.isSteady,
       isInSync: (peer) => membership.isInSync(peer),
-      generation: () => `${document().layout.epoch.number}.${resync.generation}`,
+      generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
       isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
     });
     changeLog.watchOthers(() => tombstoneGc.watermarkOfOthers);
@@ -107,7 +107,7 @@ export class Ownership {
       changeLog,
       clock,
       commits,
-      document,
+      clusterConfig,
       storage,
       stored,
       telemetry,
@@ -115,7 +115,7 @@ export class Ownership {
     const copying = new Copying(options, {
       clock,
       commits,
-      document,
+      clusterConfig,
       storage,
       telemetry,
       inboundTransfers,
@@ -155,9 +155,9 @@ export class Ownership {
   }
 
   /** Called with a peer's heartbeat response, before `Membership` records it. */
-  onHeard(peer: NodeId, response: HeartbeatResponse): void {
-    this.resync.onHeard(peer, response);
-    this.tombstoneGc.onHeard(peer, response);
+  onHeartbeatResponse(peer: NodeId, response: HeartbeatResponse): void {
+    this.resync.onHeartbeatResponse(peer, response);
+    this.tombstoneGc.onHeartbeatResponse(peer, response);
   }
 
   /** Called when the cluster configuration has changed. */

@@ -30,7 +30,7 @@ interface PeeringModules {
   readonly changes: ConfigChanges;
   readonly clock: Clock;
   readonly coordinators: Coordinators;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly configManager: ConfigManager;
   readonly ownership: Ownership;
   readonly introductions: Introductions;
@@ -52,7 +52,8 @@ export class Peering {
   readonly #server: PeerServer;
 
   constructor(options: PeeringOptions, modules: PeeringModules) {
-    const { ballots, changes, clock, coordinators, document, configManager, ownership } = modules;
+    const { ballots, changes, clock, coordinators, clusterConfig, configManager, ownership } =
+      modules;
     const { membership, replica, reports, sequencer, store, telemetry, maintenance } = modules;
     const { tombstoneGc, resync } = ownership;
     this.#modules = modules;
@@ -60,15 +61,16 @@ export class Peering {
     const configServer = new ConfigServer({ ballots, changes, configManager, store });
     this.#server = new PeerServer({
       clock,
-      document,
+      clusterConfig,
       replica,
       sequencer,
       telemetry,
-      onHeartbeat: (heartbeat) => this.#heartbeats.answer(heartbeat),
+      onHeartbeat: (heartbeat) => this.#heartbeats.respond(heartbeat),
       onCoordinatorHeartbeat: (attendance) => {
         const wantsReport = reports.wants(attendance.from);
         const report = { ...this.#heartbeats.told(), wantsReport };
-        const mayReportVersion = report.documentVersion > 0 && coordinators.asked(attendance);
+        const mayReportVersion =
+          report.documentVersion > 0 && coordinators.recordRequest(attendance);
         return mayReportVersion ? report : { ...report, documentVersion: 0 };
       },
       onMissed: (missed) => {
@@ -78,7 +80,7 @@ export class Peering {
       onTold: (report) => reports.told(report),
       isVouchedFor: () => resync.isVouchedFor,
       highestWatermark: () => tombstoneGc.highestWatermark,
-      onConfig: (query, deadline) => configServer.answer(query, deadline),
+      onConfig: (query, deadline) => configServer.respond(query, deadline),
       onScan: (scan, deadline) => resync.scan(scan, deadline),
       futureTimestamps: new FutureTimestamps(options, { clock, telemetry }),
     });
@@ -91,12 +93,12 @@ export class Peering {
   }
 
   #createHeartbeats(options: PeeringOptions): Heartbeats {
-    const { clock, coordinators, document, configManager, ownership } = this.#modules;
+    const { clock, coordinators, clusterConfig, configManager, ownership } = this.#modules;
     const { membership, rng, store, telemetry, maintenance } = this.#modules;
     const { tombstoneGc, resync } = ownership;
     return new Heartbeats(options, {
       clock,
-      document,
+      clusterConfig,
       membership,
       rng,
       telemetry,
@@ -107,15 +109,16 @@ export class Peering {
         readOnly: store.space.readOnly,
         transferring: ownership.isTransferring,
         listening: !this.#mayReportVersion && configManager.announced > 0,
-        counts: document().voters !== undefined && membership.propagation.checkInEffect(),
+        counts: clusterConfig().voters !== undefined && membership.propagation.checkInEffect(),
         lagging: coordinators.areLagging,
-        claims: document().voters !== undefined && store.directory.claims,
+        claims: clusterConfig().voters !== undefined && store.directory.claims,
         floor: tombstoneGc.state,
       }),
       remembered: (peer) => resync.remembered(peer),
-      onHeard: (peer, response) => {
-        ownership.onHeard(peer, response);
-        if (response.listening !== true) configManager.onHeard(peer, response.documentVersion);
+      onHeartbeatResponse: (peer, response) => {
+        ownership.onHeartbeatResponse(peer, response);
+        if (response.listening !== true)
+          configManager.onHeartbeatResponse(peer, response.documentVersion);
       },
       onTold: () => {
         ownership.wake();
@@ -123,7 +126,7 @@ export class Peering {
         maintenance.enrolment.wake();
         maintenance.changeRecovery.wake();
       },
-      onAsked: (heartbeat) => resync.onAsked(heartbeat),
+      onHeartbeatRequest: (heartbeat) => resync.onHeartbeatRequest(heartbeat),
     });
   }
 
@@ -132,18 +135,18 @@ export class Peering {
    * so it is withheld until peers have had time to detect that this node has lost data.
    */
   get #mayReportVersion(): boolean {
-    const { document, ownership, store } = this.#modules;
-    if (document().voters === undefined) return true;
+    const { clusterConfig, ownership, store } = this.#modules;
+    if (clusterConfig().voters === undefined) return true;
     return ownership.resync.hasListened && !store.directory.isAwaitingNewId;
   }
 
   /** Starts accepting peer connections. Requests arrive from then on, so all other parts must already exist. */
   open(): Promise<void> {
-    const { document, configManager, introductions, membership, transport, maintenance } =
+    const { clusterConfig, configManager, introductions, membership, transport, maintenance } =
       this.#modules;
     return transport.open({
       handler: (payload, response, requester) => this.#server.handle(payload, response, requester),
-      layout: () => document().layout,
+      layout: () => clusterConfig().layout,
       introduction: (peer) => introductions.to(peer),
       refusalOfPeer: (peer, reported) => introductions.refusalOf(peer, reported),
       onLaterEpoch: () => configManager.onLaterEpoch(),

@@ -10,16 +10,16 @@ import type { Reply, Transport } from "../ports/transport.ts";
 export interface PeerRequestModules {
   readonly clock: Clock;
   readonly transport: Pick<Transport, "send">;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
 }
 
 /** Sends one request to a peer and resolves with the response. */
 export function requestPeer<T>(
   { peer, request, deadline }: { peer: NodeId; request: PeerRequest; deadline: Instant },
   decode: (payload: Uint8Array) => ReplicaResponse<T>,
-  { clock, document, transport }: PeerRequestModules,
+  { clock, clusterConfig, transport }: PeerRequestModules,
 ): Promise<ReplicaResponse<T>> {
-  const envelope = envelopeOf(document(), deadline - clock.now());
+  const envelope = envelopeOf(clusterConfig(), deadline - clock.now());
   return new Promise((resolve) => {
     transport.send(peer, {
       deadline,

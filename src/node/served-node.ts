@@ -12,9 +12,9 @@ export interface ServedNode {
   readonly operations: Operations;
   /** The status reports of all nodes, including this one. */
   readonly reports: Reports;
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   /** False until this node has learned from the members which cluster configuration is the newest. */
-  readonly isInformed: boolean;
+  readonly hasClusterConfig: boolean;
   /** Why this node's clock prevents it from coordinating; undefined if it does not. */
   readonly clockProblem: string | undefined;
   /** Why this node considers itself partitioned from the others; undefined if it does not. */
@@ -29,7 +29,7 @@ export interface ServedNode {
   /** Updates the gauges of the node's state before a scrape. */
   showState(): void;
   /** Resolves when the node has heard enough from its peers to serve clients safely. */
-  judged(): Promise<void>;
+  startupChecked(): Promise<void>;
   /** Ends all watches: each waiting client gets the current value at once. */
   endWatches(): void;
   /** Resolves when no client request is in flight. */

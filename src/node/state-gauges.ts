@@ -9,7 +9,7 @@ import type { Replica } from "./replica/replica.ts";
 import type { Store } from "./store/store.ts";
 
 interface StateGaugesModules {
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly ownership: Ownership;
   readonly membership: Membership;
   readonly replica: Replica;
@@ -30,11 +30,11 @@ export class StateGauges {
   show(): void {
     const { replica, store, telemetry } = this.#modules;
     const { metrics } = telemetry;
-    const document = this.#modules.document();
-    metrics.layoutEpoch.with().set(document.layout.epoch.number);
-    metrics.documentVersion.with().set(document.version);
-    metrics.partitionsOwned.with().set(partitionsOf(document, this.#id).length);
-    const health = partitionHealth(document, (node, partition) => this.#isUp(node, partition));
+    const clusterConfig = this.#modules.clusterConfig();
+    metrics.layoutEpoch.with().set(clusterConfig.layout.epoch.number);
+    metrics.documentVersion.with().set(clusterConfig.version);
+    metrics.partitionsOwned.with().set(partitionsOf(clusterConfig, this.#id).length);
+    const health = partitionHealth(clusterConfig, (node, partition) => this.#isUp(node, partition));
     for (const [state, count] of health) metrics.partitions.with(state).set(count);
     metrics.commitQueue.with().set(store.commits.length);
     metrics.readQueue.with().set(replica.readsWaiting);

@@ -64,7 +64,7 @@ export interface NodeView {
    */
   readonly state: "ready" | "read-only" | "starting" | "draining" | "left";
   readonly access: AccessView;
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   readonly clockOffsetMaxMs: number;
   /** Describes the clock skew that keeps this node from coordinating; undefined if none is known. */
   readonly clockProblem: string | undefined;

@@ -220,10 +220,10 @@ export interface ExplainResult extends Explanation {
 export interface Operations {
   read(request: ReadRequest): Promise<ReadResult>;
   /**
-   * Reads until `isNews` accepts the result, or the request times out.
+   * Reads until `isChanged` accepts the result, or the request times out.
    * @returns the last result, accepted or not.
    */
-  watch(request: ReadRequest, isNews: (found: ReadResult) => boolean): Promise<ReadResult>;
+  watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult>;
   write(request: WriteRequest): Promise<WriteResult>;
   /**
    * Writes a value that the client has not sent yet. `receive` is called only after all other checks have passed, so

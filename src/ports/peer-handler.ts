@@ -38,8 +38,8 @@ export interface PeerHandler {
   /** Like `read`, but returns only a digest, which shows whether two records differ. */
   digest(key: RecordKey, deadline: Instant, onResponse: OnResponse<DigestResponse>): void;
   /** The timestamp query phase: returns the key's newest timestamp, and whether the replica knows this write id. */
-  learn(
-    question: { readonly key: RecordKey; readonly idHash: WriteIdHash },
+  queryTimestamp(
+    query: { readonly key: RecordKey; readonly idHash: WriteIdHash },
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
   ): void;

@@ -17,7 +17,7 @@ export interface Replicas {
   /** Whether the node is likely to respond quickly. A wrong guess costs time, never correctness. */
   isPrompt(node: NodeId): boolean;
   /** Whether the node can act as a sequencer: it has reported neither a shutdown nor a full disk. */
-  mints(node: NodeId): boolean;
+  canSequence(node: NodeId): boolean;
   /**
    * Ranks the replicas. The one with the lowest cost, usually the local one, is queried first. Ties follow the order of
    * the preference list.

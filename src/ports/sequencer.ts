@@ -8,7 +8,7 @@ import type { Instant } from "./clock.ts";
  * possibly before it returns.
  */
 export interface Sequencer {
-  mint(
+  sequence(
     request: SequencerRequest,
     deadline: Instant,
     onResponse: OnResponse<SequencerResponse>,

@@ -120,10 +120,10 @@ export interface Storage {
  * Storage with key-value separation: large records' metadata can be read alone. See `core/version/metadata-record.ts`.
  */
 export interface MetadataStorage extends Storage {
-  /** Like `getMany`, but large records are returned as metadata only, unless their keys are in `whole`. */
+  /** Like `getMany`, but large records are returned as metadata only, unless their keys are in `keysWithValues`. */
   getMetadata(
     keys: readonly Uint8Array[],
-    whole?: ReadonlySet<Uint8Array>,
+    keysWithValues?: ReadonlySet<Uint8Array>,
   ): Promise<readonly (Uint8Array | undefined)[]>;
   /** Like `scan`, but large records are returned as metadata only, and only that counts towards `bytesMax`. */
   scanMetadata(range: ScanRange, bounds: ScanBounds): Promise<StoragePage>;

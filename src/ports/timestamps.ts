@@ -22,7 +22,7 @@ export interface Timestamps {
    * A timestamp above all that this node has assigned.
    * @throws KvError `clock-unsafe`, and any storage error.
    */
-  mint(): HlcTimestamp | Promise<HlcTimestamp>;
+  assign(): HlcTimestamp | Promise<HlcTimestamp>;
   /**
    * Like `mint`, for a version that need not be ordered after the other versions of its actor. It does not wait long
    * for a full, slow or hanging disk, but falls back to a temporary actor that is unique to this run.

@@ -59,13 +59,13 @@ export interface Transport {
 }
 
 /**
- * Responds to one peer request exactly once, during the call or later. `asker` is the peer's handshake introduction,
+ * Responds to one peer request exactly once, during the call or later. `requester` is the peer's handshake introduction,
  * which determines the formats that the response may use; undefined if the peer runs release 0.1.0.
  */
 export type RequestHandler = (
   payload: Uint8Array,
   answer: (encode: (writer: ByteWriter) => void) => void,
-  asker?: Introduction,
+  requester?: Introduction,
 ) => void;
 
 /** The callbacks from a transport to its node. */
@@ -79,7 +79,10 @@ export interface TransportEvents {
    * Why this node rejects connections, in both directions, with a peer that has this introduction. The reason is shown
    * on both sides. undefined accepts the peer.
    */
-  readonly refusalOfPeer?: (peer: NodeId, said: Introduction | undefined) => string | undefined;
+  readonly refusalOfPeer?: (
+    peer: NodeId,
+    introduction: Introduction | undefined,
+  ) => string | undefined;
   /** Called when a node that knows the secret, but is not a known member, has a later epoch and `claimsAsMember`. */
   readonly onLaterEpoch?: () => void;
   /** Called for each new connection to a peer, before this node has sent anything on it. */

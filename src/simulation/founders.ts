@@ -11,11 +11,11 @@ export function clusterConfigOf(
   ids: readonly NodeId[],
   properties: Partial<BucketProperties> = {},
 ): ClusterConfig {
-  const document = firstClusterConfig(ids.map(memberOf));
-  const buckets = new Map(document.buckets);
+  const clusterConfig = firstClusterConfig(ids.map(memberOf));
+  const buckets = new Map(clusterConfig.buckets);
   const usual = buckets.get(DEFAULT_BUCKET);
   if (usual !== undefined) buckets.set(DEFAULT_BUCKET, { ...usual, ...properties });
-  return { ...document, buckets };
+  return { ...clusterConfig, buckets };
 }
 
 /** The change that adds the machine's node, or keeps it if it is leaving. */

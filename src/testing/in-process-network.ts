@@ -36,12 +36,12 @@ export interface Host {
   /**
    * Whether the peer, which announces this epoch, is a member or a coordinator-only node. No other node can connect.
    */
-  accepts(peer: NodeId, epoch: number, said: Introduction | undefined): boolean;
+  accepts(peer: NodeId, epoch: number, introduction: Introduction | undefined): boolean;
   /**
    * Receives a member's introduction.
    * @returns the reason if the member is rejected anyway
    */
-  hear(peer: NodeId, said: Introduction | undefined): string | undefined;
+  receiveIntroduction(peer: NodeId, introduction: Introduction | undefined): string | undefined;
   /** The peer may be reachable now. */
   dial(peer: NodeId): void;
   /** The connection to the peer is gone. */

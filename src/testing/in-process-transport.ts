@@ -1,6 +1,6 @@
 import { assert } from "../core/assert.ts";
 import { ByteWriter } from "../core/encoding/codec.ts";
-import { claimsAsMember, isToldToStranger } from "../core/membership/peer-rejection.ts";
+import { claimsAsMember, isSentToUnknownPeer } from "../core/membership/peer-rejection.ts";
 import type { Introduction } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Member } from "../core/layout/layout.ts";
@@ -74,11 +74,11 @@ export class InProcessTransport implements Transport, Host {
   }
 
   get handler(): RequestHandler {
-    return this.#heard.handler;
+    return this.#listener.handler;
   }
 
   /** The network knows this host only once it is open. */
-  get #heard(): TransportEvents {
+  get #listener(): TransportEvents {
     assert(this.#events !== undefined, "the transport is open");
     return this.#events;
   }
@@ -97,9 +97,9 @@ export class InProcessTransport implements Transport, Host {
     link.silentSince ??= this.clock.now();
     if (link.sweepTimer === undefined) this.#armSweep(to, link);
     const payload = encoded((writer) => request.encode(writer));
-    const asked = { from: this.#self, to, leg: "request", payload, request: payload } as const;
+    const requested = { from: this.#self, to, leg: "request", payload, request: payload } as const;
     let arrivals = 0;
-    network.carry(asked, this.#self, ({ handler }) => {
+    network.carry(requested, this.#self, ({ handler }) => {
       arrivals += 1;
       // A duplicate request is executed like the first, but its response is dropped. On a real connection, a second
       // response is never received and never overtakes the first.
@@ -142,27 +142,27 @@ export class InProcessTransport implements Transport, Host {
       const refusal = this.#refusalOf(peer, introduction);
       if (state.kind === "connected" && refusal !== undefined) this.lose(peer, refusal);
     }
-    for (const [peer, said] of this.#callers) {
-      if (this.#refusalOf(peer, said) === undefined) continue;
+    for (const [peer, presented] of this.#callers) {
+      if (this.#refusalOf(peer, presented) === undefined) continue;
       this.#callers.delete(peer);
       this.#modules.network.reset(peer, this.#self);
     }
   }
 
-  #refusalOf(peer: NodeId, said: Introduction | undefined): string | undefined {
-    return this.#heard.refusalOfPeer?.(peer, said);
+  #refusalOf(peer: NodeId, presented: Introduction | undefined): string | undefined {
+    return this.#listener.refusalOfPeer?.(peer, presented);
   }
 
-  accepts(peer: NodeId, epoch: number, said: Introduction | undefined): boolean {
-    if (this.#members.has(peer) || said?.role === "coordinator") return true;
-    const isLater = epoch > this.#heard.layout().epoch.number;
-    if (isLater && claimsAsMember(said)) this.#heard.onLaterEpoch?.();
+  accepts(peer: NodeId, epoch: number, presented: Introduction | undefined): boolean {
+    if (this.#members.has(peer) || presented?.role === "coordinator") return true;
+    const isLater = epoch > this.#listener.layout().epoch.number;
+    if (isLater && claimsAsMember(presented)) this.#listener.onLaterEpoch?.();
     return false;
   }
 
-  hear(peer: NodeId, said: Introduction | undefined): string | undefined {
-    const refusal = this.#refusalOf(peer, said);
-    if (refusal === undefined) this.#callers.set(peer, said);
+  receiveIntroduction(peer: NodeId, presented: Introduction | undefined): string | undefined {
+    const refusal = this.#refusalOf(peer, presented);
+    if (refusal === undefined) this.#callers.set(peer, presented);
     return refusal;
   }
 
@@ -178,7 +178,7 @@ export class InProcessTransport implements Transport, Host {
   }
 
   introduce(to: NodeId): Introduction | undefined {
-    return this.#heard.introduction?.(to);
+    return this.#listener.introduction?.(to);
   }
 
   async close(): Promise<void> {
@@ -200,10 +200,10 @@ export class InProcessTransport implements Transport, Host {
     const welcome = { from: peer, to: this.#self, leg: "accept", ...EMPTY } as const;
     const own = this.introduce(peer);
     network.carry(hello, this.#self, (listener) => {
-      const isMember = listener.accepts(this.#self, this.#heard.layout().epoch.number, own);
-      const refusal = listener.hear(this.#self, own);
+      const isMember = listener.accepts(this.#self, this.#listener.layout().epoch.number, own);
+      const refusal = listener.receiveIntroduction(this.#self, own);
       // Only a removed member, or a node of another cluster, is given the reason for its rejection.
-      if (!isMember && (refusal === undefined || !isToldToStranger(this.#self, refusal))) return;
+      if (!isMember && (refusal === undefined || !isSentToUnknownPeer(this.#self, refusal))) return;
       const introduction = listener.introduce(this.#self);
       network.carry(welcome, this.#self, (host) => {
         if (host !== this) return;
@@ -233,16 +233,16 @@ export class InProcessTransport implements Transport, Host {
     for (const request of orphans) request.onReply({ kind: "unknown", reason: "connection-lost" });
   }
 
-  #connected(peer: NodeId, link: Link, said: Pick<Link, "introduction" | "own">): void {
+  #connected(peer: NodeId, link: Link, presented: Pick<Link, "introduction" | "own">): void {
     const { metrics } = this.#modules.telemetry;
     if (this.#closed || link.state.kind === "connected") return;
     link.redialTimer?.cancel();
     link.state = { kind: "connected" };
-    link.introduction = said.introduction;
-    link.own = said.own;
+    link.introduction = presented.introduction;
+    link.own = presented.own;
     metrics.peerConnections.with(peer, "connected").add();
     metrics.peerConnected.with(peer).set(1);
-    this.#heard.onConnected?.(peer);
+    this.#listener.onConnected?.(peer);
   }
 
   #redialLater(peer: NodeId, link: Link): void {

@@ -565,9 +565,9 @@ describe("records that stand apart from their outlines", () => {
     const storage = new ValueSeparatingStorage(await disk.open(), { isFinal: () => true });
     const { key, record } = writeOf("k", text, at);
     await storage.batch([{ key, value: record.bytes }], { sync: true });
-    const [outline, value] = disk.entries();
-    if (outline === undefined || value === undefined) throw new Error("it does not stand apart");
-    return [outline, value];
+    const [metadata, value] = disk.entries();
+    if (metadata === undefined || value === undefined) throw new Error("it does not stand apart");
+    return [metadata, value];
   }
 
   /** What is there after a salvage of these parts, one after the other. */
@@ -590,34 +590,34 @@ describe("records that stand apart from their outlines", () => {
 
   test("are found in another part of the database than their outlines", async () => {
     const [older, olderValue] = await entriesOf(`${LARGE}1`, 1);
-    const [outline, value] = await entriesOf(`${LARGE}2`, 2);
+    const [metadata, value] = await entriesOf(`${LARGE}2`, 2);
     const orders = [
-      [[value], [outline]],
-      [[older, olderValue], [value], [outline]],
-      [[outline], [value], [older], [olderValue]],
+      [[value], [metadata]],
+      [[older, olderValue], [value], [metadata]],
+      [[metadata], [value], [older], [olderValue]],
     ];
     for (const parts of orders) expect(await rescued(parts, true)).toBe(`${LARGE}2`);
   });
 
   test("are restored from themselves alone when the outline is damaged, never from the outline", async () => {
-    const [outline, value] = await entriesOf(LARGE, 1);
-    const rotten = Uint8Array.from(outline[1]).fill(0, 20, 24);
-    expect(await rescued([[[outline[0], rotten], value]], false)).toBe(LARGE);
-    expect(await rescued([[outline]], false)).toBeUndefined();
+    const [metadata, value] = await entriesOf(LARGE, 1);
+    const rotten = Uint8Array.from(metadata[1]).fill(0, 20, 24);
+    expect(await rescued([[[metadata[0], rotten], value]], false)).toBe(LARGE);
+    expect(await rescued([[metadata]], false)).toBeUndefined();
   });
 
   test("are restored when the key of the outline has rotted, or cannot be looked up", async () => {
-    const [outline, value] = await entriesOf(LARGE, 1);
-    const rotten = Uint8Array.from(outline[0]);
+    const [metadata, value] = await entriesOf(LARGE, 1);
+    const rotten = Uint8Array.from(metadata[0]);
     rotten[rotten.length - 1] = 0;
-    expect(await rescued([[[rotten, outline[1]], value]], false)).toBe(LARGE);
-    expect(await rescued([[value]], false, (disk) => disk.breakBlock(outline[0]))).toBe(LARGE);
+    expect(await rescued([[[rotten, metadata[1]], value]], false)).toBe(LARGE);
+    expect(await rescued([[value]], false, (disk) => disk.breakBlock(metadata[0]))).toBe(LARGE);
   });
 
   test("are restored when the table of their outlines is gone, and LevelDB repairs what is left", async () => {
     await fill(1);
-    const [outline, value] = await entriesOf(LARGE, 1);
-    for (const [key, bytes] of [value, outline]) {
+    const [metadata, value] = await entriesOf(LARGE, 1);
+    for (const [key, bytes] of [value, metadata]) {
       const storage = await opened();
       await storage.batch([{ key, value: bytes }], { sync: true });
       await storage.close();

@@ -14,7 +14,7 @@ import { Steward } from "./operators/steward.ts";
 import { Upgrade } from "./operators/upgrade.ts";
 import { checkCaughtUp } from "./recovery/caught-up.ts";
 import { heal, HEAL_MS_MAX, isHealed, repairRotten } from "./recovery/heal.ts";
-import { checkWhole, readLast } from "./recovery/liveness.ts";
+import { rejectPartialWrite, readLast } from "./recovery/liveness.ts";
 import { readEverywhere } from "./recovery/replicas.ts";
 import { isStrong, keysOf } from "./scenario/scenario.ts";
 import type { Scenario } from "./scenario/scenario.ts";
@@ -76,7 +76,7 @@ export async function simulate(
   await repairRotten(world);
   if (scenario.antiEntropy === true) await checkCaughtUp(world, keysOf(scenario));
   const collections = await time.settled(workload.collections(), { withinMs: HEAL_MS_MAX });
-  await checkWhole(world, keysOf(scenario));
+  await rejectPartialWrite(world, keysOf(scenario));
   if (isStrong(scenario)) await readLast(world, keysOf(scenario));
   const replicas = await readEverywhere(world);
   await followers.end();
@@ -92,7 +92,7 @@ export async function simulate(
     ...followers.asked,
   ]);
   const { operations } = world;
-  const n = world.now.document.buckets.get(DEFAULT_BUCKET)?.n;
+  const n = world.now.clusterConfig.buckets.get(DEFAULT_BUCKET)?.n;
   const history: History = { operations, replicas, n, tellsExpired, collections, documents };
   countScenario(scenario, sometimes);
   return {

@@ -26,14 +26,14 @@ export function longestChangesRequest({
   const ids = Array.from({ length: members }, (_, at) =>
     parseNodeId(`${at}`.padStart(idLength, "n")),
   );
-  const document = { finality: { release, identity: "0".repeat(16) } };
+  const clusterConfig = { finality: { release, identity: "0".repeat(16) } };
   const cursor = cursorText(
-    { followed: { bucket, prefix }, document, members: ids },
+    { followed: { bucket, prefix }, clusterConfig, members: ids },
     {
       since: 1,
       fence: NO_TIMESTAMP,
       members: new Map(ids.map((id) => [id, { directory: "0".repeat(16), number: 1 }])),
-      anew: { fence: NO_TIMESTAMP, after: prefix, hasCopy: true },
+      snapshot: { fence: NO_TIMESTAMP, after: prefix, hasCopy: true },
     },
   );
   const query = `prefix=${"%ff".repeat(KEY_BYTES_MAX)}&since=${cursor}&values`;

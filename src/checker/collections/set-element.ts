@@ -5,7 +5,7 @@ import type { Addition, CollectionOperation, CollectionRead } from "../collectio
 /** A read that lacks an element, and an earlier operation that confirmed the element. */
 export interface Absence {
   readonly read: CollectionRead;
-  readonly toldBy: CollectionOperation;
+  readonly observedBy: CollectionOperation;
 }
 
 /** The history of one element of a set. */
@@ -37,17 +37,17 @@ export class SetElement {
 
   /** When clients can first know that the element is there; Infinity if they never can. */
   get knownAt(): number {
-    const told = [...this.#acknowledgements, ...this.shownBy];
-    return told.reduce((first, { end = Infinity }) => Math.min(first, end), Infinity);
+    const observed = [...this.#acknowledgements, ...this.shownBy];
+    return observed.reduce((first, { end = Infinity }) => Math.min(first, end), Infinity);
   }
 
   /**
    * An operation that confirmed the element before this read was called. If `must`, their quorums must
    * certainly overlap; otherwise it is enough that they may.
    */
-  toldBefore(read: CollectionRead, must: boolean): CollectionOperation | undefined {
-    const counts = (told: CollectionOperation): boolean => {
-      const met = (told.end ?? Infinity) < read.call ? meets(read, told) : false;
+  observedBefore(read: CollectionRead, must: boolean): CollectionOperation | undefined {
+    const counts = (observed: CollectionOperation): boolean => {
+      const met = (observed.end ?? Infinity) < read.call ? meets(read, observed) : false;
       return must ? met === true : met !== false;
     };
     return this.#acknowledgements.find(counts) ?? this.shownBy.find(counts);
@@ -79,8 +79,8 @@ type Reads = readonly CompletedRead<readonly string[]>[];
 export function lastAbsence(element: SetElement, reads: Reads): Absence | undefined {
   for (const { operation: read } of reads.toReversed()) {
     if (element.isShownBy(read)) return undefined;
-    const toldBy = element.toldBefore(read, false);
-    if (toldBy !== undefined) return { read, toldBy };
+    const observedBy = element.observedBefore(read, false);
+    if (observedBy !== undefined) return { read, observedBy };
   }
   return undefined;
 }
@@ -89,8 +89,8 @@ export function lastAbsence(element: SetElement, reads: Reads): Absence | undefi
 export function firstStale(element: SetElement, reads: Reads): Absence | undefined {
   for (const { operation: read } of reads) {
     if (element.isShownBy(read)) continue;
-    const toldBy = element.toldBefore(read, true);
-    if (toldBy !== undefined) return { read, toldBy };
+    const observedBy = element.observedBefore(read, true);
+    if (observedBy !== undefined) return { read, observedBy };
   }
   return undefined;
 }

@@ -91,10 +91,10 @@ function absent(element: SetElement, reads: readonly Read[], tally: SetTally): B
   return stale === undefined ? undefined : brokenBy(element, stale, "was temporarily missing");
 }
 
-function brokenBy({ name }: SetElement, { read, toldBy }: Absence, how: string): Broken {
+function brokenBy({ name }: SetElement, { read, observedBy }: Absence, how: string): Broken {
   return {
-    operations: [toldBy, read],
+    operations: [observedBy, read],
     sentence: () =>
-      `${quoted(name)} ${how}: ${wording(toldBy)} proves that it was stored, but ${wording(read)} does not show it.`,
+      `${quoted(name)} ${how}: ${wording(observedBy)} proves that it was stored, but ${wording(read)} does not show it.`,
   };
 }

@@ -81,15 +81,15 @@ class Bounds {
     const { coordinator, replicas } = decidingOn?.(operation) ?? this.#anybody;
     const least = replicas.map((clock) => clock.least).toSorted((a, b) => a - b);
     const replica = least[operation.r - 1] ?? -Infinity;
-    const told = Math.min(replica, coordinator.least + clockOffsetMaxMs);
-    return operation.call + Math.max(coordinator.least, told) - GRANULARITY;
+    const reported = Math.min(replica, coordinator.least + clockOffsetMaxMs);
+    return operation.call + Math.max(coordinator.least, reported) - GRANULARITY;
   }
 }
 
 /** What is known about the expiry of one version. */
 interface Lifetime {
   /** The operation that reported the expiry time. */
-  readonly teller: Operation | undefined;
+  readonly reporter: Operation | undefined;
   readonly expiresAt: number | undefined;
   /** Among the gets that reported the version as expired, the one that ended first. */
   readonly firstGone: Operation | undefined;
@@ -104,37 +104,37 @@ function checkVersion(
   evidence: Evidence,
 ): void {
   const { attempts, reads } = version;
-  const told = new Set([...attempts, ...reads].flatMap(({ expiresAt }) => expiresAt ?? []));
-  if (attempts.length > 1 && told.size > 1) return;
+  const reported = new Set([...attempts, ...reads].flatMap(({ expiresAt }) => expiresAt ?? []));
+  if (attempts.length > 1 && reported.size > 1) return;
   const life = lifetimeOf(version);
   if (life.expiresAt === undefined && life.firstGone === undefined) return;
   for (const read of version.reads) {
     evidence.examine();
-    const sentence = objection(read, life, bounds);
+    const sentence = violationOf(read, life, bounds);
     if (sentence === undefined) continue;
-    const concerned = [version.attempted, life.teller, life.firstGone, read];
+    const concerned = [version.attempted, life.reporter, life.firstGone, read];
     evidence.violation(key.key, concerned, () => `${wording(read)} ${sentence}.`);
   }
 }
 
 function lifetimeOf({ attempts, reads }: VersionHistory): Lifetime {
-  const teller = [...attempts, ...reads].find((it) => it.expiresAt !== undefined);
+  const reporter = [...attempts, ...reads].find((it) => it.expiresAt !== undefined);
   let firstGone: Operation | undefined;
   for (const read of reads) {
     if (!read.expired) continue;
     if (firstGone === undefined || endOf(read) < endOf(firstGone)) firstGone = read;
   }
   const stays = attempts.length > 0 && !attempts.some((it) => it.expires === true);
-  return { teller, expiresAt: teller?.expiresAt, firstGone, stays };
+  return { reporter, expiresAt: reporter?.expiresAt, firstGone, stays };
 }
 
-function objection(
+function violationOf(
   read: Operation,
-  { teller, expiresAt, firstGone, stays }: Lifetime,
+  { reporter, expiresAt, firstGone, stays }: Lifetime,
   bounds: Bounds,
 ): string | undefined {
   if (expiresAt !== undefined && (read.expiresAt ?? expiresAt) !== expiresAt) {
-    return `says that the version expires at ${read.expiresAt}, but ${wording(teller)} says at ${expiresAt}`;
+    return `says that the version expires at ${read.expiresAt}, but ${wording(reporter)} says at ${expiresAt}`;
   }
   if (read.expired) {
     if (expiresAt === undefined && stays)

@@ -14,8 +14,8 @@ export function falseSiblings(history: History): Finding {
   const evidence = new Evidence("false-siblings");
   for (const key of indexed(history).siblings) {
     for (const sighting of key.gets) check(key, sighting, evidence);
-    for (const held of key.records)
-      checkSuperseded(key, { operation: undefined, siblings: held }, evidence);
+    for (const stored of key.records)
+      checkSuperseded(key, { operation: undefined, siblings: stored }, evidence);
   }
   return evidence.finding();
 }

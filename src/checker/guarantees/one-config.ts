@@ -37,7 +37,7 @@ type Versions = ReadonlyMap<number, SeenConfig>;
 function versionsIn({ seen }: ConfigHistory, evidence: Evidence): Versions {
   const versions = new Map<number, SeenConfig>();
   for (const one of seen) {
-    const { version } = one.document;
+    const { version } = one.clusterConfig;
     const first = versions.get(version);
     if (first === undefined) versions.set(version, one);
     else checkSame(first, one, evidence);
@@ -47,10 +47,10 @@ function versionsIn({ seen }: ConfigHistory, evidence: Evidence): Versions {
 
 function checkSame(one: SeenConfig, other: SeenConfig, evidence: Evidence): void {
   evidence.examine();
-  const [a, b] = [clusterConfigText(one.document), clusterConfigText(other.document)];
+  const [a, b] = [clusterConfigText(one.clusterConfig), clusterConfigText(other.clusterConfig)];
   if (a === b) return;
   evidence.violation(
-    `version ${one.document.version}`,
+    `version ${one.clusterConfig.version}`,
     [],
     () =>
       `${one.node} used configuration ${a} from ${one.at}, but ${other.node} used ${b} from ${other.at}.`,
@@ -58,15 +58,16 @@ function checkSame(one: SeenConfig, other: SeenConfig, evidence: Evidence): void
 }
 
 function checkResponse(asked: RequestedChange, versions: Versions, evidence: Evidence): void {
-  const { change, document, call } = asked;
-  if (document === undefined) return;
-  const first = versions.get(document.version);
-  if (first !== undefined) checkSame(first, { node: "the response", at: call, document }, evidence);
+  const { change, clusterConfig, call } = asked;
+  if (clusterConfig === undefined) return;
+  const first = versions.get(clusterConfig.version);
+  if (first !== undefined)
+    checkSame(first, { node: "the response", at: call, clusterConfig }, evidence);
   if (!isOfBucket(change)) return;
   evidence.examine();
-  if (changed(document, change) === document) return;
+  if (changed(clusterConfig, change) === clusterConfig) return;
   evidence.violation(
-    `version ${document.version}`,
+    `version ${clusterConfig.version}`,
     [],
     () =>
       `This configuration was returned for the change ${JSON.stringify(change)}, called at ${call}, but does not contain it.`,
@@ -74,24 +75,24 @@ function checkResponse(asked: RequestedChange, versions: Versions, evidence: Evi
 }
 
 function checkStep(
-  { document: before }: SeenConfig,
+  { clusterConfig: before }: SeenConfig,
   next: SeenConfig,
   asked: readonly RequestedChange[],
   evidence: Evidence,
 ): void {
-  const { version, buckets } = next.document;
+  const { version, buckets } = next.clusterConfig;
   for (const name of new Set([...before.buckets.keys(), ...buckets.keys()])) {
-    const after = bucketText(next.document, name);
+    const after = bucketText(next.clusterConfig, name);
     if (bucketText(before, name) === after || bucketText(settled(before), name) === after) continue;
     evidence.examine();
-    const isAsked = asked.some(
+    const isRequested = asked.some(
       (it) =>
         isOfBucket(it.change) &&
         it.change.name === name &&
         mayMake(it, next) &&
         bucketText(changed(before, it.change), name) === after,
     );
-    if (isAsked) continue;
+    if (isRequested) continue;
     evidence.violation(
       `version ${version}`,
       [],
@@ -102,36 +103,40 @@ function checkStep(
 }
 
 /** The configuration as it will be when its transfer has finished. */
-function settled(document: ClusterConfig): ClusterConfig {
-  const buckets = [...document.buckets].map(
+function settled(clusterConfig: ClusterConfig): ClusterConfig {
+  const buckets = [...clusterConfig.buckets].map(
     ([name, bucket]) => [name, { ...bucket, ...bucket.next }] as const,
   );
-  return { ...document, buckets: new Map(buckets) };
+  return { ...clusterConfig, buckets: new Map(buckets) };
 }
 
 /** Whether the attempt may have made this version. */
-function mayMake({ call, outcome, document }: RequestedChange, { at, document: made }: SeenConfig) {
+function mayMake(
+  { call, outcome, clusterConfig }: RequestedChange,
+  { at, clusterConfig: made }: SeenConfig,
+) {
   if (call > at || outcome === "not-applied") return false;
-  return document === undefined || document.version >= made.version;
+  return clusterConfig === undefined || clusterConfig.version >= made.version;
 }
 
 function checkLast({ asked, last }: ConfigHistory, evidence: Evidence): void {
   const [first, ...others] = last;
   if (first === undefined) return;
   for (const other of others) {
-    if (other.document.version === first.document.version) checkSame(first, other, evidence);
+    if (other.clusterConfig.version === first.clusterConfig.version)
+      checkSame(first, other, evidence);
   }
   const newest = Math.max(
-    ...last.map(({ document }) => document.version),
-    ...asked.map(({ document }) => document?.version ?? 0),
+    ...last.map(({ clusterConfig }) => clusterConfig.version),
+    ...asked.map(({ clusterConfig }) => clusterConfig?.version ?? 0),
   );
-  for (const { node, document } of last) {
+  for (const { node, clusterConfig } of last) {
     evidence.examine();
-    if (document.version === newest) continue;
+    if (clusterConfig.version === newest) continue;
     evidence.violation(
       `version ${newest}`,
       [],
-      () => `At the end ${node} still uses configuration version ${document.version}.`,
+      () => `At the end ${node} still uses configuration version ${clusterConfig.version}.`,
     );
   }
 }
@@ -141,16 +146,16 @@ function isOfBucket(change: ConfigChange): change is BucketChange {
 }
 
 /** Applies the change. Returns the same object if it already contains the change, and undefined if it rejects it. */
-function changed(document: ClusterConfig, change: BucketChange): ClusterConfig | undefined {
+function changed(clusterConfig: ClusterConfig, change: BucketChange): ClusterConfig | undefined {
   try {
-    return changedConfig(document, change);
+    return changedConfig(clusterConfig, change);
   } catch (error) {
     if (error instanceof KvError) return undefined;
     throw error;
   }
 }
 
-function bucketText(document: ClusterConfig | undefined, name: string): string {
-  const found = [...(document?.buckets ?? [])].find(([bucket]) => bucket === name);
+function bucketText(clusterConfig: ClusterConfig | undefined, name: string): string {
+  const found = [...(clusterConfig?.buckets ?? [])].find(([bucket]) => bucket === name);
   return found === undefined ? "absent" : JSON.stringify(propertiesJson(found[1]));
 }

@@ -21,18 +21,18 @@ function checkKey(key: KeyHistory, evidence: Evidence): void {
     evidence.examine();
     const refused = attempts[0];
     const read = reads[0];
-    const held = key.finals.find((it) => it.version === version);
+    const stored = key.finals.find((it) => it.version === version);
     if (read !== undefined) {
       evidence.violation(
         key.key,
         [refused, read],
         () => `${wording(refused)}, and yet it was read: ${wording(read)}.`,
       );
-    } else if (held !== undefined) {
+    } else if (stored !== undefined) {
       evidence.violation(
         key.key,
         [refused],
-        () => `${wording(refused)}, and yet replica ${held.node} holds ${quoted(version.id)}.`,
+        () => `${wording(refused)}, and yet replica ${stored.node} holds ${quoted(version.id)}.`,
       );
     }
   }

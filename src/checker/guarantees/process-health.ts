@@ -42,8 +42,8 @@ export function processHealth(nodes: readonly NodeEvents[]): Finding {
     }
     for (const line of log) {
       if (!SYMPTOMS.some((symptom) => symptom.test(line))) continue;
-      const told = line.slice(0, EVIDENCE_CHARS_MAX);
-      evidence.violation(node, [], () => `${node} reported a bug: ${told}`);
+      const excerpt = line.slice(0, EVIDENCE_CHARS_MAX);
+      evidence.violation(node, [], () => `${node} reported a bug: ${excerpt}`);
     }
   }
   return evidence.finding();

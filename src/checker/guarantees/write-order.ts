@@ -78,15 +78,15 @@ function checkOneTimestamp(key: KeyHistory, version: VersionHistory, evidence: E
   const differs = (it: { readonly stamp: number | undefined }): boolean =>
     it.stamp !== undefined && it.stamp !== stamp;
   const other = version.attempts.find(differs) ?? version.reads.find(differs);
-  const held = key.finals.find((it) => it.version === version && differs(it.record));
-  if (other === undefined && held === undefined) return;
+  const stored = key.finals.find((it) => it.version === version && differs(it.record));
+  if (other === undefined && stored === undefined) return;
   evidence.violation(
     key.key,
     [stampedBy, other],
     () =>
       `${quoted(version.id)} has two timestamps: ${stamp} (${wording(stampedBy)}) and ` +
       (other === undefined
-        ? `${held?.record.stamp} at replica ${held?.node}.`
+        ? `${stored?.record.stamp} at replica ${stored?.node}.`
         : `${wording(other)}.`),
   );
 }

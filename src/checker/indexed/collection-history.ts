@@ -63,8 +63,8 @@ function collections<A extends Addition["value"], T extends CollectionRead["valu
  */
 export function meets(
   { sizes: read }: CollectionOperation,
-  { kind, sizes: told }: CollectionOperation,
+  { kind, sizes: observed }: CollectionOperation,
 ): boolean | undefined {
-  if (read === undefined || told === undefined) return undefined;
-  return read.r + (kind === "add" ? told.w : told.r) > read.n;
+  if (read === undefined || observed === undefined) return undefined;
+  return read.r + (kind === "add" ? observed.w : observed.r) > read.n;
 }

@@ -172,7 +172,7 @@ export class SiblingHistory {
       expanded.set(write, by);
       for (const attempt of write.attempts) {
         // The writer had seen these when the attempt was called.
-        for (const other of this.#told(attempt.causality?.sent)) cover(other, attempt.call);
+        for (const other of this.#observed(attempt.causality?.sent)) cover(other, attempt.call);
         if (!overwrites(attempt)) continue;
         const end = attempt.end ?? Math.max(by, write.shownAt);
         for (let it = byCall[next]; it !== undefined && it.call < end; it = byCall[++next]) {
@@ -268,7 +268,7 @@ export class SiblingHistory {
   }
 
   /** The writes in the responses that carried this context. If gets returned values, these are all the live ones. */
-  #told(sent: string | undefined): readonly SiblingWrite[] {
+  #observed(sent: string | undefined): readonly SiblingWrite[] {
     const context = sent === undefined ? undefined : this.#contexts.get(sent);
     if (context === undefined) return [];
     context.told ??=
@@ -283,8 +283,8 @@ export class SiblingHistory {
     for (const sibling of siblings) this.#write(sibling.version).shownBy(operation, sibling);
     const { context } = operation.causality ?? {};
     if (context === undefined) return;
-    const told = this.#context(context);
-    for (const sibling of siblings) told.shown.set(sibling.dot, sibling);
+    const observed = this.#context(context);
+    for (const sibling of siblings) observed.shown.set(sibling.dot, sibling);
   }
 
   #write(id: string): SiblingWrite {

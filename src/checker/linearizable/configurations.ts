@@ -2,26 +2,26 @@
 export class Configurations {
   readonly #set: Uint32Array;
   #hash = 0;
-  readonly #seen = new Map<number, { readonly set: Uint32Array; readonly held: number }[]>();
+  readonly #seen = new Map<number, { readonly set: Uint32Array; readonly value: number }[]>();
 
   constructor(operations: number) {
     this.#set = new Uint32Array(Math.ceil(operations / 32));
   }
 
   /** Adds an operation to the set. @returns false, with the set unchanged, if the result was tried before. */
-  add(operation: number, held: number): boolean {
+  add(operation: number, registerValue: number): boolean {
     this.#flip(operation);
-    const hash = mixed(this.#hash ^ mixed(held + 2));
+    const hash = mixed(this.#hash ^ mixed(registerValue + 2));
     let same = this.#seen.get(hash);
     if (same === undefined) {
       same = [];
       this.#seen.set(hash, same);
     }
-    if (same.some((it) => it.held === held && equal(it.set, this.#set))) {
+    if (same.some((it) => it.value === registerValue && equal(it.set, this.#set))) {
       this.#flip(operation);
       return false;
     }
-    same.push({ set: this.#set.slice(), held });
+    same.push({ set: this.#set.slice(), value: registerValue });
     return true;
   }
 

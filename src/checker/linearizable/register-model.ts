@@ -2,8 +2,8 @@ import { GRANULARITY } from "../guarantees/expiry.ts";
 import type { Operation, Present } from "../history.ts";
 
 /** What a register holds, as a number; below 0: it was never written. */
-export type Held = number;
-export const NOTHING: Held = -1;
+export type RegisterValue = number;
+export const NOTHING: RegisterValue = -1;
 
 /** What an operation requires of the register, if not a specific version. */
 const NO_VERSION = -2;
@@ -22,14 +22,14 @@ export class RegisterModel {
   /** The version that each operation writes. */
   readonly #written: Int32Array;
   /** What each operation requires: a version, or one of the constants above. */
-  readonly #asked: Int32Array;
+  readonly #expected: Int32Array;
   /** The versions that are deletes: they leave nothing present. */
-  readonly #deletes = new Set<Held>();
+  readonly #deletes = new Set<RegisterValue>();
   /** The versions that may expire, each with the earliest time at which it can. */
-  readonly #expiring = new Map<Held, number>();
+  readonly #expiring = new Map<RegisterValue, number>();
   /** Those of them that some operation found missing before they can have expired. */
-  readonly #missed = new Set<Held>();
-  readonly #numbers = new Map<string, Held>();
+  readonly #missed = new Set<RegisterValue>();
+  readonly #numbers = new Map<string, RegisterValue>();
 
   /** @param clockAhead how far the clock of any node was ahead of the history's */
   constructor(operations: readonly Operation[], clockAhead: number) {
@@ -42,7 +42,7 @@ export class RegisterModel {
       if (operation.kind === "delete") this.#deletes.add(number);
       return number;
     });
-    this.#asked = Int32Array.from(operations, (operation) => this.#askedBy(operation));
+    this.#expected = Int32Array.from(operations, (operation) => this.#expectedBy(operation));
     this.#noteExpiring(clockAhead);
   }
 
@@ -59,16 +59,16 @@ export class RegisterModel {
 
   /** Whether the operation requires, or reports, that the key holds no version. */
   needsAbsence(index: number): boolean {
-    return this.#asked[index] === NO_VERSION;
+    return this.#expected[index] === NO_VERSION;
   }
 
-  isAbsent(held: Held): boolean {
-    return held === NOTHING || this.#deletes.has(held) || held >= this.size;
+  isAbsent(value: RegisterValue): boolean {
+    return value === NOTHING || this.#deletes.has(value) || value >= this.size;
   }
 
   /** Whether no version is present, or the current one may be treated as expired when needed. */
-  mayBeAbsent(held: Held): boolean {
-    return this.isAbsent(held) || (this.#expiring.has(held) && !this.#missed.has(held));
+  mayBeAbsent(value: RegisterValue): boolean {
+    return this.isAbsent(value) || (this.#expiring.has(value) && !this.#missed.has(value));
   }
 
   /**
@@ -76,18 +76,18 @@ export class RegisterModel {
    * is why the key held nothing.
    */
   unseen(): readonly number[] {
-    const asked = new Set(this.#asked);
+    const expected = new Set(this.#expected);
     const isUnseen = (index: number): boolean =>
       this.#operations[index]?.outcome === "unknown" &&
       !this.isLook(index) &&
-      !asked.has(this.versionOf(index));
+      !expected.has(this.versionOf(index));
     const byCall = [...this.#operations.keys()].filter(isUnseen);
     const callOf = (index: number): number => this.#operations[index]?.call ?? 0;
     return byCall.sort((a, b) => callOf(a) - callOf(b));
   }
 
   isConditional(index: number): boolean {
-    return this.#asked[index] !== ANYTHING;
+    return this.#expected[index] !== ANYTHING;
   }
 
   /** The writes whose timestamps are known, sorted by timestamp. */
@@ -99,30 +99,33 @@ export class RegisterModel {
     return known.sort((a, b) => timestampOf(a) - timestampOf(b));
   }
 
-  versionOf(index: number): Held {
+  versionOf(index: number): RegisterValue {
     return this.#written[index] ?? NOTHING;
   }
 
   /** @returns what is held after the operation; undefined: it cannot come next. */
-  after(index: number, held: Held): Held | undefined {
-    const asked = this.#asked[index] ?? IMPOSSIBLE;
-    const seen = asked === ANYTHING ? held : this.#seen(index, { asked, held });
+  after(index: number, value: RegisterValue): RegisterValue | undefined {
+    const expected = this.#expected[index] ?? IMPOSSIBLE;
+    const seen = expected === ANYTHING ? value : this.#seen(index, { expected, value });
     return seen === undefined || this.isLook(index) ? seen : this.versionOf(index);
   }
 
-  #seen(index: number, { asked, held }: { asked: Held; held: Held }): Held | undefined {
-    if (asked === NO_VERSION) {
-      if (this.isAbsent(held)) return held;
-      const from = this.#expiring.get(held);
+  #seen(
+    index: number,
+    { expected, value }: { expected: RegisterValue; value: RegisterValue },
+  ): RegisterValue | undefined {
+    if (expected === NO_VERSION) {
+      if (this.isAbsent(value)) return value;
+      const from = this.#expiring.get(value);
       const { end = Infinity } = this.#operations[index] ?? {};
-      return from !== undefined && from <= end ? held + this.size : undefined;
+      return from !== undefined && from <= end ? value + this.size : undefined;
     }
-    if (this.#operations[index]?.expired !== true) return held === asked ? held : undefined;
-    const over = asked + this.size;
-    return held === asked || held === over ? over : undefined;
+    if (this.#operations[index]?.expired !== true) return value === expected ? value : undefined;
+    const over = expected + this.size;
+    return value === expected || value === over ? over : undefined;
   }
 
-  #askedBy({ kind, version, condition, found }: Operation): Held {
+  #expectedBy({ kind, version, condition, found }: Operation): RegisterValue {
     if (kind === "get") return version === undefined ? NOTHING : this.#numberOf(version);
     // The write failed its condition although the key held exactly the required version.
     if (found !== undefined && found.version === condition?.version) return IMPOSSIBLE;
@@ -132,18 +135,18 @@ export class RegisterModel {
   }
 
   #noteExpiring(clockAhead: number): void {
-    const attempts = new Map<Held, number>();
+    const attempts = new Map<RegisterValue, number>();
     for (const index of this.#operations.keys()) {
-      const held = this.versionOf(index);
-      if (!this.isLook(index)) attempts.set(held, (attempts.get(held) ?? 0) + 1);
+      const value = this.versionOf(index);
+      if (!this.isLook(index)) attempts.set(value, (attempts.get(value) ?? 0) + 1);
     }
     for (const [index, { expires, expiresAt, expired }] of this.#operations.entries()) {
       if (expires !== true && !expired && expiresAt === undefined) continue;
-      const held = this.versionOf(index);
+      const value = this.versionOf(index);
       // Each of several attempts may have had an expiry of its own.
-      const isKnown = expiresAt !== undefined && (attempts.get(held) ?? 0) <= 1;
-      if (isKnown) this.#expiring.set(held, expiresAt - clockAhead - GRANULARITY);
-      else if (!this.#expiring.has(held)) this.#expiring.set(held, -Infinity);
+      const isKnown = expiresAt !== undefined && (attempts.get(value) ?? 0) <= 1;
+      if (isKnown) this.#expiring.set(value, expiresAt - clockAhead - GRANULARITY);
+      else if (!this.#expiring.has(value)) this.#expiring.set(value, -Infinity);
     }
     this.#noteMissed();
   }
@@ -153,15 +156,15 @@ export class RegisterModel {
       .filter(([index]) => this.needsAbsence(index))
       .map(([, { end = Infinity }]) => end);
     for (const [index, { call }] of this.#operations.entries()) {
-      const held = this.versionOf(index);
-      const from = this.#expiring.get(held) ?? -Infinity;
+      const value = this.versionOf(index);
+      const from = this.#expiring.get(value) ?? -Infinity;
       if (!this.isLook(index) && ends.some((end) => end > call && end < from)) {
-        this.#missed.add(held);
+        this.#missed.add(value);
       }
     }
   }
 
-  #numberOf(version: string): Held {
+  #numberOf(version: string): RegisterValue {
     const number = this.#numbers.get(version) ?? this.#numbers.size;
     this.#numbers.set(version, number);
     return number;

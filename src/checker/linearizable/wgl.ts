@@ -1,7 +1,7 @@
 import { Configurations } from "./configurations.ts";
 import type { Operation, Verdict } from "../history.ts";
 import { NOTHING, RegisterModel } from "./register-model.ts";
-import type { Held } from "./register-model.ts";
+import type { RegisterValue } from "./register-model.ts";
 import { Timeline } from "./timeline.ts";
 
 /** Step limit for the search of one key, which is exponential at worst; its memory grows with the steps. */
@@ -62,7 +62,7 @@ export function linearize(
 /** One choice of the search, and what the register held before it. */
 interface Choice {
   readonly index: number;
-  readonly before: Held;
+  readonly before: RegisterValue;
   /** The operation changed nothing, so there is no other choice to try in its place. */
   readonly isLast: boolean;
 }
@@ -91,7 +91,7 @@ class Search {
   /** Where each of the chosen open writes was chosen. */
   readonly #chosenAt = new Map<number, Place>();
   #stepsLeft = 0;
-  #held: Held = NOTHING;
+  #value: RegisterValue = NOTHING;
   #furthest = -1;
   #stuck: Operation | undefined;
 
@@ -163,15 +163,15 @@ class Search {
 
   #choose(index: number): boolean {
     if (!this.#isWorthwhile(index)) return false;
-    const held = this.#model.after(index, this.#held);
-    if (held === undefined || !this.#seen.add(index, held)) return false;
-    this.#place(index, { held, isLast: this.#model.isLook(index) && held === this.#held });
+    const value = this.#model.after(index, this.#value);
+    if (value === undefined || !this.#seen.add(index, value)) return false;
+    this.#place(index, { value, isLast: this.#model.isLook(index) && value === this.#value });
     return true;
   }
 
   #isWorthwhile(index: number): boolean {
     if (!this.#interchangeable.mayTake(index) || !this.#stamped.mayTake(index)) return false;
-    if (this.#unseen.has(index)) return !this.#model.mayBeAbsent(this.#held);
+    if (this.#unseen.has(index)) return !this.#model.mayBeAbsent(this.#value);
     const last = this.#chosen.at(-1)?.index;
     return last === undefined || !this.#unseen.has(last) || this.#model.needsAbsence(index);
   }
@@ -179,15 +179,16 @@ class Search {
   /** A write that returns now without having taken effect need not do so if another attempt has. */
   #repeat(index: number): boolean {
     const isWritten = (this.#written[this.#model.versionOf(index)] ?? 0) > 0;
-    if (this.#model.isLook(index) || !isWritten || !this.#seen.add(index, this.#held)) return false;
-    this.#place(index, { held: this.#held, isLast: true });
+    if (this.#model.isLook(index) || !isWritten || !this.#seen.add(index, this.#value))
+      return false;
+    this.#place(index, { value: this.#value, isLast: true });
     return true;
   }
 
-  #place(index: number, { held, isLast }: { held: Held; isLast: boolean }): void {
-    this.#chosen.push({ index, before: this.#held, isLast });
+  #place(index: number, { value, isLast }: { value: RegisterValue; isLast: boolean }): void {
+    this.#chosen.push({ index, before: this.#value, isLast });
     this.#isChosen[index] = 1;
-    this.#held = held;
+    this.#value = value;
     this.#count(index, 1);
     this.#timeline.lift(index);
   }
@@ -202,7 +203,7 @@ class Search {
   /** @returns the choice after which to look for another; undefined: there is none left. */
   #goBack(): number | undefined {
     for (let choice = this.#chosen.pop(); choice !== undefined; choice = this.#chosen.pop()) {
-      this.#held = choice.before;
+      this.#value = choice.before;
       this.#isChosen[choice.index] = 0;
       this.#seen.remove(choice.index);
       this.#count(choice.index, -1);

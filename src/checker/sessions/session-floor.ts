@@ -42,8 +42,8 @@ function check(operation: Operation, { seen, tried, written }: Known, evidence: 
   if (kind !== "get" && written.has(version)) return;
   const floor = kind === "get" ? seen : tried;
   // A version without a timestamp proves nothing. Neither does absence, if the version seen may have expired.
-  const isTold = version === undefined ? seen?.by.expiresAt === undefined : stamp !== undefined;
-  if (!isTold) return;
+  const isKnown = version === undefined ? seen?.by.expiresAt === undefined : stamp !== undefined;
+  if (!isKnown) return;
   evidence.examine();
   const isOlder = (stamp ?? -Infinity) < (floor?.stamp ?? -Infinity);
   if (floor === undefined || !(isOlder || (kind !== "get" && stamp === floor.stamp))) return;

@@ -148,13 +148,13 @@ export function readQuorum({ mode, n, r, w }: Bucket): number | undefined {
 
 const DELETED: Content = { value: null, contentType: undefined, contentEncoding: undefined };
 
-function contentsOf(held: KeyValue | ChangedValue): readonly Content[] {
-  switch (held.kind) {
+function contentsOf(stored: KeyValue | ChangedValue): readonly Content[] {
+  switch (stored.kind) {
     case "absent":
       return [DELETED];
     case "siblings":
-      return held.siblings.toReversed();
+      return stored.siblings.toReversed();
     case "value":
-      return [held];
+      return [stored];
   }
 }

@@ -16,7 +16,7 @@ interface Holder {
  * Files of locks that this process holds. Any other lock with this process's id is that of a crashed process which
  * happened to have the same id.
  */
-const HELD = new Set<string>();
+const OWNED_LOCKS = new Set<string>();
 
 /** Held by the one `kv dev` that runs on a directory. The lock of a crashed one is taken over. */
 export class DevLock {
@@ -46,7 +46,7 @@ export class DevLock {
         }
         await rm(file, { force: true });
       }
-      HELD.add(file);
+      OWNED_LOCKS.add(file);
       return new DevLock(file);
     } finally {
       await rm(draft, { force: true });
@@ -54,13 +54,13 @@ export class DevLock {
   }
 
   async release(): Promise<void> {
-    HELD.delete(this.#file);
+    OWNED_LOCKS.delete(this.#file);
     await rm(this.#file, { force: true });
   }
 }
 
 function isAlive({ pid, command }: Holder, file: string): boolean {
-  return pid === process.pid ? HELD.has(file) : commandOf(pid) === command;
+  return pid === process.pid ? OWNED_LOCKS.has(file) : commandOf(pid) === command;
 }
 
 async function linked(from: string, to: string): Promise<boolean> {

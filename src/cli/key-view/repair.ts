@@ -15,10 +15,10 @@ export async function printRepair(
   const { green, red, yellow } = output.colors;
   const replicas = [...before.replicas, ...after.replicas];
   const labels = new VersionLabels({ replicas, newest: after.newest });
-  const held = new Map(before.replicas.map((replica) => [replica.node, replica]));
+  const previous = new Map(before.replicas.map((replica) => [replica.node, replica]));
   const changed = changedReplicas(before, after);
   const rows = after.replicas.map((replica) => {
-    const earlier = held.get(replica.node);
+    const earlier = previous.get(replica.node);
     return [
       replica.node,
       earlier === undefined ? "?" : holdsText(earlier, labels),

@@ -9,15 +9,15 @@ export class PlainValues {
   #encoded = 0;
   #severals = 0;
 
-  of(held: Shown): string {
-    if (held.kind === "siblings") {
+  of(entry: Shown): string {
+    if (entry.kind === "siblings") {
       this.#severals += 1;
-      return `(${held.siblings.length} siblings)`;
+      return `(${entry.siblings.length} siblings)`;
     }
-    const text = utf8Text(held.value);
+    const text = utf8Text(entry.value);
     if (text !== undefined && !/\p{Control}/u.test(text)) return text;
     this.#encoded += 1;
-    return text === undefined ? base64(held.value) : JSON.stringify(text);
+    return text === undefined ? base64(entry.value) : JSON.stringify(text);
   }
 
   async report(output: Output): Promise<void> {

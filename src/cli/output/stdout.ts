@@ -1,3 +1,4 @@
+import { spawn } from "node:child_process";
 import { fstatSync, writeSync } from "node:fs";
 import process from "node:process";
 import { Writable } from "node:stream";
@@ -20,4 +21,24 @@ function writeAll(piece: Uint8Array, _: string, onDone: (error?: Error) => void)
   } catch (error) {
     onDone(error as Error);
   }
+}
+
+/**
+ * Aborts when the last reader of the stdout pipe has exited, as in `kv watch job | grep -m1 ready`. The next write would
+ * fail, but a waiting command has nothing to write, and Node.js cannot poll the pipe. GNU tail can. Without it, the
+ * command exits at its next write.
+ */
+export function openReadEnd(): AbortSignal & Disposable {
+  const gone = new AbortController();
+  let stop = (): void => undefined;
+  if (fstatSync(STDOUT).isFIFO()) {
+    const argv = [`--pid=${process.pid}`, "--sleep-interval=0.1", "--follow", "/dev/null"];
+    const tail = spawn("tail", argv, { stdio: ["ignore", STDOUT, "ignore"] });
+    tail.once("error", () => undefined);
+    tail.once("exit", (_, signal) => {
+      if (signal === "SIGPIPE") gone.abort();
+    });
+    stop = () => void tail.kill();
+  }
+  return Object.assign(gone.signal, { [Symbol.dispose]: stop });
 }

@@ -5,8 +5,8 @@ import type { HttpResponse, Refusal } from "../responses/response.ts";
 import { readable } from "../responses/readable.ts";
 import type { HasNone } from "../responses/readable.ts";
 import type { Conflict, Found } from "../responses/reading.ts";
-import { heldIn } from "../responses/value-fields.ts";
-import type { Held } from "../responses/value-fields.ts";
+import { contentsIn } from "../responses/value-fields.ts";
+import type { Contents } from "../responses/value-fields.ts";
 import { checkOptions, checkWord } from "../arguments.ts";
 import type { Call } from "../sending/attempts.ts";
 import type { ChangesPageOptions } from "./call-options.ts";
@@ -30,7 +30,7 @@ export interface Change {
 }
 
 /** A changed key with its current content: a value, siblings or nothing (`absent`). */
-export type ChangedValue = Change & (Held<Found> | Held<Conflict> | Gone);
+export type ChangedValue = Change & (Contents<Found> | Contents<Conflict> | Gone);
 
 interface Gone extends HasNone {
   readonly kind: "absent";
@@ -93,8 +93,8 @@ function onlyChange(change: Change): Change {
 
 function changedValue(change: Change, fields: Fields): ChangedValue | undefined {
   const isGone = change.deleted || change.expired;
-  const held = isGone ? readable<Gone>({ kind: "absent" }) : heldIn(fields);
-  return held && Object.assign(held, change);
+  const contents = isGone ? readable<Gone>({ kind: "absent" }) : contentsIn(fields);
+  return contents && Object.assign(contents, change);
 }
 
 function interpretPage(

@@ -8,22 +8,22 @@ import type { Conflict, Found } from "./reading.ts";
 type Fields = ReadonlyMap<string, unknown>;
 
 /** A read result without the fields that only a quorum read provides. */
-export type Held<Read> = Omit<Read, "quorum" | "context" | "etag">;
+export type Contents<Read> = Omit<Read, "quorum" | "context" | "etag">;
 
 /**
  * Parses a key's value or siblings from a response with several keys.
  * @returns undefined if the fields are invalid
  */
-export function heldIn(fields: Fields): Held<Found> | Held<Conflict> | undefined {
+export function contentsIn(fields: Fields): Contents<Found> | Contents<Conflict> | undefined {
   const text = (name: string): string | undefined => textIn(fields, name);
   if (fields.has("siblings")) {
     const siblings = siblingsOf(fields.get("siblings"));
-    return siblings && readable<Held<Conflict>>({ kind: "siblings", siblings });
+    return siblings && readable<Contents<Conflict>>({ kind: "siblings", siblings });
   }
   const plain = text("value");
   const value = plain === undefined ? fromBase64(text("value64") ?? "-") : utf8(plain);
   if (value === undefined) return undefined;
-  return readable<Held<Found>>({
+  return readable<Contents<Found>>({
     kind: "value",
     value,
     contentType: text("contentType") ?? UNTYPED,
@@ -36,7 +36,7 @@ export function heldIn(fields: Fields): Held<Found> | Held<Conflict> | undefined
 
 /** Like {@link heldIn}, for responses in which each key was read with a quorum. */
 export function readingIn(fields: Fields, quorum: QuorumFacts): Found | Conflict | undefined {
-  const held = heldIn(fields);
+  const contents = contentsIn(fields);
   const [etag, context] = [textIn(fields, "etag"), textIn(fields, "context")];
-  return held && Object.assign(held, { etag, context, quorum });
+  return contents && Object.assign(contents, { etag, context, quorum });
 }

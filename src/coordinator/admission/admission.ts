@@ -21,7 +21,7 @@ export interface AdmissionOptions extends OperationLogOptions {
 
 export interface AdmissionModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly telemetry: Telemetry;
   /** @throws KvError `clock-unsafe` if clock skew is too large to coordinate requests */
   readonly checkClock: () => void;
@@ -38,7 +38,7 @@ export interface AdmissionModules {
    * @returns undefined if the lease is valid
    * @throws KvError `starting-or-draining` with this outcome if the lease is not renewed by `until`
    */
-  readonly rightToAct: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
+  readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
 }
 
 /** Identifies a request before its bucket has been looked up. */
@@ -97,21 +97,21 @@ export class Admission {
     return this.#counted(this.#modules.caughtUp(outcome, until), wanted);
   }
 
-  /** Waits for the configuration lease; see {@link AdmissionModules.rightToAct}. */
-  rightToAct(
+  /** Waits for the configuration lease; see {@link AdmissionModules.awaitLease}. */
+  awaitLease(
     outcome: Outcome,
     until: Instant,
     wanted: AdmissionRequest,
   ): Promise<void> | undefined {
-    return this.#counted(this.#modules.rightToAct(outcome, until), wanted);
+    return this.#counted(this.#modules.awaitLease(outcome, until), wanted);
   }
 
   /** Counts a failed wait in the request metrics, like any other failed operation. */
   #counted(wait: Promise<void> | undefined, wanted?: AdmissionRequest): Promise<void> | undefined {
     if (wait === undefined || wanted === undefined) return wait;
     return wait.catch((error: unknown) => {
-      const { document, telemetry } = this.#modules;
-      const mode = document().buckets.get(wanted.bucket)?.mode ?? "unknown";
+      const { clusterConfig, telemetry } = this.#modules;
+      const mode = clusterConfig().buckets.get(wanted.bucket)?.mode ?? "unknown";
       telemetry.metrics.requests.with(wanted.op, mode, resultOf(error)).add();
       throw error;
     });

@@ -22,12 +22,12 @@ interface Ended {
 export function checkLease(
   { version, outcome, until }: Ended,
   {
-    document,
-    rightToAct,
-  }: Pick<AdmissionModules, "rightToAct"> & { readonly document: () => ClusterConfig },
+    clusterConfig,
+    awaitLease,
+  }: Pick<AdmissionModules, "awaitLease"> & { readonly clusterConfig: () => ClusterConfig },
 ): Promise<void> | undefined {
-  return rightToAct(outcome, until)?.then(() => {
-    if (document().version <= version + 1) return;
+  return awaitLease(outcome, until)?.then(() => {
+    if (clusterConfig().version <= version + 1) return;
     const detail =
       "this node was paused during the request while the cluster configuration changed; retry";
     throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });

@@ -44,9 +44,9 @@ const GC_MARGIN_MS = 60_000;
 
 interface ChangeFeedModules extends Omit<ChangesModules, "settle">, ReadValuesModules {
   readonly admission: Admission;
-  readonly document: () => ClusterConfig;
-  readonly news: WaitingSubscribers;
-  readonly rightToAct: AdmissionModules["rightToAct"];
+  readonly clusterConfig: () => ClusterConfig;
+  readonly subscribers: WaitingSubscribers;
+  readonly awaitLease: AdmissionModules["awaitLease"];
   readonly settle: ChangesModules["settle"];
   readonly telemetry: Telemetry;
   /** The node is stopping. */
@@ -81,10 +81,10 @@ export class ChangeFeed {
   }
 
   async #subscribe(request: ChangesRequest): Promise<ChangesResult> {
-    const { clock, isEnding, news } = this.#modules;
+    const { clock, isEnding, subscribers } = this.#modules;
     const { bucket, prefix, waitMs } = request;
     const until = clock.now() + waitMs;
-    const notifications = news.begin({ bucket, prefix });
+    const notifications = subscribers.begin({ bucket, prefix });
     let { since } = request;
     let startCursor: string | undefined;
     let gatherMs = 0;
@@ -92,10 +92,10 @@ export class ChangeFeed {
       for (;;) {
         // Reset before reading the logs, because the read may miss changes made while it runs.
         notifications.reset();
-        const asked = { ...request, since };
+        const requested = { ...request, since };
         const isSnapshot = since === undefined || (since !== "now" && isSnapshotCursor(since));
         const pages = isSnapshot ? this.#snapshotPages : this.#logPages;
-        const page = await pages.respond(asked, gatherMs, () => this.#page(asked));
+        const page = await pages.respond(requested, gatherMs, () => this.#page(requested));
         startCursor ??= page.startCursor;
         const result = { ...page, startCursor };
         const leftMs = until - clock.now();
@@ -114,24 +114,24 @@ export class ChangeFeed {
   }
 
   async #page(request: ChangesRequest): Promise<ChangesResult> {
-    const { admission, clock, document } = this.#modules;
+    const { admission, clock, clusterConfig } = this.#modules;
     const { bucket, timeoutMs } = request;
     const begun = clock.now();
     const until = admission.endOf(begun, timeoutMs);
     const wanted = { op: "changes", bucket } as const;
     await admission.caughtUp("not-applied", until, wanted);
-    await admission.rightToAct("not-applied", until, wanted);
-    const { mode } = propertiesOf(document(), bucket);
+    await admission.awaitLease("not-applied", until, wanted);
+    const { mode } = propertiesOf(clusterConfig(), bucket);
     const facts = { op: "changes", mode, key: undefined } as const;
-    const asked = { ...facts, request, timeoutMs, begun, refused: "not-applied" } as const;
-    return admission.run(asked, async (deadline) => {
+    const requested = { ...facts, request, timeoutMs, begun, refused: "not-applied" } as const;
+    return admission.run(requested, async (deadline) => {
       const followed = { bucket, prefix: request.prefix };
-      const { version } = document();
+      const { version } = clusterConfig();
       const fill: ChangesPlan["fill"] = async (changes) =>
         request.withValues
           ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs))
           : changes;
-      const plan = planOf(document(), { followed, limit: request.limit, deadline, fill });
+      const plan = planOf(clusterConfig(), { followed, limit: request.limit, deadline, fill });
       const { changes, cursor, start, isCurrent } = await this.#next(request.since, plan);
       const outcome = "not-applied";
       await checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
@@ -154,12 +154,16 @@ export class ChangeFeed {
   }
 
   async #resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
-    const { anew } = cursor;
-    if (anew !== undefined) {
-      if (anew.hasCopy) this.#checkAge(cursor, plan);
-      if (canSnapshot(cursor, plan)) return snapshotPage({ ...cursor, anew }, plan, this.#modules);
+    const { snapshot } = cursor;
+    if (snapshot !== undefined) {
+      if (snapshot.hasCopy) this.#checkAge(cursor, plan);
+      if (canSnapshot(cursor, plan))
+        return snapshotPage({ ...cursor, snapshot }, plan, this.#modules);
       // Partitions have moved away from the members in the cursor, so the snapshot must restart.
-      return this.#restartSnapshot(anew.hasCopy ? cursor : { ...cursor, fence: anew.fence }, plan);
+      return this.#restartSnapshot(
+        snapshot.hasCopy ? cursor : { ...cursor, fence: snapshot.fence },
+        plan,
+      );
     }
     const page = await readLogs(cursor, plan, this.#modules);
     const silent = "partitions" in page ? page.silent : [];

@@ -14,8 +14,8 @@ const NAMES_MAX = 256;
 
 interface LogTailersModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
-  readonly news: WaitingSubscribers;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly subscribers: WaitingSubscribers;
   readonly replicas: Replicas;
 }
 
@@ -36,20 +36,20 @@ export class LogTailers {
   }
 
   async #run(bucket: BucketName): Promise<void> {
-    const { clock, document, news, replicas } = this.#modules;
+    const { clock, clusterConfig, subscribers, replicas } = this.#modules;
     const positions = new Map<NodeId, LogPosition>();
-    while (news.isAwaited(bucket)) {
-      const { buckets, layout } = document();
+    while (subscribers.isAwaited(bucket)) {
+      const { buckets, layout } = clusterConfig();
       const since = buckets.get(bucket)?.changesSince;
       // The bucket was removed or its feed disabled: wake the subscribers so that they get the error.
-      if (since === undefined) return news.notify(bucket, undefined);
+      if (since === undefined) return subscribers.notify(bucket, undefined);
       const deadline = new Deadline(clock, POLL_INTERVAL_MS);
       const range = { bucket, prefix: new Uint8Array(), since, fence: NO_TIMESTAMP };
       const responses = await queryMembers<LogResponse>(
         {
           nodes: layout.others(replicas.self),
           deadline,
-          ask: (replica, node, onResponse) => {
+          send: (replica, node, onResponse) => {
             const bounds = { entriesMax: NAMES_MAX, withMetadata: false };
             const position: LogRequest["position"] = positions.get(node) ?? "end";
             replica.log({ ...range, ...bounds, position }, deadline.at, onResponse);
@@ -60,8 +60,8 @@ export class LogTailers {
       );
       deadline.cancel();
       for (const [node, { directory, entries, ended, through }] of responses) {
-        for (const { key } of entries) news.notify(bucket, key);
-        if (!ended) news.notify(bucket, undefined);
+        for (const { key } of entries) subscribers.notify(bucket, key);
+        if (!ended) subscribers.notify(bucket, undefined);
         if (!ended || through === undefined) positions.delete(node);
         else positions.set(node, { directory, number: through });
       }

@@ -30,7 +30,7 @@ export async function lookUp(
     {
       nodes: [...wanted.keys()],
       deadline: modules.deadline,
-      ask: (replica, node, onResponse) => {
+      send: (replica, node, onResponse) => {
         const keys = keysOf.get(node) ?? [];
         const partitions = [...new Set((wanted.get(node) ?? []).map(partitionOfRecordKey))];
         const range = { bucket, prefix: EMPTY_BYTES, after: undefined };

@@ -51,21 +51,21 @@ const PLACES = new WeakMap<ClusterConfig, Map<BucketName, Places>>();
 
 /** @throws KvError `bucket-not-found`, `changes-off` */
 export function planOf(
-  document: ClusterConfig,
+  clusterConfig: ClusterConfig,
   { followed, ...bounds }: Pick<ChangesPlan, "followed" | "limit" | "deadline" | "fill">,
 ): ChangesPlan {
   const { bucket } = followed;
-  const { changesSince: since, deletesKeptSeconds } = propertiesOf(document, bucket);
+  const { changesSince: since, deletesKeptSeconds } = propertiesOf(clusterConfig, bucket);
   if (since === undefined) {
     const detail = `bucket '${bucket}' has no change feed: its property 'changes' is off`;
     throw new KvError("changes-off", detail);
   }
-  const ofConfig = PLACES.get(document) ?? new Map<BucketName, Places>();
-  const places = ofConfig.get(bucket) ?? placesOf(document, bucket);
-  PLACES.set(document, ofConfig.set(bucket, places));
+  const ofConfig = PLACES.get(clusterConfig) ?? new Map<BucketName, Places>();
+  const places = ofConfig.get(bucket) ?? placesOf(clusterConfig, bucket);
+  PLACES.set(clusterConfig, ofConfig.set(bucket, places));
   return {
     followed,
-    document,
+    clusterConfig,
     since,
     ...places,
     ...bounds,
@@ -73,10 +73,10 @@ export function planOf(
   };
 }
 
-function placesOf(document: ClusterConfig, bucket: BucketName): Places {
-  const properties = propertiesOf(document, bucket);
+function placesOf(clusterConfig: ClusterConfig, bucket: BucketName): Places {
+  const properties = propertiesOf(clusterConfig, bucket);
   const sets = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
-    document.layout.replicaSet(partition, properties),
+    clusterConfig.layout.replicaSet(partition, properties),
   );
   const members = [...new Set(sets.flatMap(({ list }) => list))];
   return { replicasOf: (partition) => sets[partition] ?? NO_SET, members };

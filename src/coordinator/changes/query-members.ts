@@ -11,7 +11,7 @@ const RETRY_MS = 25;
 interface MemberQuery<T> {
   readonly nodes: readonly NodeId[];
   readonly deadline: Deadline;
-  readonly ask: (
+  readonly send: (
     replica: PeerHandler,
     node: NodeId,
     onResponse: (response: ReplicaResponse<T>) => void,
@@ -38,7 +38,14 @@ export function isLogStarting({ reason }: Failure): boolean {
  * @returns the responses received by the deadline, or by the time that stragglers can be skipped
  */
 export function queryMembers<T>(
-  { nodes, deadline, stragglerMs = STRAGGLER_MS, ask, isRetried, isEnough }: MemberQuery<T>,
+  {
+    nodes,
+    deadline,
+    stragglerMs = STRAGGLER_MS,
+    send: sendTo,
+    isRetried,
+    isEnough,
+  }: MemberQuery<T>,
   { clock, replicas }: { readonly clock: Clock; readonly replicas: Replicas },
 ): Promise<ReadonlyMap<NodeId, T>> {
   const responses = new Map<NodeId, T>();
@@ -64,7 +71,7 @@ export function queryMembers<T>(
     deadline.onPass(end);
     if (deadline.passed || nodes.length === 0) return end();
     const send = (node: NodeId): void => {
-      ask(replicas.of(node), node, (response) => {
+      sendTo(replicas.of(node), node, (response) => {
         if (isEnded) return;
         if (response.kind !== "ok" && isRetried?.(response) === true) {
           retries.set(

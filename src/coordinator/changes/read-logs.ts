@@ -37,13 +37,17 @@ export async function readLogs(
 ): Promise<ChangesPage | Missed> {
   // Everything below the watermark is already on all replicas, and therefore in their logs.
   const clusterWatermark = modules.clusterWatermark();
-  const answers = await requestLogs(cursor, plan, modules);
-  const partitions = partitionsMissed(plan.replicasOf, countsIn(answers));
+  const responses = await requestLogs(cursor, plan, modules);
+  const partitions = partitionsMissed(plan.replicasOf, countsIn(responses));
   if (partitions.length > 0) {
-    return { partitions, silent: plan.members.filter((node) => !answers.has(node)) };
+    return { partitions, silent: plan.members.filter((node) => !responses.has(node)) };
   }
-  const shares = sharesOf(answers, plan.limit);
-  const { replicaVersions, clock } = await collectVersions(shares, { answers, plan, modules });
+  const shares = sharesOf(responses, plan.limit);
+  const { replicaVersions, clock } = await collectVersions(shares, {
+    answers: responses,
+    plan,
+    modules,
+  });
   const now = modules.timestamps.latest(clock);
   const resolved = await resolveChanges(
     replicaVersions,
@@ -64,15 +68,15 @@ export async function readLogs(
     cursor: {
       since: plan.since,
       fence: isCurrent && clusterWatermark > cursor.fence ? clusterWatermark : cursor.fence,
-      members: positionsAfter(cursor, answers, done),
+      members: positionsAfter(cursor, responses, done),
     },
     isCurrent,
   };
 }
 
-export function countsIn(answers: ReadonlyMap<NodeId, LogResponse>): Counts {
+export function countsIn(responses: ReadonlyMap<NodeId, LogResponse>): Counts {
   return new Map(
-    [...answers].flatMap(([node, { counts, through }]) =>
+    [...responses].flatMap(([node, { counts, through }]) =>
       through === undefined ? [] : [[node, counts] as const],
     ),
   );
@@ -90,11 +94,11 @@ function requestLogs(
       isRetried: isLogStarting,
       nodes: members,
       deadline,
-      ask: (replica, node, onResponse) => {
+      send: (replica, node, onResponse) => {
         const position = cursor.members.get(node);
         replica.log({ ...request, entriesMax, position }, deadline.at, onResponse);
       },
-      isEnough: (answers) => partitionsMissed(replicasOf, countsIn(answers)).length === 0,
+      isEnough: (responses) => partitionsMissed(replicasOf, countsIn(responses)).length === 0,
     },
     modules,
   );
@@ -105,11 +109,11 @@ function requestLogs(
  */
 function positionsAfter(
   cursor: ChangeCursor,
-  answers: ReadonlyMap<NodeId, LogResponse>,
+  responses: ReadonlyMap<NodeId, LogResponse>,
   done: ReadonlyMap<NodeId, LogShare>,
 ): ReadonlyMap<NodeId, LogPosition> {
   const members = new Map(cursor.members);
-  for (const [node, { directory }] of answers) {
+  for (const [node, { directory }] of responses) {
     const share = done.get(node);
     if (share === undefined) members.delete(node);
     else members.set(node, { directory, number: share.through });
@@ -131,7 +135,7 @@ async function collectVersions(
     readonly modules: ChangesModules;
   },
 ): Promise<{ readonly replicaVersions: readonly ReplicaVersions[]; readonly clock: HlcTimestamp }> {
-  const { answers, plan, modules } = given;
+  const { answers: responses, plan, modules } = given;
   const { bucket } = plan.followed;
   const known = new Map<string, Known>();
   // Interleave the logs, so that a truncated page advances in all of them.
@@ -139,28 +143,28 @@ async function collectVersions(
     .flatMap(([node, { entries }]) => entries.map((entry, rank) => ({ node, entry, rank })))
     .toSorted((a, b) => a.rank - b.rank);
   for (const { node, entry } of interleaved) {
-    const { key, outline } = entry;
+    const { key, metadata } = entry;
     const id = latin1Text(key);
     const one = known.get(id) ?? { key: recordKey(bucket, key), records: new Map() };
     known.set(id, one);
     // A previous owner of the partition may still have a stale record.
     const isReplica = plan.replicasOf(partitionOfRecordKey(one.key)).list.includes(node);
-    if (isReplica && outline !== "unknown") one.records.set(node, outline);
+    if (isReplica && metadata !== "unknown") one.records.set(node, metadata);
   }
   const wanted = new Map<NodeId, RecordKey[]>();
   for (const { key, records } of known.values()) {
     const partition = partitionOfRecordKey(key);
     for (const node of plan.replicasOf(partition).list) {
-      if (records.has(node) || answers.get(node)?.counts.has(partition) !== true) continue;
+      if (records.has(node) || responses.get(node)?.counts.has(partition) !== true) continue;
       wanted.set(node, [...(wanted.get(node) ?? []), key]);
     }
   }
   const { deadline } = plan;
   const looked = await lookUp(bucket, wanted, { ...modules, deadline });
   for (const [node, records] of looked.records) {
-    for (const [id, outline] of records) known.get(id)?.records.set(node, outline);
+    for (const [id, metadata] of records) known.get(id)?.records.set(node, metadata);
   }
-  const clocks = [...answers.values()].map(({ clock }) => clock);
+  const clocks = [...responses.values()].map(({ clock }) => clock);
   return {
     replicaVersions: [...known.values()].map(({ key, records }) => ({
       key,

@@ -52,25 +52,25 @@ export async function resolveChanges(
       siblings: siblings.map(withoutValue),
     };
   };
-  for (const held of replicaVersions) {
-    const holders = holdersNeeded(replicasOf(partitionOfRecordKey(held.key)));
-    const merged = mergedOf(held);
-    const isKnown = isSettled(held, holders, now) && !needsValues(merged, now);
-    if (isKnown) changes.set(held.key, changeOf(held, merged));
-    else due.push({ ...held, holders });
+  for (const versions of replicaVersions) {
+    const holders = holdersNeeded(replicasOf(partitionOfRecordKey(versions.key)));
+    const merged = mergedOf(versions);
+    const isKnown = isSettled(versions, holders, now) && !needsValues(merged, now);
+    if (isKnown) changes.set(versions.key, changeOf(versions, merged));
+    else due.push({ ...versions, holders });
   }
-  const read = async (held: (typeof due)[number]): Promise<void> => {
-    const { key, holders, records } = held;
+  const read = async (versions: (typeof due)[number]): Promise<void> => {
+    const { key, holders, records } = versions;
     try {
       // A normal read could use fewer replicas, but the version that they agree on might exist only on their disks.
       const found = await settle(key, Math.max(records.length, holders));
-      if (!covers(found, held)) {
+      if (!covers(found, versions)) {
         throw new KvError(
           "read-unconfirmed",
           "a newer version exists on a replica that could not be read",
         );
       }
-      changes.set(key, changeOf(held, found));
+      changes.set(key, changeOf(versions, found));
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       open.set(key, error);
@@ -78,7 +78,7 @@ export async function resolveChanges(
   };
   const rest = due.values();
   const work = async (): Promise<void> => {
-    for (const held of rest) await read(held);
+    for (const versions of rest) await read(versions);
   };
   await Promise.all(Array.from({ length: Math.min(READS_MAX, due.length) }, work));
   return { changes: replicaVersions.flatMap(({ key }) => changes.get(key) ?? []), open };

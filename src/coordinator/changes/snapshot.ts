@@ -43,7 +43,7 @@ export async function snapshotStart(
       isRetried: isLogStarting,
       nodes,
       deadline,
-      ask: (replica, _, onResponse) =>
+      send: (replica, _, onResponse) =>
         replica.log({ ...request, position: "end" }, deadline.at, onResponse),
       isEnough: (responses) => partitionsMissed(replicasOf, countsIn(responses)).length === 0,
     },
@@ -59,7 +59,7 @@ export async function snapshotStart(
     ),
   );
   if (isNow) return { since, fence, members };
-  return { since, fence: NO_TIMESTAMP, members, anew: { fence, after: undefined, hasCopy } };
+  return { since, fence: NO_TIMESTAMP, members, snapshot: { fence, after: undefined, hasCopy } };
 }
 
 /** Whether the members in the cursor are still enough for every partition. */
@@ -76,18 +76,18 @@ export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPl
  * @throws KvError `read-unavailable`, or the error of a key that could not be read
  */
 export async function snapshotPage(
-  cursor: ChangeCursor & { readonly anew: SnapshotProgress },
+  cursor: ChangeCursor & { readonly snapshot: SnapshotProgress },
   plan: ChangesPlan,
   modules: ChangesModules,
 ): Promise<ChangesPage> {
-  const { anew, since } = cursor;
+  const { snapshot, since } = cursor;
   const { bucket } = plan.followed;
   const { replicasOf, limit } = plan;
   const queried = (partition: number): readonly NodeId[] =>
     replicasOf(partition).list.filter((node) => cursor.members.has(node));
   const groups = replicaGroups(queried, (partition) => replicasOf(partition).n);
   const pages = await Promise.all(
-    groups.map((group) => queryGroup(group, { anew, plan }, modules)),
+    groups.map((group) => queryGroup(group, { snapshot, plan }, modules)),
   );
   const failed = new Set(pages.flatMap((page) => page.failed));
   const members = new Map([...cursor.members].filter(([node]) => !failed.has(node)));
@@ -100,12 +100,12 @@ export async function snapshotPage(
     values.map((records): ReplicaVersions => ({ key: recordKey(bucket, key), records })),
   );
   // A subscriber without a copy does not need deleted or expired keys.
-  const isNews = (held: ReplicaVersions): boolean => {
-    const merged = mergedOf(held);
-    return anew.hasCopy || (merged !== undefined && isLive(merged, now));
+  const isChanged = (versions: ReplicaVersions): boolean => {
+    const merged = mergedOf(versions);
+    return snapshot.hasCopy || (merged !== undefined && isLive(merged, now));
   };
   const { changes: all, open } = await resolveChanges(
-    replicaVersions.filter(isNews),
+    replicaVersions.filter(isChanged),
     { replicasOf, now },
     modules,
   );
@@ -118,8 +118,8 @@ export async function snapshotPage(
   return {
     changes,
     cursor: isOver
-      ? { since, fence: anew.fence, members }
-      : { ...cursor, members, anew: { ...anew, after } },
+      ? { since, fence: snapshot.fence, members }
+      : { ...cursor, members, snapshot: { ...snapshot, after } },
     isCurrent: false,
   };
 }
@@ -132,20 +132,20 @@ interface GroupPage extends OrderedPage<readonly (KvRecord | undefined)[]> {
 /** @throws KvError `read-unavailable` */
 async function queryGroup(
   { replicas: nodes, partitions }: ReplicaGroup,
-  { anew, plan }: { readonly anew: SnapshotProgress; readonly plan: ChangesPlan },
+  { snapshot, plan }: { readonly snapshot: SnapshotProgress; readonly plan: ChangesPlan },
   modules: ChangesModules,
 ): Promise<GroupPage> {
   const { deadline, followed, limit, replicasOf } = plan;
   const share = Math.ceil((1.5 * limit * partitions.length) / PARTITION_COUNT);
   const entriesMax = Math.min(LIST_ENTRIES_MAX, Math.max(ENTRIES_MIN, share));
-  const range = { ...followed, after: anew.after };
+  const range = { ...followed, after: snapshot.after };
   const needed = membersNeeded(replicasOf(partitions[0] ?? 0));
   const responses = await queryMembers<ListResponse>(
     {
       nodes,
       deadline,
       stragglerMs: STRAGGLER_MS,
-      ask: (replica, _, onResponse) =>
+      send: (replica, _, onResponse) =>
         replica.list({ range, partitions, entriesMax, withRecent: false }, deadline.at, onResponse),
       isEnough: ({ size }) => size >= needed,
     },

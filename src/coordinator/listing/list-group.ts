@@ -76,9 +76,9 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 
   async #requestAll(entriesMax: number, modules: RoundModules): Promise<GroupListing> {
-    const asked = await this.#query(this.#replicas, { entriesMax }, modules);
-    if (asked.end !== "met") throw this.#failure(asked);
-    return listingOf(asked.quorum, mergePages(asked.quorum.pages));
+    const queried = await this.#query(this.#replicas, { entriesMax }, modules);
+    if (queried.end !== "met") throw this.#failure(queried);
+    return listingOf(queried.quorum, mergePages(queried.quorum.pages));
   }
 
   #failure({ quorum: { acked }, end, failures }: RoundResult): KvError {
@@ -106,8 +106,8 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const others = this.#replicas.filter((node) => !able.includes(node) && isUp(node));
     // If other replicas can serve a full listing instead, keep half the time for that fallback.
     const hasOthers = others.length > 0;
-    const asked = hasOthers ? able.filter(isUp) : able;
-    if (asked.length < this.#plan.r + this.#extra) return undefined;
+    const queried = hasOthers ? able.filter(isUp) : able;
+    if (queried.length < this.#plan.r + this.#extra) return undefined;
     const until = hasOthers ? (clock.now() + deadline.at) / 2 : deadline.at;
     const live = await this.#query(able, { entriesMax, aliveAt }, modules, until);
     if (live.end === "deadline" && !hasOthers) throw this.#failure(live);
@@ -128,7 +128,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
 
   async #query(
     replicas: readonly NodeId[],
-    asked: Pick<ListRequest, "entriesMax" | "aliveAt" | "keys">,
+    queried: Pick<ListRequest, "entriesMax" | "aliveAt" | "keys">,
     modules: RoundModules,
     until: Instant = this.#plan.deadline.at,
   ): Promise<RoundResult> {
@@ -137,7 +137,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const needed = this.#plan.r + this.#extra;
     const quorum = new ListQuorum({ replicas: order, needed });
     const range = { ...this.#plan.range, after: this.through };
-    const request = { range, partitions, withRecent: false, ...asked };
+    const request = { range, partitions, withRecent: false, ...queried };
     // Rounds run concurrently here, and a deadline can notify only one round, so each gets its own.
     const deadline = new Deadline(modules.clock, until - modules.clock.now());
     try {
@@ -148,7 +148,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
           first: needed,
           quorum,
           deadline,
-          ask: (replica, onResponse) => replica.list(request, deadline.at, onResponse),
+          send: (replica, onResponse) => replica.list(request, deadline.at, onResponse),
         },
         modules,
       );

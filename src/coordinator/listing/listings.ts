@@ -20,7 +20,7 @@ const LISTS_MAX = 16;
 interface ListingsModules extends ListModules {
   readonly admission: Admission;
   readonly cursors: CursorTokens;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly sessions: SessionTokens;
 }
 
@@ -48,7 +48,7 @@ export class Listings {
     const configWait = admission.caughtUp("not-applied", until, wanted);
     if (configWait !== undefined) await configWait;
     const { bucket, prefix, limit, timeoutMs } = request;
-    const config = this.#modules.document();
+    const config = this.#modules.clusterConfig();
     const { layout } = config;
     const properties = bucketFor(config, request);
     const { mode } = properties;
@@ -57,13 +57,13 @@ export class Listings {
     const after = cursor === undefined ? first : cursors.parse({ bucket, prefix }, cursor);
     const session = request.session === undefined ? undefined : sessions.parse(request.session);
     const rOf = (replicas: ReplicaSet): number => {
-      const asked = quorumOf("r", request.r, { properties, replicas });
-      return Math.max(asked, Math.min(session?.reach ?? 1, replicas.n));
+      const requested = quorumOf("r", request.r, { properties, replicas });
+      return Math.max(requested, Math.min(session?.reach ?? 1, replicas.n));
     };
     const replicasOf = (partition: number): ReplicaSet => layout.replicaSet(partition, properties);
     const r = rOf(replicasOf(0));
     const leaseWait = dependsOnConfig(r, replicasOf(0))
-      ? admission.rightToAct("not-applied", until, wanted)
+      ? admission.awaitLease("not-applied", until, wanted)
       : undefined;
     if (leaseWait !== undefined) {
       await leaseWait;

@@ -31,7 +31,7 @@ export async function assignTimestamp(
   timestamps: Timestamps,
 ): Promise<AssignedTimestamp> {
   return {
-    stamp: await assigned(plan, () => timestamps.mint()),
+    stamp: await assigned(plan, () => timestamps.assign()),
     latest: timestamps.latest(END_OF_TIME),
   };
 }
@@ -84,7 +84,7 @@ export async function beforeAssigning<T>(
     needed: plan.w,
     acked: 0,
     detail: `the node that timestamps the write could not store ${what} in time; nothing was written`,
-    lacksSpace: cause?.kind === "no-space",
+    isOutOfSpace: cause?.kind === "no-space",
     cause,
   });
 }

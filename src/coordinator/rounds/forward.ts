@@ -78,8 +78,10 @@ async function forwardTo(
       first: 1,
       quorum,
       deadline,
-      ask: (_replica, onResponse) =>
-        sequencer.mint(request, deadline.at, (response) => onResponse(quorum.judge(response))),
+      send: (_replica, onResponse) =>
+        sequencer.sequence(request, deadline.at, (response) =>
+          onResponse(quorum.classify(response)),
+        ),
     },
     modules,
   );

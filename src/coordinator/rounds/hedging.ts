@@ -48,7 +48,7 @@ export class Hedging {
   }
 
   /** Called when a remote replica responds to an initial request, however late. */
-  answered(tookMs: number): void {
+  recordResponse(tookMs: number): void {
     this.#times.add(tookMs);
     this.#samplesUntilUpdate -= 1;
     if (this.#samplesUntilUpdate > 0) return;

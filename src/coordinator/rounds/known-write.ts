@@ -52,10 +52,10 @@ async function recordOfAny(
   let record: KvRecord | undefined;
   const quorum = {
     add(node: NodeId, response: ReplicaResponse<ReadResponse>): void {
-      const held = response.kind === "ok" ? response.value.record : undefined;
-      record ??= held;
+      const stored = response.kind === "ok" ? response.value.record : undefined;
+      record ??= stored;
       // A replica without a record has lost it since the timestamp query, so count it as failed.
-      tally.add(node, response.kind === "ok" && held === undefined ? "refused" : response.kind);
+      tally.add(node, response.kind === "ok" && stored === undefined ? "refused" : response.kind);
     },
     verdict: () => tally.verdict(),
   };
@@ -66,7 +66,7 @@ async function recordOfAny(
       first: 1,
       quorum,
       deadline,
-      ask: (replica, onResponse) => replica.read(key, deadline.at, onResponse),
+      send: (replica, onResponse) => replica.read(key, deadline.at, onResponse),
     },
     modules,
   );

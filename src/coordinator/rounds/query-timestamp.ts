@@ -31,7 +31,7 @@ export async function queryTimestamp(
       first: needed,
       quorum,
       deadline,
-      ask: (replica, onResponse) => replica.learn(query, deadline.at, onResponse),
+      send: (replica, onResponse) => replica.queryTimestamp(query, deadline.at, onResponse),
     },
     modules,
   );

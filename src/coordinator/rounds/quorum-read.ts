@@ -73,7 +73,7 @@ async function requestDigests(
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
   const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark());
-  let asked = 0;
+  let queried = 0;
   const round = new Round<ReadResponse | DigestResponse>(
     {
       name: "read",
@@ -81,10 +81,10 @@ async function requestDigests(
       first: r,
       quorum,
       deadline,
-      ask: (replica, onResponse) => {
-        asked += 1;
+      send: (replica, onResponse) => {
+        queried += 1;
         // A hedged or fallback request fetches the full record, because it may replace the one request that did.
-        if (asked === 1 || asked > r) replica.read(key, deadline.at, onResponse);
+        if (queried === 1 || queried > r) replica.read(key, deadline.at, onResponse);
         else replica.digest(key, deadline.at, onResponse);
       },
     },
@@ -113,7 +113,7 @@ async function fetchRecords(
       first: from.length,
       quorum,
       deadline,
-      ask: (replica, onResponse) => replica.read(key, deadline.at, onResponse),
+      send: (replica, onResponse) => replica.read(key, deadline.at, onResponse),
     },
     modules,
   );

@@ -76,7 +76,7 @@ export async function replicate(
       first: replicas.length,
       quorum,
       deadline,
-      ask: (replica, onResponse) => {
+      send: (replica, onResponse) => {
         sendsLeft -= 1;
         if (sendsLeft < 0) return;
         const write = { key, record, durability, purpose };
@@ -102,7 +102,7 @@ export async function replicate(
     outcome: quorum.failedOutcome(),
     needed: w,
     acked: quorum.acked,
-    lacksSpace: quorum.lacksSpace,
+    isOutOfSpace: quorum.isOutOfSpace,
     stamp,
     detail: round.failure(end, { acked: quorum.acked, needed: w, did: "acknowledged the write" }),
   });
@@ -142,7 +142,7 @@ export function writeFailure(
     readonly needed: number;
     readonly acked: number;
     readonly detail: string;
-    readonly lacksSpace?: boolean;
+    readonly isOutOfSpace?: boolean;
     readonly stamp?: HlcTimestamp;
     readonly cause?: unknown;
   },
@@ -150,7 +150,7 @@ export function writeFailure(
   const { outcome, needed, acked, stamp, cause } = facts;
   const data = { needed, acked, writeId: identity.writeId, ...(stamp !== undefined && { stamp }) };
   if (outcome === "not-applied" && attempt === 1) {
-    const code = facts.lacksSpace === true ? "no-space" : "write-unavailable";
+    const code = facts.isOutOfSpace === true ? "no-space" : "write-unavailable";
     return new KvError(code, facts.detail, data, { cause });
   }
   const earlier = outcome === "unknown" ? "" : "; an earlier attempt may have been applied";

@@ -44,7 +44,7 @@ export interface RoundPlan<T> {
   readonly first: number;
   readonly quorum: Quorum<T>;
   readonly deadline: Deadline;
-  ask(replica: PeerHandler, onResponse: OnResponse<T>): void;
+  send(replica: PeerHandler, onResponse: OnResponse<T>): void;
 }
 
 export interface RoundModules {
@@ -217,7 +217,7 @@ export class Round<T> {
     const request: SentRequest = { node, sentAt, isHedge, tookMs: undefined, failure: undefined };
     this.#requests.push(request);
     quorum.send?.();
-    this.#plan.ask(this.#modules.replicas.of(node), (response) => this.#take(request, response));
+    this.#plan.send(this.#modules.replicas.of(node), (response) => this.#take(request, response));
   }
 
   /** Handles a response. The clock is read only once, because that costs more than most uses of the reading. */
@@ -251,7 +251,7 @@ export class Round<T> {
     request.tookMs = tookMs;
     telemetry.metrics.replicaDuration.with(node, name).observe(tookMs / 1_000);
     if (node === replicas.self || request.isHedge) return;
-    if (name === "read" || name === "learn" || name === "list") hedging.answered(tookMs);
+    if (name === "read" || name === "learn" || name === "list") hedging.recordResponse(tookMs);
   }
 
   #count(end: RoundEnd, now: Instant): void {
@@ -297,7 +297,7 @@ export class Round<T> {
  * where possible, since several would preempt each other.
  */
 export function proposingOrder(replicas: Replicas, list: readonly NodeId[]): readonly NodeId[] {
-  const isUp = (node: NodeId): boolean => replicas.isPrompt(node) && replicas.mints(node);
+  const isUp = (node: NodeId): boolean => replicas.isPrompt(node) && replicas.canSequence(node);
   return [...list.filter(isUp), ...list.filter((node) => !isUp(node))];
 }
 

@@ -49,7 +49,7 @@ export async function writeBack(
       first: behind.length,
       quorum,
       deadline,
-      ask: (replica, onResponse) =>
+      send: (replica, onResponse) =>
         replica.write(
           { key, record, durability: "sync", purpose: "repair" },
           deadline.at,

@@ -30,10 +30,10 @@ const LAST_RESPONSES_MS = 50;
 const LEFT_SHARE_LEAST = 0.25;
 
 interface LocalSequencerModules extends SiblingsSequencerModules, ProposerModules {
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly checkClock: () => void;
   readonly caughtUp: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
-  readonly rightToAct: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
+  readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
   /** Whether the local disk is too full for client writes, and so would reject the versions created here. */
   readonly isReadOnly: () => boolean;
 }
@@ -85,7 +85,7 @@ export class LocalSequencer implements Sequencer {
     return this.#siblings.isTrusted;
   }
 
-  mint(
+  sequence(
     request: SequencerRequest,
     deadline: Instant,
     onResponse: OnResponse<SequencerResponse>,
@@ -119,7 +119,7 @@ export class LocalSequencer implements Sequencer {
         this.#inflight -= 1;
         this.#log.ended({
           op: "mint",
-          mode: this.#modules.document().buckets.get(bucketOfRecordKey(request.key))?.mode,
+          mode: this.#modules.clusterConfig().buckets.get(bucketOfRecordKey(request.key))?.mode,
           key: request.key,
           request: { bucket: bucketOfRecordKey(request.key) },
           durationMs: clock.now() - begun,
@@ -137,7 +137,7 @@ export class LocalSequencer implements Sequencer {
     const configWait = modules.caughtUp("not-applied", deadline.at);
     if (configWait !== undefined) await configWait;
     modules.timestamps.prepare();
-    const config = modules.document();
+    const config = modules.clusterConfig();
     const properties = config.buckets.get(bucketOfRecordKey(request.key));
     const sequencer = properties && this.#sequencers[properties.mode];
     if (properties === undefined || sequencer === undefined) {
@@ -152,7 +152,7 @@ export class LocalSequencer implements Sequencer {
     const plan = planOf(request, properties, config, deadline);
     const replicas = config.layout.replicaSet(partitionOfRecordKey(plan.key), properties);
     const leaseWait = dependsOnConfig(plan.w, replicas)
-      ? modules.rightToAct("not-applied", deadline.at)
+      ? modules.awaitLease("not-applied", deadline.at)
       : undefined;
     if (leaseWait !== undefined) {
       await leaseWait;
@@ -168,7 +168,7 @@ export class LocalSequencer implements Sequencer {
     }
     const acquired = this.#locks.take(plan.key, { halfAt: deadline.at, until: deadline.endsAt });
     const unlock = acquired instanceof Promise ? await inTime(acquired, plan, modules) : acquired;
-    return await sequencer.mint(plan, unlock);
+    return await sequencer.sequence(plan, unlock);
   }
 }
 

@@ -30,7 +30,7 @@ export interface SiblingsSequencerModules extends WriteModules {
   /** Why the local disk would reject this record now; undefined if it would accept it. */
   readonly refusalOf: (record: SiblingsRecord) => Refusal | undefined;
   /** Whether every peer has reported its history of this node's data directory. */
-  readonly hasHeardAll: () => boolean;
+  readonly hasAllPeerReports: () => boolean;
   /** Gives this node a new actor for all further versions. */
   readonly renewActor: () => Promise<void>;
 }
@@ -57,7 +57,7 @@ export class SiblingsSequencer implements KeySequencer {
   }
 
   /** Releases the key's lock when the local write has finished, which may be after the operation has ended. */
-  async mint(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
+  async sequence(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
     let own: Promise<ReplicaResponse<"applied">> | undefined;
     try {
       const { version, acked, context } = await this.#write(plan, (response) => {
@@ -91,28 +91,28 @@ export class SiblingsSequencer implements KeySequencer {
     checkConnected(plan, modules);
     if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
     // A peer that has not reported yet may know of versions of this actor that the local disk has lost.
-    if (!modules.hasHeardAll()) this.#trust.doubt();
+    if (!modules.hasAllPeerReports()) this.#trust.doubt();
     if (!this.#trust.isTrusted) {
       const named = this.#trust.restored();
       await beforeAssigning(plan, named, { phase: "renewal", what: "its new actor id" });
     }
     const { writeId } = plan.identity;
-    const minted = await assignTimestamp(plan, modules.timestamps);
+    const assigned = await assignTimestamp(plan, modules.timestamps);
     // Read the clock now, just after it was checked. It may jump during the read, and expired siblings are dropped
     // permanently.
     const clock = modules.timestamps.reading();
     const before = await ownRecord(plan, modules);
     const context = plan.context ?? (blindWrites === "overwrite" ? seen : NOTHING_SEEN);
     if (plan.content !== undefined) {
-      checkSiblings(before, { context, siblingsMax, writeId, clock: minted.latest });
+      checkSiblings(before, { context, siblingsMax, writeId, clock: assigned.latest });
     }
     const stamp = timestampAfter({
-      own: minted.stamp,
+      own: assigned.stamp,
       newest: newestKnown(newest, before, context),
     });
     const version = versionOf(plan, {
       stamp,
-      latest: minted.latest,
+      latest: assigned.latest,
       actor: modules.timestamps.actor,
     });
     const recent = recentOf(stamp, plan.identity);

@@ -51,7 +51,7 @@ interface Step {
 
 interface Phase {
   readonly name: "promise" | "accept";
-  readonly ask: (replica: PeerHandler, onResponse: Parameters<PeerHandler["promise"]>[2]) => void;
+  readonly send: (replica: PeerHandler, onResponse: Parameters<PeerHandler["promise"]>[2]) => void;
 }
 
 /** One CASPaxos operation on a key's register, possibly over several rounds. */
@@ -97,7 +97,7 @@ export class Proposal {
     const { key, deadline } = this.#plan;
     const quorum = await this.#vote({
       name: "promise",
-      ask: (replica, onResponse) =>
+      send: (replica, onResponse) =>
         replica.promise({ key, ballot, purpose: this.#purpose }, deadline.at, onResponse),
     });
     return quorum && { ballot, held: quorum.newest?.held };
@@ -123,7 +123,7 @@ export class Proposal {
     const votes = await this.#vote(
       {
         name: "accept",
-        ask: (replica, onResponse) => {
+        send: (replica, onResponse) => {
           sendsLeft -= 1;
           if (sendsLeft >= 0) replica.accept({ key, record, purpose }, deadline.at, onResponse);
         },
@@ -216,7 +216,7 @@ export class Proposal {
    * @param stamp the timestamp of the proposed version
    * @returns the quorum; undefined if preempted
    */
-  async #vote({ name, ask }: Phase, stamp?: HlcTimestamp): Promise<VoteQuorum | undefined> {
+  async #vote({ name, send }: Phase, stamp?: HlcTimestamp): Promise<VoteQuorum | undefined> {
     const { deadline, extra } = this.#plan;
     const w = this.#plan.w + extra;
     const replicas = this.#order;
@@ -228,21 +228,21 @@ export class Proposal {
         first: replicas.length,
         quorum,
         deadline,
-        ask: (replica, onResponse) =>
-          ask(replica, (response) => onResponse(quorum.judge(response))),
+        send: (replica, onResponse) =>
+          send(replica, (response) => onResponse(quorum.classify(response))),
       },
       this.#modules,
     );
     const end = await round.run();
     if (end === "met") return quorum;
     if (stamp !== undefined && quorum.failedOutcome() === "unknown") this.#markUnknown(stamp);
-    if (quorum.outbid !== NO_BALLOT && end !== "deadline") {
-      this.#preemptedBy = quorum.outbid;
+    if (quorum.preemptedBy !== NO_BALLOT && end !== "deadline") {
+      this.#preemptedBy = quorum.preemptedBy;
       return undefined;
     }
     const did = name === "promise" ? "promised the ballot" : "accepted the proposal";
     const { acked } = quorum;
-    throw this.#failure(acked, round.failure(end, { acked, needed: w, did }), quorum.lacksSpace);
+    throw this.#failure(acked, round.failure(end, { acked, needed: w, did }), quorum.isOutOfSpace);
   }
 
   /** Marks the outcome as unknown: from now on, as for a retry, no failure proves that the write was not applied. */
@@ -251,13 +251,13 @@ export class Proposal {
     this.#plan = { ...this.#plan, attempt: 2 };
   }
 
-  #failure(acked: number, detail: string, lacksSpace = false): KvError {
+  #failure(acked: number, detail: string, isOutOfSpace = false): KvError {
     const stamp = this.#unknownSince;
     return writeFailure(this.#plan, {
       outcome: stamp === undefined ? "not-applied" : "unknown",
       needed: this.#plan.w,
       acked,
-      lacksSpace,
+      isOutOfSpace,
       ...(stamp !== undefined && { stamp }),
       detail,
     });

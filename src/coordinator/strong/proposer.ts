@@ -60,7 +60,7 @@ export class Proposer implements KeySequencer {
     this.#modules = modules;
   }
 
-  async mint(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
+  async sequence(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
     try {
       const decided = await this.propose(plan);
       const acked = decided.votes.acked - plan.extra;
@@ -84,7 +84,7 @@ export class Proposer implements KeySequencer {
     const { documentVersion } = plan;
     this.#useConfigVersion(documentVersion);
     const prePromised = this.#take(plan.key);
-    const preemptedBy = prePromised?.votes.outbid ?? NO_BALLOT;
+    const preemptedBy = prePromised?.votes.preemptedBy ?? NO_BALLOT;
     const proposal = new Proposal(plan, modules, preemptedBy);
     // A replica that has promised a higher ballot to another proposer would reject the pre-promised one. In that case,
     // start with a prepare phase above that ballot.

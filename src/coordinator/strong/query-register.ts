@@ -41,12 +41,12 @@ export async function queryRegister(
       first: needed,
       quorum,
       deadline,
-      ask: (replica, onResponse) => {
+      send: (replica, onResponse) => {
         sent += 1;
-        const judged = (response: ReplicaResponse<ReadResponse | DigestResponse>): void =>
-          onResponse(quorum.judge(response));
-        if (sent === 1 || sent > needed) replica.read(key, deadline.at, judged);
-        else replica.digest(key, deadline.at, judged);
+        const handleResponse = (response: ReplicaResponse<ReadResponse | DigestResponse>): void =>
+          onResponse(quorum.classify(response));
+        if (sent === 1 || sent > needed) replica.read(key, deadline.at, handleResponse);
+        else replica.digest(key, deadline.at, handleResponse);
       },
     },
     modules,

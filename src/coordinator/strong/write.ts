@@ -44,8 +44,8 @@ async function writeRegister(
 ): Promise<Written> {
   const order = proposingOrder(modules.replicas, plan.preferenceList);
   const intent = isRepair(condition) ? "repair" : "write";
-  const asked = { ...plan, intent, context: undefined, condition } as const;
-  const decided = await forward(asked, order, modules);
+  const requested = { ...plan, intent, context: undefined, condition } as const;
+  const decided = await forward(requested, order, modules);
   if (decided.kind === "written") return decided;
   const { record } = decided;
   const { version } = viewOf(record, NO_TIMESTAMP);

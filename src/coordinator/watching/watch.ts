@@ -27,13 +27,13 @@ interface WatchModules {
 }
 
 /**
- * Re-reads the key whenever it may have changed, until `isNews` accepts the result or no time is left for another read.
+ * Re-reads the key whenever it may have changed, until `hasChanged` accepts the result or no time is left for another read.
  *
  * @returns the last result
  * @throws as a read does
  */
 export async function watch<T>(
-  { key, timeoutMs, read, isNews }: WatchPlan<T>,
+  { key, timeoutMs, read, isNews: hasChanged }: WatchPlan<T>,
   { clock, watches }: WatchModules,
 ): Promise<T> {
   const notifications = watches.begin(key);
@@ -52,7 +52,7 @@ export async function watch<T>(
       }
       before = { found };
       const leftMs = deadline.at - clock.now() - LAST_READ_MS;
-      if (isNews(found) || leftMs <= 0 || watches.isEnded) return found;
+      if (hasChanged(found) || leftMs <= 0 || watches.isEnded) return found;
       const isChanged = await notifications.wait(clock, Math.min(leftMs, pauseMs));
       pauseMs = isChanged ? READ_AGAIN_MS : Math.min(2 * pauseMs, READ_EVERY_MS);
     }

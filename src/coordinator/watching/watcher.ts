@@ -31,7 +31,10 @@ export class Watcher {
     this.#limit = new ConcurrencyLimit(bounds, modules);
   }
 
-  async watch(request: ReadRequest, isNews: (found: ReadResult) => boolean): Promise<ReadResult> {
+  async watch(
+    request: ReadRequest,
+    isChanged: (found: ReadResult) => boolean,
+  ): Promise<ReadResult> {
     const { admission, operations } = this.#modules;
     const timeoutMs = admission.timeoutMs(request.timeoutMs);
     const key = recordKey(request.bucket, request.key);
@@ -40,7 +43,7 @@ export class Watcher {
     // Use the default timeout, because the clients that share the read may have different timeouts.
     const read = (): Promise<ReadResult> =>
       this.#reads.read(shared, () => operations.read({ ...request, timeoutMs: undefined }));
-    return this.#limit.run(() => watch({ key, timeoutMs, read, isNews }, this.#modules));
+    return this.#limit.run(() => watch({ key, timeoutMs, read, isNews: isChanged }, this.#modules));
   }
 }
 

@@ -19,7 +19,7 @@ export interface ChangeCursor {
   /** Each member's state at this log position, or something newer, has been delivered. */
   readonly members: ReadonlyMap<NodeId, LogPosition>;
   /** Set while a snapshot is in progress. Changes made meanwhile are delivered after it. */
-  readonly anew?: SnapshotProgress | undefined;
+  readonly snapshot?: SnapshotProgress | undefined;
 }
 
 export interface SnapshotProgress {
@@ -40,7 +40,7 @@ export interface FeedScope {
 /** What a cursor is valid for. */
 export interface CursorScope {
   readonly followed: FeedScope;
-  readonly document: Pick<ClusterConfig, "finality" | "gone" | "voters">;
+  readonly clusterConfig: Pick<ClusterConfig, "finality" | "gone" | "voters">;
   /** The members that store a part of the bucket. Positions of other nodes are dropped, so cursors do not grow. */
   readonly members: readonly NodeId[];
 }
@@ -63,20 +63,20 @@ const HAS_COPY = 2;
  *     of each member: hash of its id, 6 | directory, 8 | log position, 8
  *     CRC-32, 4
  */
-export function cursorText({ followed, document }: CursorScope, cursor: ChangeCursor): string {
-  const { since, fence, members, anew } = cursor;
-  const identity = tokenIdentityOf(document).issued;
+export function cursorText({ followed, clusterConfig }: CursorScope, cursor: ChangeCursor): string {
+  const { since, fence, members, snapshot } = cursor;
+  const identity = tokenIdentityOf(clusterConfig).issued;
   const isBound = identity !== undefined;
   const writer = new ByteWriter(256);
   writer.u8(isBound ? BOUND : UNBOUND);
-  writer.u8(anew === undefined ? 0 : IN_SNAPSHOT | (anew.hasCopy ? HAS_COPY : 0));
+  writer.u8(snapshot === undefined ? 0 : IN_SNAPSHOT | (snapshot.hasCopy ? HAS_COPY : 0));
   if (isBound) writer.hex(identity);
   writer.u64(since);
   writer.u64(fence);
-  if (anew !== undefined) {
-    const after = anew.after ?? new Uint8Array();
+  if (snapshot !== undefined) {
+    const after = snapshot.after ?? new Uint8Array();
     const shared = isBound ? sharedLength(followed.prefix, after) : 0;
-    writer.u64(anew.fence);
+    writer.u64(snapshot.fence);
     if (isBound) writer.u16(shared);
     writer.u16(after.length - shared);
     writer.bytes(after.subarray(shared));
@@ -111,7 +111,10 @@ export function cursorTooOld(why: string): KvError {
 }
 
 /** @throws DecodeError, KvError `cursor-too-old` */
-function decode({ followed, document, members }: CursorScope, bytes: Uint8Array): ChangeCursor {
+function decode(
+  { followed, clusterConfig, members }: CursorScope,
+  bytes: Uint8Array,
+): ChangeCursor {
   const end = bytes.length - 4;
   if (end < 0 || new ByteReader(bytes, end).u32() !== crc32(bytes, seedOf(followed), 0, end)) {
     throw new DecodeError("the checksum is wrong");
@@ -121,10 +124,10 @@ function decode({ followed, document, members }: CursorScope, bytes: Uint8Array)
   if (format !== BOUND && format !== UNBOUND) throw new DecodeError("unknown format");
   const isBound = format === BOUND;
   const flags = reader.u8();
-  if (isBound) checkIdentity(document, reader.hex(IDENTITY_BYTES));
+  if (isBound) checkIdentity(clusterConfig, reader.hex(IDENTITY_BYTES));
   const since = reader.u64();
   const fence = timestampIn(reader);
-  const anew =
+  const snapshot =
     (flags & IN_SNAPSHOT) === 0
       ? undefined
       : {
@@ -138,15 +141,15 @@ function decode({ followed, document, members }: CursorScope, bytes: Uint8Array)
     if (!isBound && !isNodeId(name)) throw new DecodeError("invalid member");
     positions.set(name, { directory: reader.hex(DIRECTORY_BYTES), number: reader.u64() });
   }
-  if (!isBound) checkDirectories(document, [...positions.values()]);
+  if (!isBound) checkDirectories(clusterConfig, [...positions.values()]);
   const known = members.flatMap((id) => {
     const position = positions.get(isBound ? hashOf(id) : id);
     return position === undefined ? [] : [[id, position] as const];
   });
-  return { since, fence, members: new Map(known), anew };
+  return { since, fence, members: new Map(known), snapshot };
 }
 
-function checkIdentity({ finality }: CursorScope["document"], identity: string): void {
+function checkIdentity({ finality }: CursorScope["clusterConfig"], identity: string): void {
   if (finality === undefined || finality.identity === identity) return;
   throw cursorTooOld(
     `another cluster issued the cursor (identity ${identity}; this cluster is ${finality.identity})`,
@@ -157,7 +160,7 @@ function checkIdentity({ finality }: CursorScope["document"], identity: string):
  * For cursors without a cluster identity: directory ids are random, so any that this cluster has or had identifies it.
  */
 function checkDirectories(
-  { gone, voters }: CursorScope["document"],
+  { gone, voters }: CursorScope["clusterConfig"],
   positions: readonly LogPosition[],
 ): void {
   if (voters === undefined) return;

@@ -5,7 +5,7 @@ import type { HlcTimestamp } from "../hlc.ts";
 export type LogMark = readonly [number: number, stamp: HlcTimestamp];
 
 /** Minimum number of log entries between marks. */
-const ENTRIES_APART = 256;
+const ENTRIES_PER_MARK = 256;
 /** Above this count, every second mark in the older half is dropped. */
 const MARKS_MAX = 256;
 
@@ -28,7 +28,7 @@ export class LogMarks {
   add(number: number, stamp: HlcTimestamp): void {
     const last = this.#marks.at(-1);
     // Place the mark just before the entry that raises the highest timestamp.
-    if (stamp > this.#highest && number - 1 >= (last?.[0] ?? 0) + ENTRIES_APART) {
+    if (stamp > this.#highest && number - 1 >= (last?.[0] ?? 0) + ENTRIES_PER_MARK) {
       this.#marks.push([number - 1, this.#highest]);
       if (this.#marks.length > MARKS_MAX) this.#thin();
     }

@@ -15,27 +15,27 @@ export interface ReplicaVersions {
 
 export function mergedOf({ key, records }: ReplicaVersions): KvRecord | undefined {
   return records.reduce<KvRecord | undefined>(
-    (all, outline) => (outline === undefined ? all : merge(key, all, outline)),
+    (all, metadata) => (metadata === undefined ? all : merge(key, all, metadata)),
     undefined,
   );
 }
 
 /** Whether enough replicas have the merged record for later reads to see it. If not, it needs a read with repair. */
-export function isSettled(held: ReplicaVersions, holders: number, now: HlcTimestamp): boolean {
-  const merged = mergedOf(held);
+export function isSettled(versions: ReplicaVersions, holders: number, now: HlcTimestamp): boolean {
+  const merged = mergedOf(versions);
   if (merged?.mode === "strong" && !isDecided(merged, now)) return false;
   const digest = digestOf(merged);
-  return held.records.filter((outline) => digestOf(outline) === digest).length >= holders;
+  return versions.records.filter((metadata) => digestOf(metadata) === digest).length >= holders;
 }
 
 /** Whether the record that was read is at least as new as everything that the replicas reported. */
-export function covers(found: KvRecord | undefined, held: ReplicaVersions): boolean {
-  const reported = mergedOf(held);
+export function covers(found: KvRecord | undefined, versions: ReplicaVersions): boolean {
+  const reported = mergedOf(versions);
   // A register's versions are ordered by ballot, and the read has just decided which is the latest.
   if (reported === undefined || reported.mode === "strong") return true;
   if (found === undefined) return reported.versions.every(({ content }) => content === undefined);
-  const outline = metadataOf(held.key, found);
-  return digestOf(merge(held.key, outline, reported)) === digestOf(outline);
+  const metadata = metadataOf(versions.key, found);
+  return digestOf(merge(versions.key, metadata, reported)) === digestOf(metadata);
 }
 
 function isDecided(record: Extract<KvRecord, { mode: "strong" }>, now: HlcTimestamp): boolean {

@@ -10,7 +10,7 @@ import { isExpired } from "../version/version.ts";
 import type { Content, Version } from "../version/version.ts";
 
 /** The clock against which expiry is checked: the replica's or the coordinator's. */
-export type Judge = "replica" | "coordinator";
+export type ClockOwner = "replica" | "coordinator";
 
 /** A description of a replica's record, without the value bytes. */
 export interface RecordFacts {
@@ -28,7 +28,7 @@ export interface VersionFacts extends Dot {
   readonly content: ContentFacts | undefined;
   readonly expiresAt: number | undefined;
   /** The clocks according to which the version has expired; empty if it is live. */
-  readonly expiredBy: readonly Judge[];
+  readonly expiredBy: readonly ClockOwner[];
 }
 
 interface ContentFacts {
@@ -37,9 +37,9 @@ interface ContentFacts {
   readonly contentEncoding: string | undefined;
 }
 
-export type JudgeClocks = Readonly<Record<Judge, HlcTimestamp>>;
+export type ExpiryClocks = Readonly<Record<ClockOwner, HlcTimestamp>>;
 
-export function recordFacts(record: KvRecord, clocks: JudgeClocks): RecordFacts {
+export function recordFacts(record: KvRecord, clocks: ExpiryClocks): RecordFacts {
   return {
     bytes: record.bytes.length,
     digest: hash64(digestOf(record)),
@@ -57,16 +57,16 @@ export function dotsOf(record: KvRecord | undefined): readonly Dot[] {
   return versionsOf(record).map(dotOf);
 }
 
-function versionFacts(version: Version, clocks: JudgeClocks): VersionFacts {
+function versionFacts(version: Version, clocks: ExpiryClocks): VersionFacts {
   const { actor, stamp, writeId, content, expiresAt } = version;
-  const judges = ["replica", "coordinator"] as const;
+  const owners = ["replica", "coordinator"] as const;
   return {
     actor,
     stamp,
     writeId,
     content: content === undefined ? undefined : contentFacts(content),
     expiresAt,
-    expiredBy: judges.filter((judge) => isExpired(version, clocks[judge])),
+    expiredBy: owners.filter((owner) => isExpired(version, clocks[owner])),
   };
 }
 

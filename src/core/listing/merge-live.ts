@@ -35,12 +35,12 @@ export function resolveDoubtful<T>(
   { entries, through, doubtful }: MergedLive<T>,
   lookedUp: MergedPages<T>,
 ): MergedPages<T> {
-  const held = new Map(lookedUp.entries.map(({ key, values }) => [latin1Text(key), values]));
+  const stored = new Map(lookedUp.entries.map(({ key, values }) => [latin1Text(key), values]));
   const requested = new Set(doubtful.map(latin1Text));
   const cleared = entries.flatMap(({ key, values }) => {
     const id = latin1Text(key);
     if (!requested.has(id)) return [{ key, values }];
-    const now = held.get(id);
+    const now = stored.get(id);
     return now === undefined ? [] : [{ key, values: now }];
   });
   const end = lesser(through, lookedUp.through);

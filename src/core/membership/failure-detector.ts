@@ -105,7 +105,7 @@ export class FailureDetector {
     if (this.#pending.size === 0 && this.#silentSince === sentAt) this.#silentSince = undefined;
   }
 
-  answered(id: number, now: number): void {
+  recordResponse(id: number, now: number): void {
     const request = this.#pending.take(id);
     if (request === undefined) return;
     this.#silentSince = this.#pending.size > 0 ? now : undefined;
@@ -140,7 +140,7 @@ export class FailureDetector {
   }
 
   /** Must be called frequently, because only this method marks a peer as unresponsive. */
-  judge(now: number): void {
+  evaluate(now: number): void {
     if (now >= this.#lateUntil) this.#lateUntil = Number.NEGATIVE_INFINITY;
     if (this.#silentSince !== undefined && now - this.#silentSince > this.overdueAfterMs()) {
       this.#silent = true;
@@ -157,7 +157,7 @@ export class FailureDetector {
     if (isLate) this.#lateUntil = now + LATE_MS;
   }
 
-  standing(now: number): PeerStatus {
+  status(now: number): PeerStatus {
     if (this.#silent) return "silent";
     return now < this.#lateUntil ? "late" : "prompt";
   }

@@ -27,7 +27,7 @@ export class IdleTracker {
     this.#since = now;
   }
 
-  said(node: NodeId, response: HeartbeatResponse, now: number): void {
+  recordState(node: NodeId, response: HeartbeatResponse, now: number): void {
     const before = this.#lastResponses.get(node);
     if (before === undefined || !isSameState(before, response)) this.#since = now;
     this.#lastResponses.set(node, response);

@@ -25,18 +25,18 @@ export interface LivenessSignals {
   /** It has responded to a heartbeat on the current connection. */
   readonly hasResponded: boolean;
   /** It has sent a heartbeat since this node was started. */
-  readonly hasAsked: boolean;
-  readonly standing: PeerStatus;
+  readonly hasSentHeartbeat: boolean;
+  readonly status: PeerStatus;
 }
 
 export function livenessOf({
   isConnected,
   hasResponded,
-  hasAsked,
-  standing,
+  hasSentHeartbeat,
+  status,
 }: LivenessSignals): Liveness {
   if (!isConnected) return "away";
   if (!hasResponded) return "connected";
-  if (!hasAsked) return "answered";
-  return standing === "silent" ? "met" : standing;
+  if (!hasSentHeartbeat) return "answered";
+  return status === "silent" ? "met" : status;
 }

@@ -20,9 +20,12 @@ interface Host extends Pick<Introduction, "directoryId" | "remembered"> {
  */
 export function removalOf(
   { gone, layout }: Pick<ClusterConfig, "gone" | "layout">,
-  { peer, said }: { readonly peer: NodeId; readonly said: Introduction | undefined },
+  {
+    peer,
+    introduction,
+  }: { readonly peer: NodeId; readonly introduction: Introduction | undefined },
 ): string | undefined {
-  const directory = said?.directoryId;
+  const directory = introduction?.directoryId;
   // The data directory of a member that is still leaving is already listed as removed.
   const isGone = directory !== undefined && gone?.has(directory) === true;
   if (!layout.isDead(peer) && (!isGone || layout.isFullMember(peer))) return undefined;
@@ -39,14 +42,14 @@ export function isRemovalOf(node: NodeId, reason: string): boolean {
  * disk and restarted with a stale `--peers` list, and must stop serving. A mere invitation says nothing about this node:
  * `kv member add` accepts any address, including that of a node in another cluster.
  */
-export function claimsAsMember(said: Introduction | undefined): boolean {
-  if (said?.established !== undefined) return said.established;
+export function claimsAsMember(introduction: Introduction | undefined): boolean {
+  if (introduction?.established !== undefined) return introduction.established;
   // Releases up to 0.5.0 do not send this field, but they record the data directory of every member that they have met.
-  return said?.identity === undefined || said.remembered !== undefined;
+  return introduction?.identity === undefined || introduction.remembered !== undefined;
 }
 
 /** Whether this reason is sent to a non-member, because it is more specific than "not a member". */
-export function isToldToStranger(node: NodeId, reason: string): boolean {
+export function isSentToUnknownPeer(node: NodeId, reason: string): boolean {
   return isRemovalOf(node, reason) || refusalKindOf(reason) === "other-cluster";
 }
 
@@ -56,27 +59,35 @@ export function isToldToStranger(node: NodeId, reason: string): boolean {
  */
 export function refusalOfPeer(
   host: Host,
-  { peer, said }: { readonly peer: NodeId; readonly said: Introduction | undefined },
+  {
+    peer,
+    introduction,
+  }: { readonly peer: NodeId; readonly introduction: Introduction | undefined },
 ): string | undefined {
   const { id, finality } = host;
-  if (said !== undefined && isUnrecognised(host, said)) {
-    const [its, own] = [said.identity, finality?.identity].map((it) => it ?? "still to come");
+  if (introduction !== undefined && isUnrecognised(host, introduction)) {
+    const [its, own] = [introduction.identity, finality?.identity].map(
+      (it) => it ?? "still to come",
+    );
     return `'${peer}' belongs to another cluster of the same name (its identity is ${its}, that of '${id}' is ${own}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
   }
   if (finality === undefined) return undefined;
   const { release } = finality;
-  const running = said?.release ?? SILENT_RELEASE;
+  const running = introduction?.release ?? SILENT_RELEASE;
   if (!isEarlier(running, release)) return undefined;
   return `'${peer}' runs release ${running}, and this cluster's upgrade to ${release} is final: start '${peer}' with ${release} or a later release`;
 }
 
-function isUnrecognised(host: Host, said: Introduction): boolean {
+function isUnrecognised(host: Host, introduction: Introduction): boolean {
   const identity = host.finality?.identity;
-  if (said.identity === identity) return false;
-  if (said.identity !== undefined && identity !== undefined) return true;
+  if (introduction.identity === identity) return false;
+  if (introduction.identity !== undefined && identity !== undefined) return true;
   // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.
-  const isForeign = said.directoryId !== undefined && said.directoryId === host.strangeId;
-  return isForeign || (isNew(said.directoryId, host) && isNew(host.directoryId, said));
+  const isForeign =
+    introduction.directoryId !== undefined && introduction.directoryId === host.strangeId;
+  return (
+    isForeign || (isNew(introduction.directoryId, host) && isNew(host.directoryId, introduction))
+  );
 }
 
 /**

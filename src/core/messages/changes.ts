@@ -38,7 +38,7 @@ export interface LogEntry {
   readonly number: number;
   readonly key: Key;
   /** The member's current record metadata; undefined if it has no record; `unknown` if unreadable or not requested. */
-  readonly outline: KvRecord | "unknown" | undefined;
+  readonly metadata: KvRecord | "unknown" | undefined;
 }
 
 export interface LogResponse {
@@ -120,17 +120,17 @@ export function encodeLogPage(writer: ByteWriter, response: LogResponse): void {
     bitmap[partition >> 3] = (bitmap[partition >> 3] ?? 0) | (1 << (partition & 7));
   }
   writer.bytes(bitmap);
-  for (const { number, key, outline } of entries) {
+  for (const { number, key, metadata } of entries) {
     writer.u64(number);
     writer.u16(key.length);
     writer.bytes(key);
-    if (outline === undefined || outline === "unknown") {
-      writer.u8(outline === undefined ? ABSENT : UNKNOWN);
+    if (metadata === undefined || metadata === "unknown") {
+      writer.u8(metadata === undefined ? ABSENT : UNKNOWN);
       continue;
     }
     writer.u8(RECORD);
-    writer.u32(outline.bytes.length);
-    writer.bytes(outline.bytes);
+    writer.u32(metadata.bytes.length);
+    writer.bytes(metadata.bytes);
   }
 }
 
@@ -152,13 +152,13 @@ export function decodeLogPage(reader: ByteReader, { bucket }: LogRequest): LogRe
     const number = reader.u64();
     const key = copyBytes(reader.bytes(reader.u16())) as Key;
     if (key.length === 0 || key.length > KEY_BYTES_MAX) throw new DecodeError("invalid key");
-    entries.push({ number, key, outline: decodeMetadata(reader, bucket, key) });
+    entries.push({ number, key, metadata: decodeMetadata(reader, bucket, key) });
   }
   return { clock, clusterWatermark, directory, through, ended: kind === ENDED, counts, entries };
 }
 
 /** @throws DecodeError */
-function decodeMetadata(reader: ByteReader, bucket: BucketName, key: Key): LogEntry["outline"] {
+function decodeMetadata(reader: ByteReader, bucket: BucketName, key: Key): LogEntry["metadata"] {
   const kind = reader.u8();
   if (kind === ABSENT) return undefined;
   if (kind === UNKNOWN) return "unknown";

@@ -35,8 +35,8 @@ const CONFIG = 3;
 const FAILED = 5;
 const VOTE = 6;
 
-export function adoptRequest(document: ClusterConfig): ConfigQuery {
-  return { ask: "adopt", document: clusterConfigJson(document) };
+export function adoptRequest(clusterConfig: ClusterConfig): ConfigQuery {
+  return { ask: "adopt", document: clusterConfigJson(clusterConfig) };
 }
 
 /** JSON with a CRC-32 before it. */
@@ -90,9 +90,9 @@ export function decodeConfigResponse(
 
 /** @throws DecodeError, for example if a newer release wrote the configuration */
 export function readClusterConfig(json: unknown, layout: Layout): ClusterConfig {
-  const document = readable(() => parseClusterConfig(json, layout));
-  if (document === undefined) throw new DecodeError("invalid cluster configuration");
-  return document;
+  const clusterConfig = readable(() => parseClusterConfig(json, layout));
+  if (clusterConfig === undefined) throw new DecodeError("invalid cluster configuration");
+  return clusterConfig;
 }
 
 function readable<T>(parse: () => T): T {

@@ -121,7 +121,7 @@ const REQUEST_LOG = 0x24;
 const REQUEST_ATTEND = 0x27;
 const REQUEST_MISSED = 0x28;
 const REQUEST_REPORT = 0x2b;
-const REQUEST_TELL = 0x2d;
+const REQUEST_PEER_REPORT = 0x2d;
 /** Release 0.1.0 does not know the other two. */
 const REQUEST_LISTS = {
   all: 0x12,
@@ -206,7 +206,7 @@ function kindByte(request: PeerRequest): number {
     case "report":
       return REQUEST_REPORT;
     case "tell":
-      return REQUEST_TELL;
+      return REQUEST_PEER_REPORT;
     case "scan":
       return REQUEST_SCAN;
     case "list":
@@ -268,7 +268,7 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
     case REQUEST_REPORT:
       reader.finish();
       return { kind: "report" };
-    case REQUEST_TELL:
+    case REQUEST_PEER_REPORT:
       return { kind: "tell", told: decodePeerReport(reader) };
     case REQUEST_SCAN:
       return { kind: "scan", scan: decodeScan(reader) };

@@ -37,7 +37,7 @@ export function writeBackQuorumSize({ n, r, w }: { n: number; r: number; w: numb
 }
 
 /** One replica's response. These are kept in an array, because searching a handful is faster than building a Map. */
-interface Held {
+interface ReplicaRecord {
   readonly node: NodeId;
   readonly digest: Digest;
 }
@@ -53,7 +53,7 @@ export class ReadQuorum {
   readonly #key: RecordKey;
   readonly #tally: Tally;
   readonly #clusterWatermark: HlcTimestamp;
-  readonly #held: Held[] = [];
+  readonly #records: ReplicaRecord[] = [];
   readonly #known: Known[] = [];
   #clock: HlcTimestamp = NO_TIMESTAMP;
 
@@ -71,7 +71,7 @@ export class ReadQuorum {
     if (response.kind !== "ok") return;
     const { value } = response;
     if (value.clock > this.#clock) this.#clock = value.clock;
-    if ("digest" in value) this.#held.push({ node, digest: value.digest });
+    if ("digest" in value) this.#records.push({ node, digest: value.digest });
     else this.#hold(node, digestOf(value.record), value.record);
   }
 
@@ -82,7 +82,7 @@ export class ReadQuorum {
    */
   adopt(earlier: ReadQuorum): ReadonlySet<NodeId> {
     const nodes = new Set<NodeId>();
-    for (const { node, digest } of earlier.#held) {
+    for (const { node, digest } of earlier.#records) {
       const known = earlier.#recordOf(digest);
       if (known === undefined) continue;
       nodes.add(node);
@@ -94,7 +94,7 @@ export class ReadQuorum {
   }
 
   #hold(node: NodeId, digest: Digest, record: KvRecord | undefined): void {
-    this.#held.push({ node, digest });
+    this.#records.push({ node, digest });
     if (this.#recordOf(digest) === undefined) this.#known.push({ digest, record });
   }
 
@@ -119,10 +119,10 @@ export class ReadQuorum {
   finalAction(): ReadAction {
     assert(this.verdict() === "met", "an action needs the quorum");
     const [first] = this.#known;
-    if (first !== undefined && this.#held.every(({ digest }) => digest === first.digest)) {
+    if (first !== undefined && this.#records.every(({ digest }) => digest === first.digest)) {
       return { kind: "answer", record: first.record };
     }
-    const from = this.#held.filter(({ digest }) => this.#recordOf(digest) === undefined);
+    const from = this.#records.filter(({ digest }) => this.#recordOf(digest) === undefined);
     if (from.length > 0) return { kind: "fetch", from: from.map(({ node }) => node) };
     let merged: KvRecord | undefined;
     for (const { record } of this.#known) {
@@ -133,7 +133,7 @@ export class ReadQuorum {
       record === undefined || isCollectable(record, this.#clusterWatermark);
     if (this.#known.every(isGone)) return { kind: "answer", record: merged };
     const digest = digestOf(merged);
-    const holders = this.#held.filter((held) => held.digest === digest);
+    const holders = this.#records.filter((records) => records.digest === digest);
     return {
       kind: "write-back",
       record: merged,

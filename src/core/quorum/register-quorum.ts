@@ -32,7 +32,7 @@ export class RegisterQuorum {
   }
 
   /** A replica outside the largest group counts as failed, so that the round queries another one. */
-  judge(
+  classify(
     response: ReplicaResponse<ReadResponse | DigestResponse>,
   ): ReplicaResponse<ReadResponse | DigestResponse> {
     if (response.kind !== "ok") return response;

@@ -15,7 +15,7 @@ export class SequencerQuorum {
   }
 
   /** Converts a failure to a rejection if nothing was applied and another replica might succeed. */
-  judge(response: ReplicaResponse<SequencerResponse>): ReplicaResponse<SequencerResponse> {
+  classify(response: ReplicaResponse<SequencerResponse>): ReplicaResponse<SequencerResponse> {
     if (response.kind !== "ok" || response.value.kind !== "failed") return response;
     const { error } = response.value;
     if (error.retry !== "after" || error.outcome !== "not-applied") return response;

@@ -13,7 +13,7 @@ export class VoteQuorum extends WriteQuorum {
   #hurried = false;
   #newest: StrongRecord | undefined;
 
-  judge(response: ReplicaResponse<Vote>): ReplicaResponse<Vote> {
+  classify(response: ReplicaResponse<Vote>): ReplicaResponse<Vote> {
     if (response.kind !== "ok" || response.value.kind === "granted") return response;
     const { promised } = response.value;
     if (promised > this.#preemptedBy) this.#preemptedBy = promised;
@@ -46,7 +46,7 @@ export class VoteQuorum extends WriteQuorum {
   }
 
   /** The highest ballot that preempted this one; {@link NO_BALLOT} if none did. */
-  get outbid(): Ballot {
+  get preemptedBy(): Ballot {
     return this.#preemptedBy;
   }
 

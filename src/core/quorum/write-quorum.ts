@@ -8,7 +8,7 @@ import type { QuorumSize, Verdict } from "./tally.ts";
 export class WriteQuorum {
   readonly #tally: Tally;
   #sent = 0;
-  #lacksSpace = false;
+  #isOutOfSpace = false;
 
   constructor(size: QuorumSize) {
     this.#tally = new Tally(size);
@@ -21,12 +21,12 @@ export class WriteQuorum {
 
   add(node: NodeId, response: ReplicaResponse<unknown>): void {
     this.#tally.add(node, response.kind);
-    if (response.kind === "refused" && response.reason === "no-space") this.#lacksSpace = true;
+    if (response.kind === "refused" && response.reason === "no-space") this.#isOutOfSpace = true;
   }
 
   /** Whether a replica rejected the write for lack of disk space. */
-  get lacksSpace(): boolean {
-    return this.#lacksSpace;
+  get isOutOfSpace(): boolean {
+    return this.#isOutOfSpace;
   }
 
   /** False once W is out of reach: sending the write to further replicas could then only do harm. */

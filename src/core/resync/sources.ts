@@ -16,7 +16,7 @@ export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): 
 
 /** A partition that a node copies. */
 export interface Copy {
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   readonly partition: number;
   readonly node: NodeId;
   /** True for an inbound transfer in a rebalance; false for a resync after data loss. */
@@ -56,8 +56,8 @@ export function coversCopy(
   before: ClusterConfig,
   after: ClusterConfig,
 ): boolean {
-  const sourcesBy = (document: ClusterConfig): readonly string[] =>
-    sharers({ document, partition, node, isInbound: false }).map(
+  const sourcesBy = (clusterConfig: ClusterConfig): readonly string[] =>
+    sharers({ clusterConfig, partition, node, isInbound: false }).map(
       ({ others, needed }) => `${needed} of ${others.join(" ")}`,
     );
   const known = new Set(sourcesBy(before));
@@ -71,7 +71,7 @@ const NOBODY: ReadonlySet<NodeId> = new Set();
  * acknowledged write. While the partition is moving, these are its previous replicas.
  */
 function sharers({
-  document: { layout, buckets },
+  clusterConfig: { layout, buckets },
   partition,
   node,
   isInbound,

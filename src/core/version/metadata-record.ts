@@ -23,7 +23,7 @@ const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
  * Its frame is that of a record: the first byte says how to read it, and the checksum is at the end.
  */
 export class MetadataRecord {
-  readonly kind = "outlined";
+  readonly kind = "metadata";
   /** The record, without its values if they are stored separately. */
   readonly record: KvRecord;
   /** Size of the record with its values. */
@@ -32,10 +32,10 @@ export class MetadataRecord {
   readonly #checksum: Uint8Array | undefined;
   #digest: Digest | undefined;
 
-  constructor(record: KvRecord, apart?: { recordBytes: number; checksum: Uint8Array }) {
+  constructor(record: KvRecord, separated?: { recordBytes: number; checksum: Uint8Array }) {
     this.record = record;
-    this.recordBytes = apart?.recordBytes ?? record.bytes.length;
-    this.#checksum = apart?.checksum;
+    this.recordBytes = separated?.recordBytes ?? record.bytes.length;
+    this.#checksum = separated?.checksum;
   }
 
   /** Whether `record` includes its values. */

@@ -34,9 +34,9 @@ export function isRepairing({ mode, readRepair, replicas }: KeyExplanation): boo
 
 /** Nodes whose record has changed. */
 export function changedReplicas(before: KeyExplanation, after: KeyExplanation): readonly string[] {
-  const held = new Map(before.replicas.map((replica) => [replica.node, replica]));
+  const previous = new Map(before.replicas.map((replica) => [replica.node, replica]));
   return after.replicas
-    .filter((replica) => isChanged(held.get(replica.node), replica))
+    .filter((replica) => isChanged(previous.get(replica.node), replica))
     .map(({ node }) => node);
 }
 

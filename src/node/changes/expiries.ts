@@ -51,7 +51,7 @@ export class Expiries {
     const due = [...changeLog.buckets].find(([, { knowsExpiries }]) => !knowsExpiries);
     // The bucket had values before its change feed was enabled, so their expiry times must be indexed.
     if (due === undefined || !(await this.#index(due[0], 0))) return;
-    const write = changeLog.learn(due[0], { knowsExpiries: true });
+    const write = changeLog.update(due[0], { knowsExpiries: true });
     if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
   }
 
@@ -92,7 +92,7 @@ export class Expiries {
       const expired = keys.filter((_, at) => {
         const each = found[at];
         if (each === undefined || each.kind === "failed" || each.kind === "newer") return true;
-        const record = each.kind === "outlined" ? each.outline.record : each.record;
+        const record = each.kind === "metadata" ? each.metadata.record : each.record;
         return (
           record?.versions.some((version) => isExpired(version, timestampOfMs(nowMs))) ?? false
         );
@@ -143,7 +143,7 @@ interface Expiry {
 function expiriesOf(key: Uint8Array, value: Uint8Array): readonly Expiry[] {
   const address = parseRecordKey(key);
   const decoded = address && decodeMetadataRecord(address, value);
-  if (address === undefined || decoded?.kind !== "outlined") return [];
+  if (address === undefined || decoded?.kind !== "metadata") return [];
   return decoded.record.versions.flatMap(({ content, expiresAt }) =>
     content === undefined || expiresAt === undefined ? [] : [{ key: address, expiresAt }],
   );

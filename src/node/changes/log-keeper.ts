@@ -29,7 +29,7 @@ const TRIM_EVERY = 100_000;
 const NAMES_MAX = 1_000;
 
 interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly telemetry: Telemetry;
 }
 
@@ -56,9 +56,9 @@ export class LogKeeper {
 
   /** Starts logging the buckets that have a change feed in the current cluster configuration. */
   onConfig(): void {
-    const { changeLog, commits, document } = this.#modules;
+    const { changeLog, commits, clusterConfig } = this.#modules;
     const before = new Set(changeLog.buckets.values());
-    const write = changeLog.onConfig(document());
+    const write = changeLog.onConfig(clusterConfig());
     if (write === undefined) return;
     this.#trimAt = 0;
     const begun = [...changeLog.buckets].filter(([, logged]) => !before.has(logged));
@@ -103,7 +103,7 @@ export class LogKeeper {
   async #makeReady(): Promise<void> {
     const { changeLog, commits } = this.#modules;
     for (const name of changeLog.buckets.keys()) {
-      const write = changeLog.isReady(name) ? undefined : changeLog.learn(name, {});
+      const write = changeLog.isReady(name) ? undefined : changeLog.update(name, {});
       if (write === undefined) continue;
       await commits.put({ kind: "local", writes: [write] });
       changeLog.onReady([name]);
@@ -129,7 +129,7 @@ export class LogKeeper {
       const isFullyLogged =
         ended && (await holdsOnly(storage, bucket, new Set(named.map(latin1Text))));
       if (!isFullyLogged) continue;
-      const write = changeLog.learn(bucket, { stamp: NO_TIMESTAMP, knowsExpiries: true });
+      const write = changeLog.update(bucket, { stamp: NO_TIMESTAMP, knowsExpiries: true });
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
   }

@@ -70,16 +70,16 @@ export class Ballots {
   }
 
   /** Handles vote requests serially. */
-  answer(request: VoteRequest): Promise<ConfigVote> {
+  respond(request: VoteRequest): Promise<ConfigVote> {
     return this.#voting.run(() => this.#vote(request));
   }
 
   async #vote(request: VoteRequest): Promise<ConfigVote> {
     const { coordinators, configManager, membership, resync, store } = this.#modules;
     if (request.ask === "take") {
-      const document = readClusterConfig(request.document, configManager.current.layout);
-      await configManager.adopt(document);
-      const granted = configManager.current.version >= document.version;
+      const clusterConfig = readClusterConfig(request.document, configManager.current.layout);
+      await configManager.adopt(clusterConfig);
+      const granted = configManager.current.version >= clusterConfig.version;
       const { quietMs } = coordinators;
       return this.#voteOf({
         granted,

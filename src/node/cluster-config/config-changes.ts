@@ -36,7 +36,7 @@ interface ConfigChangesModules {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "adopt" | "checkMembers" | "current">;
-  readonly client: Pick<ConfigClient, "ask">;
+  readonly client: Pick<ConfigClient, "send">;
   /** Used once changes are decided by majority vote. */
   readonly majority: Pick<MajorityChanges, "change">;
   /** Whether the member is up and can therefore drive a change. */
@@ -103,7 +103,7 @@ export class ConfigChanges {
     const deadline = clock.now() + grantedMs;
     if (first === self) return this.#inTime(this.inOrder(change, deadline), grantedMs);
     const query = { ask: "change", change } as const;
-    const response = await client.ask(first, query, deadline);
+    const response = await client.send(first, query, deadline);
     if (response.kind === "ok") {
       await this.#adopt(response.value, "change-unknown");
       return response.value;
@@ -212,9 +212,9 @@ export class ConfigChanges {
     if (blocker !== undefined) throw new KvError(code, blocker);
   }
 
-  async #adopt(document: ClusterConfig, code: FailureCode): Promise<void> {
+  async #adopt(clusterConfig: ClusterConfig, code: FailureCode): Promise<void> {
     try {
-      await this.#modules.configManager.adopt(document);
+      await this.#modules.configManager.adopt(clusterConfig);
     } catch (error) {
       throw new KvError(
         code,
@@ -233,13 +233,13 @@ export class ConfigChanges {
   ): Promise<ReadonlyMap<NodeId, ReplicaResponse<ClusterConfig>>> {
     const { client, clock, self } = this.#modules;
     const soon = Math.min(deadline, clock.now() + JOINING_MS_MAX);
-    const answers = layout.others(self).map(async (member) => {
+    const pending = layout.others(self).map(async (member) => {
       const isNeeded = layout.isFullMember(member);
       const until = isNeeded ? deadline : soon;
-      const response = await client.ask(member, query, until).catch(failedResponse);
+      const response = await client.send(member, query, until).catch(failedResponse);
       return isNeeded || response.kind === "ok" ? ([[member, response]] as const) : [];
     });
-    return new Map((await Promise.all(answers)).flat());
+    return new Map((await Promise.all(pending)).flat());
   }
 
   get #sequencer(): NodeId {
@@ -276,10 +276,10 @@ function isSame(a: ClusterConfig, b: ClusterConfig): boolean {
 }
 
 function throwIfFailed(
-  answers: ReadonlyMap<NodeId, ReplicaResponse<ClusterConfig>>,
+  pending: ReadonlyMap<NodeId, ReplicaResponse<ClusterConfig>>,
   code: FailureCode,
 ): void {
-  const failed = [...answers].flatMap(([member, response]) =>
+  const failed = [...pending].flatMap(([member, response]) =>
     response.kind === "ok" ? [] : [`${member} ${reasonText(response.reason)}`],
   );
   if (failed.length > 0) throw new KvError(code, failed.join(", "));

@@ -24,20 +24,21 @@ export class ConfigClient {
   }
 
   /** @throws KvError the failure that the member reports */
-  async ask(
+  async send(
     member: NodeId,
-    question: ConfigQuery,
+    query: ConfigQuery,
     deadline: Instant,
   ): Promise<ReplicaResponse<ClusterConfig>> {
-    const before = this.#modules.document();
-    const response = await this.#send(member, question, deadline);
+    const before = this.#modules.clusterConfig();
+    const response = await this.#send(member, query, deadline);
     if (response.kind !== "ok") return response;
     try {
       if (response.value.kind !== "document")
         throw new DecodeError("the response contains no cluster configuration");
       const json = response.value.document;
       // A configuration without a layout implies the initial one, which this node may have replaced while it waited.
-      const { layout } = fieldsOf(json)?.has("layout") === true ? this.#modules.document() : before;
+      const { layout } =
+        fieldsOf(json)?.has("layout") === true ? this.#modules.clusterConfig() : before;
       return { kind: "ok", value: readClusterConfig(json, layout) };
     } catch (error) {
       if (error instanceof DecodeError) return { kind: "unknown", reason: "damaged-answer" };
@@ -48,10 +49,10 @@ export class ConfigClient {
   /** @throws KvError the failure that the member reports */
   async vote(
     member: NodeId,
-    question: VoteRequest,
+    query: VoteRequest,
     deadline: Instant,
   ): Promise<ReplicaResponse<ConfigVote>> {
-    const response = await this.#send(member, question, deadline);
+    const response = await this.#send(member, query, deadline);
     if (response.kind !== "ok") return response;
     if (response.value.kind === "vote") return { kind: "ok", value: response.value.vote };
     return { kind: "unknown", reason: "damaged-answer" };
@@ -59,10 +60,10 @@ export class ConfigClient {
 
   async #send(
     member: NodeId,
-    question: ConfigRequest,
+    query: ConfigRequest,
     deadline: Instant,
   ): Promise<ReplicaResponse<Exclude<ConfigResponse, { readonly kind: "failed" }>>> {
-    const request = { kind: "document", question } as const;
+    const request = { kind: "document", question: query } as const;
     const requested = { peer: member, request, deadline };
     const response = await requestPeer(requested, decodeConfigReply, this.#modules);
     if (response.kind !== "ok") return response;

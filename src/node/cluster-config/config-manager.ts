@@ -20,13 +20,13 @@ const OUTDATED =
 interface ConfigManagerModules {
   readonly self: NodeId;
   /** Whether the configuration still includes this node. */
-  readonly hasPart: (document: ClusterConfig) => boolean;
+  readonly hasPart: (clusterConfig: ClusterConfig) => boolean;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  readonly client: Pick<ConfigClient, "ask">;
+  readonly client: Pick<ConfigClient, "send">;
   readonly current: CurrentConfig;
   readonly membership: Pick<Membership, "follow" | "introductionOf" | "isRemoved">;
-  readonly store: Pick<Store, "hadConfig" | "putDocument">;
+  readonly store: Pick<Store, "hadConfig" | "putClusterConfig">;
 }
 
 /**
@@ -46,7 +46,7 @@ export class ConfigManager {
   #isShared = false;
   /** The version that each peer reported last. */
   readonly #peerVersions = new Map<NodeId, number>();
-  #newestHeard = 0;
+  #newestSeen = 0;
   #isMember = true;
   #fetching = false;
   #storing: Promise<void> = Promise.resolve();
@@ -71,26 +71,26 @@ export class ConfigManager {
   }
 
   /** False until this node has learned which configuration its cluster uses. */
-  get isInformed(): boolean {
+  get hasClusterConfig(): boolean {
     return this.#awaited.size === 0 && !this.#isOutdated;
   }
 
   /** The version to report in heartbeats; 0 while this node does not know whether it has the newest. */
   get announced(): number {
-    return this.isInformed ? this.current.version : 0;
+    return this.hasClusterConfig ? this.current.version : 0;
   }
 
   get isBehind(): boolean {
-    return !this.isInformed || this.#hasHeardOfNewer || !this.isMember;
+    return !this.hasClusterConfig || this.#knowsOfNewer || !this.isMember;
   }
 
   /** A peer has announced a newer configuration that this node does not have yet. */
   get isMissingNewest(): boolean {
-    return this.isInformed && this.#hasHeardOfNewer && this.isMember;
+    return this.hasClusterConfig && this.#knowsOfNewer && this.isMember;
   }
 
-  get #hasHeardOfNewer(): boolean {
-    return this.#newestHeard > this.current.version;
+  get #knowsOfNewer(): boolean {
+    return this.#newestSeen > this.current.version;
   }
 
   /** False once this node has left the cluster. It learns of no later changes. */
@@ -116,10 +116,10 @@ export class ConfigManager {
   }
 
   /** Called when a peer has reported its configuration version. */
-  onHeard(peer: NodeId, version: number): void {
+  onHeartbeatResponse(peer: NodeId, version: number): void {
     this.#peerVersions.set(peer, version);
     // The maximum can decrease: a version whose only copy was lost with a disk was never acknowledged.
-    this.#newestHeard = Math.max(...this.#peerVersions.values());
+    this.#newestSeen = Math.max(...this.#peerVersions.values());
     this.#notifyWaiters();
     if (version === this.current.version) this.#share();
     if (version > this.current.version) {
@@ -128,7 +128,7 @@ export class ConfigManager {
       // One member that knows the newest configuration is enough. If none knows it, there has never been a change.
       if (version > 0) this.#awaited.clear();
       else this.#awaited.delete(peer);
-      if (this.#awaited.size === 0) this.#learned();
+      if (this.#awaited.size === 0) this.#onVersionSeen();
     }
   }
 
@@ -141,8 +141,8 @@ export class ConfigManager {
   }
 
   /** Resolves when this configuration, or a newer one, is on disk and current. */
-  adopt(document: ClusterConfig): Promise<void> {
-    const stored = this.#storing.then(() => this.#store(document));
+  adopt(clusterConfig: ClusterConfig): Promise<void> {
+    const stored = this.#storing.then(() => this.#store(clusterConfig));
     this.#storing = stored.catch(() => {});
     return stored;
   }
@@ -180,25 +180,25 @@ export class ConfigManager {
     });
   }
 
-  async #store(document: ClusterConfig): Promise<void> {
-    if (document.version <= this.current.version) return;
-    if (!canSucceed(document, this.current)) {
+  async #store(clusterConfig: ClusterConfig): Promise<void> {
+    if (clusterConfig.version <= this.current.version) return;
+    if (!canSucceed(clusterConfig, this.current)) {
       throw new KvError(
         "change-unknown",
         "this member belongs to a different cluster, which is already finalised",
       );
     }
-    await this.#modules.store.putDocument(clusterConfigWrite(document), document);
-    this.#modules.current.set(document);
-    this.#isMember = this.#modules.hasPart(document);
+    await this.#modules.store.putClusterConfig(clusterConfigWrite(clusterConfig), clusterConfig);
+    this.#modules.current.set(clusterConfig);
+    this.#isMember = this.#modules.hasPart(clusterConfig);
     this.#awaited.clear();
     this.#isShared = false;
-    const { version, layout } = document;
+    const { version, layout } = clusterConfig;
     const about = {
       version,
       epoch: layout.epoch.number,
       stage: layout.transfer?.stage,
-      final: document.finality?.release,
+      final: clusterConfig.finality?.release,
     };
     this.#modules.telemetry.log.info(about, "the cluster configuration has changed");
     for (const onChange of this.#onChange) onChange();
@@ -213,9 +213,11 @@ export class ConfigManager {
   }
 
   /** The current configuration is confirmed to be the newest. Store it, so that the next start finds it. */
-  #learned(): void {
+  #onVersionSeen(): void {
     this.#storing = this.#storing
-      .then(() => this.#modules.store.putDocument(clusterConfigWrite(this.current), this.current))
+      .then(() =>
+        this.#modules.store.putClusterConfig(clusterConfigWrite(this.current), this.current),
+      )
       .catch((error: unknown) => this.#notStored(error));
     for (const onChange of this.#onChange) onChange();
     this.#notifyWaiters();
@@ -227,7 +229,7 @@ export class ConfigManager {
     this.#fetching = true;
     try {
       const { client, clock } = this.#modules;
-      const response = await client.ask(peer, { ask: "tell" }, clock.now() + CATCH_UP_MS_MAX);
+      const response = await client.send(peer, { ask: "tell" }, clock.now() + CATCH_UP_MS_MAX);
       if (response.kind !== "ok") return;
       if (
         response.value.version > this.current.version &&
@@ -249,7 +251,7 @@ export class ConfigManager {
   /** Ignores the peer's version. Otherwise this node would wait forever for a configuration that it rejects. */
   #ignoreForeignPeer(peer: NodeId): void {
     this.#peerVersions.delete(peer);
-    this.#newestHeard = Math.max(0, ...this.#peerVersions.values());
+    this.#newestSeen = Math.max(0, ...this.#peerVersions.values());
     const { membership } = this.#modules;
     const directoryId = membership.introductionOf(peer)?.directoryId;
     if (directoryId !== undefined) this.#foreignDirectories.set(peer, directoryId);

@@ -15,7 +15,7 @@ import type { ConfigManager } from "./config-manager.ts";
 import type { Store } from "../store/store.ts";
 
 interface ConfigServerModules {
-  readonly ballots: Pick<Ballots, "answer">;
+  readonly ballots: Pick<Ballots, "respond">;
   readonly changes: Pick<ConfigChanges, "inOrder">;
   readonly configManager: Pick<ConfigManager, "adopt" | "current" | "stored">;
   readonly store: Pick<Store, "space">;
@@ -29,10 +29,10 @@ export class ConfigServer {
     this.#modules = modules;
   }
 
-  async answer(request: ConfigRequest, deadline: Instant): Promise<ConfigResponse> {
+  async respond(request: ConfigRequest, deadline: Instant): Promise<ConfigResponse> {
     try {
       if (request.ask === "promise" || request.ask === "accept" || request.ask === "take") {
-        return { kind: "vote", vote: await this.#modules.ballots.answer(request) };
+        return { kind: "vote", vote: await this.#modules.ballots.respond(request) };
       }
       return { kind: "document", document: clusterConfigJson(await this.#done(request, deadline)) };
     } catch (error) {

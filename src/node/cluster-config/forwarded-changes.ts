@@ -9,7 +9,7 @@ import type { ConfigClient } from "./config-client.ts";
 import type { ConfigManager } from "./config-manager.ts";
 
 interface ForwardedChangesModules {
-  readonly client: Pick<ConfigClient, "ask">;
+  readonly client: Pick<ConfigClient, "send">;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "adopt" | "current">;
   readonly membership: Pick<Membership, "isAtLeast">;
@@ -35,7 +35,7 @@ export class ForwardedChanges {
       );
     }
     const deadline = clock.now() + Math.min(timeoutMs, CHANGE_MS_MAX);
-    const response = await client.ask(member.id, { ask: "change", change }, deadline);
+    const response = await client.send(member.id, { ask: "change", change }, deadline);
     if (response.kind === "ok") {
       await configManager.adopt(response.value);
       return response.value;

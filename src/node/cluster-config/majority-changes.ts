@@ -39,7 +39,7 @@ const STRAGGLER_MS_MAX = 500;
 
 interface MajorityChangesModules {
   readonly self: NodeId;
-  readonly ballots: Pick<Ballots, "answer">;
+  readonly ballots: Pick<Ballots, "respond">;
   readonly client: Pick<ConfigClient, "vote">;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "adopt" | "current">;
@@ -103,9 +103,9 @@ export class MajorityChanges {
       if (next === base) return base;
       attempt.mayBeDecided ||= accepted === undefined;
       if (!(await this.#decide(base, next, { ballot, attempt }))) continue;
-      const told = await this.#distribute(base, next, attempt.deadline);
+      const responses = await this.#distribute(base, next, attempt.deadline);
       if (accepted !== undefined) continue;
-      await this.#untilInEffect(next, attempt, told);
+      await this.#untilInEffect(next, attempt, responses);
       return next;
     }
   }
@@ -136,8 +136,13 @@ export class MajorityChanges {
     next: ClusterConfig,
     { ballot, attempt }: { readonly ballot: ConfigBallot; readonly attempt: Attempt },
   ): Promise<boolean> {
-    const document = clusterConfigJson(next);
-    const request = { ask: "accept", version: next.version, ballot, document } as const;
+    const clusterConfig = clusterConfigJson(next);
+    const request = {
+      ask: "accept",
+      version: next.version,
+      ballot,
+      document: clusterConfig,
+    } as const;
     const votes = await this.#requestVotes(base, request, attempt.deadline);
     return this.#isMet(votes, base, attempt);
   }
@@ -182,34 +187,37 @@ export class MajorityChanges {
     // The configuration is decided, whether or not this node can store it.
     await this.#modules.configManager.adopt(next).catch(notStored);
     const members = [...base.layout.members, ...next.layout.members].map(({ id }) => id);
-    const { told } = await this.#queryMembers([...new Set(members)], next, { request, deadline });
-    return new Map([...told].filter(([, { version }]) => version >= next.version));
+    const { told: responses } = await this.#queryMembers([...new Set(members)], next, {
+      request,
+      deadline,
+    });
+    return new Map([...responses].filter(([, { version }]) => version >= next.version));
   }
 
   /**
    * Waits until no node can coordinate with an earlier configuration.
    *
-   * @param told the responses of the members that stored it, which say how long ago each last renewed an earlier lease
+   * @param responses the responses of the members that stored it, which say how long ago each last renewed an earlier lease
    */
   async #untilInEffect(
-    document: ClusterConfig,
+    clusterConfig: ClusterConfig,
     attempt: Attempt,
-    told: ReadonlyMap<NodeId, ConfigVote> = new Map(),
+    responses: ReadonlyMap<NodeId, ConfigVote> = new Map(),
   ): Promise<void> {
     const { clock, configManager, membership } = this.#modules;
-    const leasesExpireAt = clock.now() + this.#leaseExpiryMs(document, told);
-    while (this.#versionInEffect < document.version) {
+    const leasesExpireAt = clock.now() + this.#leaseExpiryMs(clusterConfig, responses);
+    while (this.#versionInEffect < clusterConfig.version) {
       // A later version is decided only after this one is in effect. If its disk failed, this node has an earlier one.
-      const ahead = configManager.current.version - document.version;
+      const ahead = configManager.current.version - clusterConfig.version;
       if (
         ahead > 0 ||
         (ahead === 0 && membership.propagation.checkInEffect()) ||
         clock.now() >= leasesExpireAt
       ) {
-        this.#versionInEffect = document.version;
-        membership.propagation.recordInEffect(document.version);
+        this.#versionInEffect = clusterConfig.version;
+        membership.propagation.recordInEffect(clusterConfig.version);
       } else if (clock.now() >= attempt.deadline) {
-        attempt.failures = this.#leaseWait(document, attempt);
+        attempt.failures = this.#leaseWait(clusterConfig, attempt);
         throw failureOf(attempt);
       } else await sleep(clock, POLL_MS);
     }
@@ -233,16 +241,16 @@ export class MajorityChanges {
   }
 
   /** The time until the leases of all nodes that have not stored this configuration have expired. */
-  #leaseExpiryMs(document: ClusterConfig, told: ReadonlyMap<NodeId, ConfigVote>): number {
-    const { voters = new Map<NodeId, string>(), layout } = document;
-    const absent = layout.members.filter(({ id }) => !told.has(id));
-    const votes = [...told].filter(([id, vote]) => isVoter(document, id, vote));
+  #leaseExpiryMs(clusterConfig: ClusterConfig, responses: ReadonlyMap<NodeId, ConfigVote>): number {
+    const { voters = new Map<NodeId, string>(), layout } = clusterConfig;
+    const absent = layout.members.filter(({ id }) => !responses.has(id));
+    const votes = [...responses].filter(([id, vote]) => isVoter(clusterConfig, id, vote));
     const areQuiet = votes.every(
       ([, { coordinatorsQuietMs }]) => coordinatorsQuietMs === undefined,
     );
     if (absent.length === 0 && areQuiet) return 0;
-    if (document.version === document.votedSince) return Infinity;
-    const needed = votesNeeded(voters, lostOf(voters, told));
+    if (clusterConfig.version === clusterConfig.votedSince) return Infinity;
+    const needed = votesNeeded(voters, lostOf(voters, responses));
     if (votes.length < needed) return Infinity;
     // A lease needs confirmation from a majority, and every majority includes at least one of these voters.
     const leftOf = (quietOf: (vote: ConfigVote) => number): number => {
@@ -270,44 +278,44 @@ export class MajorityChanges {
 
   /** Sends the request to the voters of the configuration. */
   async #requestVotes(
-    document: ClusterConfig,
+    clusterConfig: ClusterConfig,
     request: VoteRequest,
     deadline: Instant,
   ): Promise<Votes> {
-    const { layout, voters = new Map<NodeId, string>() } = document;
+    const { layout, voters = new Map<NodeId, string>() } = clusterConfig;
     const requested =
       layout.members.length === 1 ? layout.members.map(({ id }) => id) : [...voters.keys()];
-    return this.#queryMembers(requested, document, { request, deadline });
+    return this.#queryMembers(requested, clusterConfig, { request, deadline });
   }
 
   async #queryMembers(
     members: readonly NodeId[],
-    document: ClusterConfig,
+    clusterConfig: ClusterConfig,
     { request, deadline }: { readonly request: VoteRequest; readonly deadline: Instant },
   ): Promise<Votes> {
     const { clock } = this.#modules;
-    const { voters = new Map<NodeId, string>() } = document;
-    const told = new Map<NodeId, ConfigVote>();
+    const { voters = new Map<NodeId, string>() } = clusterConfig;
+    const responses = new Map<NodeId, ConfigVote>();
     const failures = new Map<NodeId, string>();
     const tally = (): Votes => {
       const isGranted = ([id, vote]: readonly [NodeId, ConfigVote]): boolean =>
-        vote.granted && isVoter(document, id, vote);
+        vote.granted && isVoter(clusterConfig, id, vote);
       const each = [...failures].map(([id, why]) => `${id} ${why}`);
       return {
-        told,
-        granted: [...told].filter(isGranted).length,
-        needed: votesNeeded(voters, lostOf(voters, told)),
+        told: responses,
+        granted: [...responses].filter(isGranted).length,
+        needed: votesNeeded(voters, lostOf(voters, responses)),
         failures: each.length === 0 ? "" : ` (${each.join(", ")})`,
       };
     };
     const pauseMs = request.ask === "take" ? STRAGGLER_MS_MAX : 0;
     let restUntil = deadline;
-    const asks = members.map(async (member) => {
+    const requests = members.map(async (member) => {
       const vote = await this.#voteOf(member, request, deadline);
       if (typeof vote === "string") failures.set(member, vote);
-      else told.set(member, vote);
+      else responses.set(member, vote);
     });
-    const all = Promise.all(asks).then(() => "all" as const);
+    const all = Promise.all(requests).then(() => "all" as const);
     for (;;) {
       const end = await Promise.race([all, sleep(clock, POLL_MS)]);
       const votes = tally();
@@ -325,7 +333,7 @@ export class MajorityChanges {
   ): Promise<ConfigVote | string> {
     const { ballots, client, self } = this.#modules;
     try {
-      if (member === self) return await ballots.answer(request);
+      if (member === self) return await ballots.respond(request);
       const response = await client.vote(member, request, deadline);
       return response.kind === "ok" ? response.value : reasonText(response.reason);
     } catch (error) {
@@ -360,10 +368,10 @@ function failureOf({ mayBeDecided, failures }: Attempt): KvError {
 /** The number of voters that responded with a different data directory than the one registered for their vote. */
 function lostOf(
   voters: ReadonlyMap<NodeId, string>,
-  told: ReadonlyMap<NodeId, ConfigVote>,
+  responses: ReadonlyMap<NodeId, ConfigVote>,
 ): number {
   return [...voters].filter(([id, directory]) => {
-    const reported = told.get(id);
+    const reported = responses.get(id);
     return reported !== undefined && reported.directory !== directory && !reported.claims;
   }).length;
 }

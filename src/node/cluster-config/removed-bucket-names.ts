@@ -22,7 +22,7 @@ const PAUSE_FACTOR = 4;
 interface RemovedBucketNamesModules {
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** Every member is up and has this configuration, and no rebalance is in progress. */
   readonly isSteady: () => boolean;
   readonly replicas: Replicas;
@@ -76,12 +76,12 @@ export class RemovedBucketNames {
   }
 
   async #round(): Promise<void> {
-    const { changes, clock, document } = this.#modules;
+    const { changes, clock, clusterConfig } = this.#modules;
     const before = this.#gone;
     const gone = new Set<BucketName>();
     this.#gone = gone;
-    if (!changes.isSequencer || document().finality === undefined) return;
-    for (const name of [...document().removed].slice(0, NAMES_MAX)) {
+    if (!changes.isSequencer || clusterConfig().finality === undefined) return;
+    for (const name of [...clusterConfig().removed].slice(0, NAMES_MAX)) {
       if (this.#pauses.ended || !this.#modules.isSteady()) return;
       const begun = clock.now();
       if (await this.#isGone(name)) gone.add(name);
@@ -94,8 +94,8 @@ export class RemovedBucketNames {
 
   /** Whether every member reports that it stores no record of the bucket. */
   async #isGone(bucket: BucketName): Promise<boolean> {
-    const { document, replicas } = this.#modules;
-    const members = document().layout.members.map(({ id }) => id);
+    const { clusterConfig, replicas } = this.#modules;
+    const members = clusterConfig().layout.members.map(({ id }) => id);
     const responses = await Promise.all(members.map((member) => this.#request(member, bucket)));
     return (
       members.every((member) => replicas.isPrompt(member)) &&

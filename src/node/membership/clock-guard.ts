@@ -50,7 +50,7 @@ export class ClockGuard {
   /** Whether the clock is safe. Checks again if the clock has jumped since the last check. */
   isRight(): boolean {
     // A jump since the last heartbeat may have introduced skew, or corrected it.
-    if (this.#hasMoved()) this.judge();
+    if (this.#hasMoved()) this.evaluate();
     return this.#problem === undefined;
   }
 
@@ -60,7 +60,7 @@ export class ClockGuard {
     throw new KvError("clock-unsafe", this.#problem, { retryAfterMs: RETRY_AFTER_MS });
   }
 
-  judge(): void {
+  evaluate(): void {
     const { isResponding, members, telemetry } = this.#modules;
     const hasMoved = this.#hasMoved();
     this.#checkedOffsetMs = this.#aheadMs();

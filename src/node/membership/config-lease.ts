@@ -28,7 +28,7 @@ interface ConfigLeaseModules {
   readonly clock: Clock;
   /** The identity with which this node votes. */
   readonly voter: () => Voter;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly isConnected: (member: NodeId) => boolean;
   /** All members except this node. */
   readonly members: ReadonlyMap<NodeId, KnownMember>;
@@ -69,7 +69,7 @@ export class ConfigLease {
    * @returns undefined if the lease is valid now.
    * @throws KvError `starting-or-draining` with this outcome if it is not renewed within 2 s, or by `until`
    */
-  held(outcome: Outcome, until: Instant): Promise<void> | undefined {
+  whenValid(outcome: Outcome, until: Instant): Promise<void> | undefined {
     if (this.holds) return undefined;
     const { clock } = this.#modules;
     // Without a connection to a majority, waiting is pointless. Fail fast so that the client tries another node.
@@ -88,10 +88,10 @@ export class ConfigLease {
   }
 
   get #reachesMajority(): boolean {
-    const { document, isConnected, self, voter } = this.#modules;
-    const { voters = new Map<NodeId, string>() } = document();
+    const { clusterConfig, isConnected, self, voter } = this.#modules;
+    const { voters = new Map<NodeId, string>() } = clusterConfig();
     const others = [...voters.keys()].filter((id) => id !== self && isConnected(id));
-    const own = isVoter(document(), self, voter()) ? 1 : 0;
+    const own = isVoter(clusterConfig(), self, voter()) ? 1 : 0;
     return others.length + own >= votesNeeded(voters, this.#lost(voters));
   }
 
@@ -120,10 +120,10 @@ export class ConfigLease {
   }
 
   #granted(): Moment {
-    const { clock, document, self, voter } = this.#modules;
-    const { version, voters } = document();
+    const { clock, clusterConfig, self, voter } = this.#modules;
+    const { version, voters } = clusterConfig();
     if (voters === undefined) return FOREVER;
-    const isVoting = isVoter(document(), self, voter());
+    const isVoting = isVoter(clusterConfig(), self, voter());
     if (isVoting && voters.size <= ALL_VOTERS_MAX && this.#acceptedVersion <= version)
       return FOREVER;
     const needed = votesNeeded(voters, this.#lost(voters)) - (isVoting ? 1 : 0);
@@ -142,25 +142,27 @@ export class ConfigLease {
    * true once a majority of the voters has had the current one for `LEASE_EXPIRY_MS`.
    */
   get haveOlderLeasesExpired(): boolean {
-    const { clock, document, self, voter } = this.#modules;
-    const { version, votedSince, voters } = document();
+    const { clock, clusterConfig, self, voter } = this.#modules;
+    const { version, votedSince, voters } = clusterConfig();
     if (voters === undefined || version === votedSince) return false;
     const before = clock.now() - LEASE_EXPIRY_MS;
-    const isOwn = isVoter(document(), self, voter()) && this.#since <= before;
+    const isOwn = isVoter(clusterConfig(), self, voter()) && this.#since <= before;
     const others = this.#others(voters).filter(
-      ({ answer, versionSeenAt }) =>
-        (answer?.documentVersion ?? 0) >= version && versionSeenAt <= before,
+      ({ response, versionSeenAt }) =>
+        (response?.documentVersion ?? 0) >= version && versionSeenAt <= before,
     );
     return others.length + (isOwn ? 1 : 0) >= votesNeeded(voters, this.#lost(voters));
   }
 
   /** The other voters that still have the data directory registered for their vote. */
   #others(voters: ReadonlyMap<NodeId, string>): readonly KnownMember[] {
-    const { document, members } = this.#modules;
+    const { clusterConfig, members } = this.#modules;
     return [...voters.keys()].flatMap((id) => {
       const member = members.get(id);
       const reported = member && voterOf(member);
-      return member !== undefined && reported && isVoter(document(), id, reported) ? [member] : [];
+      return member !== undefined && reported && isVoter(clusterConfig(), id, reported)
+        ? [member]
+        : [];
     });
   }
 
@@ -187,8 +189,10 @@ function refusal(outcome: Outcome): KvError {
 }
 
 /** @returns undefined until the member has responded to a heartbeat */
-function voterOf({ answer }: KnownMember): Voter | undefined {
-  return answer && { directory: answer.directory.directoryId, claims: answer.claims === true };
+function voterOf({ response }: KnownMember): Voter | undefined {
+  return (
+    response && { directory: response.directory.directoryId, claims: response.claims === true }
+  );
 }
 
 const FOREVER: Moment = { at: Infinity, wallMs: Infinity };

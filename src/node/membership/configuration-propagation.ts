@@ -12,7 +12,7 @@ interface ConfigurationPropagationModules {
   /** undefined on a coordinator-only node. */
   readonly coordinators: Pick<Coordinators, "areLagging"> | undefined;
   readonly monitor: Pick<LivenessMonitor, "lastResponse">;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly lease: Pick<ConfigLease, "haveOlderLeasesExpired">;
   readonly members: ReadonlyMap<NodeId, KnownMember>;
 }
@@ -38,8 +38,8 @@ export class ConfigurationPropagation {
    * example when a peer restarts, but the version stays in effect.
    */
   checkInEffect(): boolean {
-    const { document, lease } = this.#modules;
-    const { version, voters } = document();
+    const { clusterConfig, lease } = this.#modules;
+    const { version, voters } = clusterConfig();
     // Without voters there are no configuration leases, so every member must confirm the version each time.
     if (voters === undefined) return this.#areAllMembersUpToDate();
     if (
@@ -58,7 +58,9 @@ export class ConfigurationPropagation {
 
   /** No rebalance is in progress, and all other members are responsive and know that. */
   get isSteady(): boolean {
-    return this.#modules.document().layout.transfer === undefined && this.#areAllMembersUpToDate();
+    return (
+      this.#modules.clusterConfig().layout.transfer === undefined && this.#areAllMembersUpToDate()
+    );
   }
 
   /** Records that this node has reported its version to the peer, which extends the peer's configuration lease. */
@@ -78,10 +80,10 @@ export class ConfigurationPropagation {
 
   /** Every member has reported the current version, and none of them knows a coordinator-only node that lags behind. */
   #hasReachedAllNodes(): boolean {
-    const { coordinators, document, members, self } = this.#modules;
-    const { layout, version } = document();
+    const { coordinators, clusterConfig, members, self } = this.#modules;
+    const { layout, version } = clusterConfig();
     const hasVersion = (peer: NodeId): boolean => {
-      const { documentVersion = 0, lagging } = members.get(peer)?.answer ?? {};
+      const { documentVersion = 0, lagging } = members.get(peer)?.response ?? {};
       return documentVersion >= version && lagging !== true;
     };
     return layout.others(self).every(hasVersion) && coordinators?.areLagging !== true;
@@ -89,8 +91,8 @@ export class ConfigurationPropagation {
 
   /** Every other member is responsive and has the current version or a newer one. */
   #areAllMembersUpToDate(): boolean {
-    const { monitor, document, self } = this.#modules;
-    const { layout, version } = document();
+    const { monitor, clusterConfig, self } = this.#modules;
+    const { layout, version } = clusterConfig();
     return layout.others(self).every((peer) => {
       const response = monitor.lastResponse(peer);
       return response !== undefined && response.documentVersion >= version;

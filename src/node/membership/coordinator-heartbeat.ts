@@ -44,7 +44,7 @@ export class CoordinatorHeartbeat {
 
   /** Announces that this node has stopped coordinating. Resolves when all connected members respond, or on timeout. */
   async close(): Promise<void> {
-    const { clock, document, membership } = this.#modules;
+    const { clock, clusterConfig, membership } = this.#modules;
     this.#sender.close();
     const { transport } = membership;
     const request = this.#buildRequest(true);
@@ -52,13 +52,13 @@ export class CoordinatorHeartbeat {
     const told = membership.peers
       .filter((peer) => membership.isAtLeast(peer, "met"))
       .map((peer) =>
-        requestPeer({ peer, request, deadline }, () => KNOWN, { clock, document, transport }),
+        requestPeer({ peer, request, deadline }, () => KNOWN, { clock, clusterConfig, transport }),
       );
     await Promise.all(told);
   }
 
   #buildRequest(isLeaving: boolean): PeerRequest {
-    const documentVersion = this.#modules.document().version;
+    const documentVersion = this.#modules.clusterConfig().version;
     const attendance: CoordinatorHeartbeatMessage = {
       from: this.#self,
       documentVersion,

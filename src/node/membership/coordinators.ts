@@ -16,14 +16,14 @@ interface KnownCoordinator {
   /** The version of the cluster configuration that it uses. */
   version: number;
   /** When it last sent a heartbeat and received this node's configuration version. */
-  askedAt: Instant;
+  lastHeartbeatAt: Instant;
   /** When this node last confirmed the previous configuration to it. */
   previousLeaseGrantedAt: Instant | undefined;
 }
 
 interface CoordinatorsModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly telemetry: Telemetry;
@@ -57,7 +57,9 @@ export class Coordinators {
   /** The coordinator-only nodes that have sent a heartbeat recently. */
   get present(): readonly NodeId[] {
     const since = this.#modules.clock.now() - GONE_MS;
-    return [...this.#known].filter(([, { askedAt }]) => askedAt >= since).map(([id]) => id);
+    return [...this.#known]
+      .filter(([, { lastHeartbeatAt }]) => lastHeartbeatAt >= since)
+      .map(([id]) => id);
   }
 
   /**
@@ -65,7 +67,7 @@ export class Coordinators {
    * @returns whether the response may include the configuration version. That extends a lease, so it is allowed only
    * once `HAD_COORDINATORS_KEY` is on disk.
    */
-  asked({ documentVersion, from, isLeaving }: CoordinatorHeartbeatMessage): boolean {
+  recordRequest({ documentVersion, from, isLeaving }: CoordinatorHeartbeatMessage): boolean {
     if (isLeaving) {
       this.#known.delete(from);
       return false;
@@ -79,17 +81,17 @@ export class Coordinators {
     const version = Math.max(documentVersion, known?.version ?? 0);
     // From now on, responses report the current configuration and extend no lease on an earlier one.
     const previousLeaseGrantedAt =
-      version >= this.#modules.document().version ? undefined : known?.previousLeaseGrantedAt;
-    this.#known.set(from, { version, askedAt: now, previousLeaseGrantedAt });
+      version >= this.#modules.clusterConfig().version ? undefined : known?.previousLeaseGrantedAt;
+    this.#known.set(from, { version, lastHeartbeatAt: now, previousLeaseGrantedAt });
     this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
     return true;
   }
 
   /** Called when this node has switched to a new cluster configuration. */
   onConfig(): void {
-    const { version } = this.#modules.document();
+    const { version } = this.#modules.clusterConfig();
     for (const one of this.#known.values()) {
-      if (one.version < version) one.previousLeaseGrantedAt = one.askedAt;
+      if (one.version < version) one.previousLeaseGrantedAt = one.lastHeartbeatAt;
     }
   }
 
@@ -117,8 +119,8 @@ export class Coordinators {
   #sweep(): void {
     const { clock } = this.#modules;
     const before = clock.now() - LEASE_EXPIRY_MS;
-    for (const [id, { askedAt }] of this.#known) {
-      if (askedAt < before) this.#known.delete(id);
+    for (const [id, { lastHeartbeatAt }] of this.#known) {
+      if (lastHeartbeatAt < before) this.#known.delete(id);
     }
     this.#sweepTimer =
       this.#known.size === 0 ? undefined : clock.after(LEASE_EXPIRY_MS, () => this.#sweep());

@@ -19,10 +19,10 @@ const JITTER = 0.25;
 export interface HeartbeatSenderModules {
   readonly clock: Clock;
   readonly rng: Rng;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly membership: Membership;
   /** Called with a response before `Membership` records it. */
-  readonly onHeard: (peer: NodeId, answer: HeartbeatResponse) => void;
+  readonly onHeartbeatResponse: (peer: NodeId, response: HeartbeatResponse) => void;
   /** Called after `Membership` has recorded a response, to wake tasks that wait for other members. */
   readonly onTold: () => void;
 }
@@ -100,25 +100,25 @@ export class HeartbeatSender {
   }
 
   #send(peer: NodeId): void {
-    const { clock, document, membership, question } = this.#modules;
+    const { clock, clusterConfig, membership, question } = this.#modules;
     const sentAt = clock.now();
     const sentWallMs = clock.wallMs();
     membership.transport.probe(peer, {
       deadline: sentAt + RESPONSE_MS_MAX,
       encode: (writer) =>
-        encodeRequest(writer, envelopeOf(document(), RESPONSE_MS_MAX), question(peer)),
+        encodeRequest(writer, envelopeOf(clusterConfig(), RESPONSE_MS_MAX), question(peer)),
       onReply: (reply) => {
-        const answer = responseOf(reply);
-        if (answer !== undefined) this.#onResponse(peer, { answer, sentAt, sentWallMs });
+        const response = responseOf(reply);
+        if (response !== undefined) this.#onResponse(peer, { response, sentAt, sentWallMs });
       },
     });
   }
 
   #onResponse(peer: NodeId, reported: Omit<ReceivedHeartbeat, "respondedAt">): void {
-    const { clock, membership, onHeard, onTold } = this.#modules;
+    const { clock, membership, onHeartbeatResponse, onTold } = this.#modules;
     const respondedAt = clock.now();
-    onHeard(peer, reported.answer);
-    membership.heard(peer, { ...reported, respondedAt });
+    onHeartbeatResponse(peer, reported.response);
+    membership.recordResponse(peer, { ...reported, respondedAt });
     onTold();
   }
 }

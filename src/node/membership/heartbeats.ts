@@ -39,7 +39,7 @@ interface HeartbeatsModules extends HeartbeatSenderModules {
   /** The newest directory state that the peer has ever reported to this node. */
   readonly remembered: (peer: NodeId) => RememberedDirectory | undefined;
   /** Called before this node responds to a heartbeat. */
-  readonly onAsked: (heartbeat: Heartbeat) => void;
+  readonly onHeartbeatRequest: (heartbeat: Heartbeat) => void;
 }
 
 interface Stopping {
@@ -58,7 +58,7 @@ export class Heartbeats {
   #stopping: Stopping | undefined;
 
   constructor(options: IdleModeOptions, modules: HeartbeatsModules) {
-    const { onHeard, remembered, report } = modules;
+    const { onHeartbeatResponse, remembered, report } = modules;
     this.#self = options.id;
     this.#modules = modules;
     this.#idleMode = new IdleMode(options, {
@@ -68,9 +68,9 @@ export class Heartbeats {
     });
     this.#sender = new HeartbeatSender(options, {
       ...modules,
-      onHeard: (peer, response) => {
-        onHeard(peer, response);
-        this.#idleMode.said(peer, response);
+      onHeartbeatResponse: (peer, response) => {
+        onHeartbeatResponse(peer, response);
+        this.#idleMode.recordState(peer, response);
       },
       idleIntervalMs: () => this.#idleMode.pauseMs,
       question: (peer) => {
@@ -114,14 +114,14 @@ export class Heartbeats {
     this.#idleMode.close();
   }
 
-  answer(heartbeat: Heartbeat): HeartbeatResponse {
-    const { membership, onAsked } = this.#modules;
-    onAsked(heartbeat);
-    membership.asked(heartbeat.from);
+  respond(heartbeat: Heartbeat): HeartbeatResponse {
+    const { membership, onHeartbeatRequest } = this.#modules;
+    onHeartbeatRequest(heartbeat);
+    membership.recordRequest(heartbeat.from);
     if (this.#stopping !== undefined) awaitLess(heartbeat.from, this.#stopping);
     const ownState = this.told();
     if (ownState.documentVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
-    this.#idleMode.said(this.#self, ownState);
+    this.#idleMode.recordState(this.#self, ownState);
     this.#sender.echo(heartbeat.from);
     return ownState;
   }

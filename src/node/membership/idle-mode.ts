@@ -45,10 +45,10 @@ export class IdleMode {
   }
 
   /** Called with each heartbeat response, from a peer or from this node. */
-  said(node: NodeId, response: HeartbeatResponse): void {
+  recordState(node: NodeId, response: HeartbeatResponse): void {
     const { clock, membership } = this.#modules;
     const now = clock.now();
-    this.#tracker.said(node, response, now);
+    this.#tracker.recordState(node, response, now);
     this.#tracker.sent(membership.transport.requests, now);
     const shouldIdle = !this.#isClosed && this.#tracker.isLong(now) && this.#couldServe();
     if (shouldIdle && this.#checkTimer === undefined) this.#begin();
@@ -77,7 +77,7 @@ export class IdleMode {
     const { clock, told } = this.#modules;
     this.#checkTimer = clock.after(this.#options.heartbeatEveryMs, () => {
       this.#scheduleCheck();
-      this.said(this.#options.id, told());
+      this.recordState(this.#options.id, told());
     });
   }
 

@@ -16,7 +16,7 @@ interface IsolationGuardModules {
   readonly isMember: boolean;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly stateOf: (peer: NodeId) => MemberState;
 }
 
@@ -45,9 +45,9 @@ export class IsolationGuard {
   }
 
   /** @param wasPaused this process was stalled, so responses may still be unread */
-  judge({ wasPaused }: { readonly wasPaused: boolean }): void {
-    const { clock, document, isMember, self, stateOf, telemetry } = this.#modules;
-    const { buckets, layout } = document();
+  evaluate({ wasPaused }: { readonly wasPaused: boolean }): void {
+    const { clock, clusterConfig, isMember, self, stateOf, telemetry } = this.#modules;
+    const { buckets, layout } = clusterConfig();
     const states = layout.others(self).map((peer) => [peer, stateOf(peer)] as const);
     const removing = states.filter(
       ([, state]) => state.kind === "unreachable" && isRemovalOf(self, state.reason),

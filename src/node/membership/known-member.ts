@@ -12,7 +12,7 @@ const QUICK_BATCH_MS = 50;
 
 /** A heartbeat response, with times on this node's monotonic clock. */
 export interface ReceivedHeartbeat {
-  readonly answer: HeartbeatResponse;
+  readonly response: HeartbeatResponse;
   readonly sentAt: number;
   readonly respondedAt: number;
   /** This node's wall clock when the heartbeat was sent. */
@@ -31,9 +31,9 @@ export class KnownMember {
   #hasResponded = false;
   /** The peer has announced its shutdown on the current connection. */
   isStopping = false;
-  #hasAsked = false;
+  #hasSentHeartbeat = false;
   /** The peer's latest heartbeat response, on any connection. */
-  answer: HeartbeatResponse | undefined;
+  response: HeartbeatResponse | undefined;
   #respondedAt = 0;
   clock = new PeerClock();
   /** Since when the peer has been suspect; undefined if it responds promptly. */
@@ -64,8 +64,8 @@ export class KnownMember {
   }
 
   /** The peer has sent a heartbeat. */
-  asked(): void {
-    this.#hasAsked = true;
+  recordRequest(): void {
+    this.#hasSentHeartbeat = true;
   }
 
   signs(isConnected: boolean, clock: Pick<Clock, "now">): LivenessSignals {
@@ -73,30 +73,33 @@ export class KnownMember {
     return {
       isConnected,
       hasResponded: this.#hasResponded,
-      hasAsked: this.#hasAsked,
+      hasSentHeartbeat: this.#hasSentHeartbeat,
       // Every quorum round calls this for each replica, and reading the clock would be most of its cost.
-      standing: suspicion.isSpotless ? "prompt" : suspicion.standing(clock.now()),
+      status: suspicion.isSpotless ? "prompt" : suspicion.status(clock.now()),
     };
   }
 
   /** Must be called often, like {@link FailureDetector.judge}. */
-  judge(now: number): PeerStatus {
-    this.suspicion.judge(now);
-    const standing = this.suspicion.standing(now);
-    if (standing === "prompt") this.suspectSince = undefined;
+  evaluate(now: number): PeerStatus {
+    this.suspicion.evaluate(now);
+    const status = this.suspicion.status(now);
+    if (status === "prompt") this.suspectSince = undefined;
     else this.suspectSince ??= now;
-    return standing;
+    return status;
   }
 
   /** @param version the version of this node's cluster configuration */
-  heard({ answer, sentAt, respondedAt, sentWallMs }: ReceivedHeartbeat, version: number): void {
-    const { documentVersion } = answer;
+  recordResponse(
+    { response, sentAt, respondedAt, sentWallMs }: ReceivedHeartbeat,
+    version: number,
+  ): void {
+    const { documentVersion } = response;
     if (documentVersion > 0 && documentVersion <= version) {
       this.confirmed = { at: sentAt, wallMs: sentWallMs };
     }
-    if (documentVersion !== this.answer?.documentVersion) this.versionSeenAt = respondedAt;
-    const before = this.answer?.directory;
-    const { directory } = answer;
+    if (documentVersion !== this.response?.documentVersion) this.versionSeenAt = respondedAt;
+    const before = this.response?.directory;
+    const { directory } = response;
     if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();
     else {
       const quickMs = (directory.position - before.position) * QUICK_BATCH_MS;
@@ -104,9 +107,9 @@ export class KnownMember {
       if (quickMs >= respondedAt - this.#respondedAt) this.suspicion.storedQuickly(sentAt);
     }
     this.#hasResponded = true;
-    this.answer = answer;
+    this.response = response;
     this.#respondedAt = respondedAt;
-    this.clock.add({ sentAt, respondedAt, wallMs: answer.wallMs });
+    this.clock.add({ sentAt, respondedAt, wallMs: response.wallMs });
     const tookMs = respondedAt - sentAt;
     this.roundTripMs ??= tookMs;
     this.roundTripMs += ROUND_TRIP_WEIGHT * (tookMs - this.roundTripMs);

@@ -18,7 +18,7 @@ export interface LivenessMonitorOptions {
 
 interface LivenessMonitorModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** While the cluster is idle, peers are checked less often. */
   readonly isIdle: () => boolean;
   readonly members: ReadonlyMap<NodeId, KnownMember>;
@@ -33,8 +33,8 @@ const CHECKS_PER_HEARTBEAT = 4;
 const NON_MEMBER: LivenessSignals = {
   isConnected: false,
   hasResponded: false,
-  hasAsked: false,
-  standing: "silent",
+  hasSentHeartbeat: false,
+  status: "silent",
 };
 
 /**
@@ -70,12 +70,12 @@ export class LivenessMonitor {
 
   /** Whether the peer responds to this node's heartbeats, even if it has not sent one of its own yet. */
   isResponding(peer: NodeId): boolean {
-    return isAtLeast(livenessOf({ ...this.#signs(peer), hasAsked: true }), "late");
+    return isAtLeast(livenessOf({ ...this.#signs(peer), hasSentHeartbeat: true }), "late");
   }
 
   /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
   lastResponse(peer: NodeId): HeartbeatResponse | undefined {
-    return this.isAtLeast(peer, "late") ? this.#modules.members.get(peer)?.answer : undefined;
+    return this.isAtLeast(peer, "late") ? this.#modules.members.get(peer)?.response : undefined;
   }
 
   /** The liveness of a member as operators see it, with the reason. */
@@ -113,7 +113,9 @@ export class LivenessMonitor {
   }
 
   #noInboundHeartbeat(): string {
-    const own = this.#modules.document().layout.members.find(({ id }) => id === this.#options.id);
+    const own = this.#modules
+      .clusterConfig()
+      .layout.members.find(({ id }) => id === this.#options.id);
     const where = own === undefined ? "" : ` to this node's address, ${addressText(own.address)}`;
     return `it has not yet sent a heartbeat${where}`;
   }
@@ -138,13 +140,13 @@ export class LivenessMonitor {
     for (const [peer, member] of members) {
       const { roundTripMs, suspicion } = member;
       if (pausedMs > 0) suspicion.excuse(pausedMs, now);
-      const before = suspicion.standing(now);
-      const standing = member.judge(now);
-      if (standing === "silent" && before !== standing) {
+      const before = suspicion.status(now);
+      const status = member.evaluate(now);
+      if (status === "silent" && before !== status) {
         telemetry.metrics.suspicions.with(peer).add();
         telemetry.log.info({ peer, patienceMs: suspicion.overdueAfterMs() }, "peer is suspect");
       }
-      telemetry.metrics.peerSuspect.with(peer).set(standing === "prompt" ? 0 : 1);
+      telemetry.metrics.peerSuspect.with(peer).set(status === "prompt" ? 0 : 1);
       if (roundTripMs !== undefined) {
         telemetry.metrics.peerRoundTrip.with(peer).set(roundTripMs / 1_000);
       }

@@ -34,7 +34,7 @@ export interface MembershipOptions extends LivenessMonitorOptions, PeerConnectio
 export interface MembershipModules {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** The identity with which this node votes on the cluster configuration. */
   readonly voter: () => Voter;
   readonly transport: Transport;
@@ -69,9 +69,9 @@ export class Membership {
   readonly #ranking: PeerRanking;
 
   constructor(options: MembershipOptions, modules: MembershipModules) {
-    const { clock, coordinators, document, telemetry, voter } = modules;
+    const { clock, coordinators, clusterConfig, telemetry, voter } = modules;
     const self = options.id;
-    const peers = document().layout.others(self);
+    const peers = clusterConfig().layout.others(self);
     const members = new Map(peers.map((peer) => [peer, new KnownMember(options)]));
     const transport = new WatchedTransport(options, {
       clock,
@@ -81,7 +81,7 @@ export class Membership {
     });
     const monitor = new LivenessMonitor(options, {
       clock,
-      document,
+      clusterConfig,
       isIdle: () => this.isIdle,
       members,
       onChecked: (check) => this.#checkSelf(check),
@@ -95,20 +95,20 @@ export class Membership {
     this.transport = transport;
     this.#connections = new PeerConnections(options, {
       clock,
-      document,
+      clusterConfig,
       members,
       telemetry,
       transport,
     });
     this.#ranking = new PeerRanking({ monitor, members });
     const isConnected = (peer: NodeId): boolean => monitor.isAtLeast(peer, "connected");
-    this.configLease = new ConfigLease({ self, clock, document, isConnected, members, voter });
+    this.configLease = new ConfigLease({ self, clock, clusterConfig, isConnected, members, voter });
     this.propagation = new ConfigurationPropagation({
       self,
       clock,
       coordinators,
       monitor,
-      document,
+      clusterConfig,
       lease: this.configLease,
       members,
     });
@@ -117,7 +117,7 @@ export class Membership {
     this.isolationGuard = new IsolationGuard({
       self,
       clock,
-      document,
+      clusterConfig,
       isMember: options.role === "member",
       stateOf: (peer) => monitor.stateOf(peer),
       telemetry,
@@ -149,17 +149,18 @@ export class Membership {
   }
 
   /** Called when the peer has sent a heartbeat. */
-  asked(peer: NodeId): void {
-    this.#members.get(peer)?.asked();
+  recordRequest(peer: NodeId): void {
+    this.#members.get(peer)?.recordRequest();
   }
 
   /** Called when the peer has responded to a heartbeat. */
-  heard(peer: NodeId, heard: ReceivedHeartbeat): void {
-    this.#members.get(peer)?.heard(heard, this.#modules.document().version);
-    if (heard.answer.counts === true) this.propagation.recordInEffect(heard.answer.documentVersion);
+  recordResponse(peer: NodeId, heard: ReceivedHeartbeat): void {
+    this.#members.get(peer)?.recordResponse(heard, this.#modules.clusterConfig().version);
+    if (heard.response.counts === true)
+      this.propagation.recordInEffect(heard.response.documentVersion);
     this.configLease.renew();
     // Requests use the cached result of this check, unless the clock has jumped.
-    this.clockGuard.judge();
+    this.clockGuard.evaluate();
   }
 
   /** Called when the peer has announced its shutdown. Other replicas are preferred from then on. */
@@ -194,7 +195,7 @@ export class Membership {
   /** The peer responds promptly and reports that it is in sync. */
   isInSync(peer: NodeId): boolean {
     return (
-      this.isAtLeast(peer, "prompt") && this.#members.get(peer)?.answer?.resynchronising === false
+      this.isAtLeast(peer, "prompt") && this.#members.get(peer)?.response?.resynchronising === false
     );
   }
 
@@ -204,7 +205,7 @@ export class Membership {
   }
 
   /** Whether a write can be forwarded to the peer, for it to generate the new version. */
-  mints(peer: NodeId): boolean {
+  canSequence(peer: NodeId): boolean {
     return this.#ranking.acceptsForwardedWrites(peer);
   }
 
@@ -246,7 +247,7 @@ export class Membership {
       const offsetMs = this.clockGuard.offset(peer)?.offsetMs;
       if (offsetMs !== undefined) clockOffset.with(peer).set(offsetMs / 1_000);
     }
-    this.clockGuard.judge();
-    this.isolationGuard.judge({ wasPaused: wasPaused });
+    this.clockGuard.evaluate();
+    this.isolationGuard.evaluate({ wasPaused: wasPaused });
   }
 }

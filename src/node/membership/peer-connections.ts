@@ -16,7 +16,7 @@ export interface PeerConnectionsOptions extends FailureDetectorOptions {
 
 interface PeerConnectionsModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** One entry for each peer. Only this class adds and deletes entries. */
   readonly members: Map<NodeId, KnownMember>;
   readonly telemetry: Telemetry;
@@ -33,7 +33,7 @@ export class PeerConnections {
   constructor(options: PeerConnectionsOptions, modules: PeerConnectionsModules) {
     this.#options = options;
     this.#modules = modules;
-    this.#targets = modules.document().layout.members;
+    this.#targets = modules.clusterConfig().layout.members;
   }
 
   /**
@@ -43,8 +43,8 @@ export class PeerConnections {
    * @returns the peers that have joined
    */
   update(): readonly NodeId[] {
-    const { clock, document } = this.#modules;
-    const { members } = document().layout;
+    const { clock, clusterConfig } = this.#modules;
+    const { members } = clusterConfig().layout;
     const ids = new Set(members.map(({ id }) => id));
     const leaving = this.#targets.filter(({ id }) => !ids.has(id));
     if (leaving.length > 0 || !this.#needsConnections(members)) {
@@ -62,7 +62,7 @@ export class PeerConnections {
   }
 
   #disconnectFormerPeers(): void {
-    const { members } = this.#modules.document().layout;
+    const { members } = this.#modules.clusterConfig().layout;
     this.#connectTo(this.#needsConnections(members) ? members : []);
   }
 

@@ -35,19 +35,19 @@ export class PeerRanking {
   cost(peer: NodeId, purpose: Purpose): number {
     const liveness = this.#modules.monitor.liveness(peer);
     if (!isAtLeast(liveness, "met")) return COST.unreachable;
-    const { answer, isStopping } = this.#modules.members.get(peer) ?? {};
-    if (isStopping === true || answer?.resynchronising === true) return COST.likelyToRefuse;
+    const { response, isStopping } = this.#modules.members.get(peer) ?? {};
+    if (isStopping === true || response?.resynchronising === true) return COST.likelyToRefuse;
     if (purpose === "mint" && !this.acceptsForwardedWrites(peer)) return COST.likelyToRefuse;
     if (liveness !== "prompt") return liveness === "late" ? COST.slow : COST.unresponsive;
     // A peer that is still copying partitions may need a read repair first.
-    const isSecondChoice = this.#isDistant(peer) || answer?.transferring === true;
+    const isSecondChoice = this.#isDistant(peer) || response?.transferring === true;
     return isSecondChoice ? COST.distantOrRebalancing : COST.healthy;
   }
 
   /** By its own report, the peer has the disk space to store a new version, and is not shutting down. */
   acceptsForwardedWrites(peer: NodeId): boolean {
-    const { answer, isStopping } = this.#modules.members.get(peer) ?? {};
-    return isStopping !== true && answer?.readOnly !== true;
+    const { response, isStopping } = this.#modules.members.get(peer) ?? {};
+    return isStopping !== true && response?.readOnly !== true;
   }
 
   #isDistant(peer: NodeId): boolean {

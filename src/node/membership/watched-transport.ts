@@ -57,7 +57,7 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
       deadline: request.deadline,
       encode: request.encode,
       onReply(reply) {
-        if (reply.kind === "payload") suspicion.answered(id, clock.now());
+        if (reply.kind === "payload") suspicion.recordResponse(id, clock.now());
         else if (reply.kind === "not-sent") suspicion.unsent(id);
         else suspicion.ended(id, clock.now());
         request.onReply(reply);

@@ -15,8 +15,11 @@ import type { Membership } from "../membership/membership.ts";
 
 interface IntroductionsModules {
   readonly self: NodeId;
-  readonly document: () => ClusterConfig;
-  readonly configManager: Pick<ConfigManager, "current" | "isInformed" | "foreignDirectoryOf">;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly configManager: Pick<
+    ConfigManager,
+    "current" | "hasClusterConfig" | "foreignDirectoryOf"
+  >;
   readonly membership: Pick<Membership, "has" | "introductionOf" | "isAtLeast">;
   readonly resync: Pick<Resync, "remembered">;
   readonly store: Pick<Store, "directory">;
@@ -47,10 +50,10 @@ export class Introductions {
     };
   }
 
-  refusalOf(peer: NodeId, said: Introduction | undefined): string | undefined {
+  refusalOf(peer: NodeId, introduction: Introduction | undefined): string | undefined {
     const { configManager, self, store } = this.#modules;
     const { since } = FEATURES.coordinators;
-    if (said?.role === "coordinator" && !isFinal(configManager.current, since)) {
+    if (introduction?.role === "coordinator" && !isFinal(configManager.current, since)) {
       return `'${peer}' is a coordinator-only node, which requires the cluster's upgrade to ${since} to be finalised`;
     }
     const host = {
@@ -60,24 +63,24 @@ export class Introductions {
       remembered: this.#remembered(peer),
       strangeId: configManager.foreignDirectoryOf(peer),
     };
-    return this.#removalOf(peer, said) ?? refusalOfPeer(host, { peer, said });
+    return this.#removalOf(peer, introduction) ?? refusalOfPeer(host, { peer, introduction });
   }
 
   /** A member that has just left stays connected for a while, so that it learns that it has left. */
-  #removalOf(peer: NodeId, said: Introduction | undefined): string | undefined {
+  #removalOf(peer: NodeId, introduction: Introduction | undefined): string | undefined {
     const { configManager, membership } = this.#modules;
     const { layout } = configManager.current;
     const isLeaving = membership.has(peer) && !layout.members.some(({ id }) => id === peer);
-    return isLeaving ? undefined : removalOf(configManager.current, { peer, said });
+    return isLeaving ? undefined : removalOf(configManager.current, { peer, introduction });
   }
 
   /** The release that each member runs, as far as this node is connected to it. */
   programs(): readonly MemberReleaseInfo[] {
-    const { document, membership, self } = this.#modules;
-    return document().layout.members.map(({ id }) => {
-      const said = id === self ? this.to(id) : membership.introductionOf(id);
-      if (said !== undefined) {
-        const { release, since, identity, directoryId } = said;
+    const { clusterConfig, membership, self } = this.#modules;
+    return clusterConfig().layout.members.map(({ id }) => {
+      const introduction = id === self ? this.to(id) : membership.introductionOf(id);
+      if (introduction !== undefined) {
+        const { release, since, identity, directoryId } = introduction;
         return { id, release, since, identity, directoryId };
       }
       const release = membership.isAtLeast(id, "connected") ? SILENT_RELEASE : undefined;
@@ -88,7 +91,7 @@ export class Introductions {
   #remembered(peer: NodeId): readonly string[] | undefined {
     const { configManager, resync } = this.#modules;
     // A node that has lost its configuration adopts that of any member, and must not be rejected for it.
-    const known = configManager.isInformed ? resync.remembered(peer) : undefined;
+    const known = configManager.hasClusterConfig ? resync.remembered(peer) : undefined;
     return known && idsOf(known);
   }
 }

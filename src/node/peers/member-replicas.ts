@@ -12,7 +12,7 @@ import { RemoteReplica } from "./remote-replica.ts";
 
 interface MemberReplicasModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** This node still has inbound transfers, so other replicas are queried first. */
   readonly isInbound: () => boolean;
   readonly membership: Membership;
@@ -70,8 +70,8 @@ export class MemberReplicas implements Replicas {
     return node === this.self || this.#modules.membership.isAtLeast(node, "prompt");
   }
 
-  mints(node: NodeId): boolean {
-    return node === this.self || this.#modules.membership.mints(node);
+  canSequence(node: NodeId): boolean {
+    return node === this.self || this.#modules.membership.canSequence(node);
   }
 
   cost(node: NodeId, purpose: Purpose): number {

@@ -40,7 +40,7 @@ interface PeerServerModules {
   readonly clock: Clock;
   readonly sequencer: Sequencer;
   readonly replica: PeerHandler;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly onHeartbeat: (heartbeat: Heartbeat) => HeartbeatResponse;
   readonly onCoordinatorHeartbeat: (attendance: CoordinatorHeartbeatMessage) => HeartbeatResponse;
   readonly onMissed: (missed: MissedWrites) => void;
@@ -115,7 +115,7 @@ export class PeerServer {
       return refuse(to, "newer-message");
     }
     // Nodes that were started with different peer lists must not count each other's responses.
-    const { layout, voters } = this.#modules.document();
+    const { layout, voters } = this.#modules.clusterConfig();
     const { epoch } = message.envelope;
     const isLate = voters !== undefined && isFarFrom(epoch, layout.epoch);
     if (!areCompatible(epoch, layout.epoch) || (isLate && !ANY_EPOCH.has(message.request.kind))) {
@@ -147,7 +147,11 @@ export class PeerServer {
       case "digest":
         return replica.digest(request.key, deadline, encodedBy(encodeDigestResponse, to));
       case "learn":
-        return replica.learn(request, deadline, encodedBy(encodeTimestampQueryResponse, to));
+        return replica.queryTimestamp(
+          request,
+          deadline,
+          encodedBy(encodeTimestampQueryResponse, to),
+        );
       case "write": {
         // No object spread here: on Node 20, a spread followed by a property takes 1.5 µs.
         const { key, record, durability } = request;
@@ -156,7 +160,7 @@ export class PeerServer {
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to));
       }
       case "mint":
-        return sequencer.mint(request.mint, deadline, encodedBy(encodeSequencerResponse, to));
+        return sequencer.sequence(request.mint, deadline, encodedBy(encodeSequencerResponse, to));
       case "promise":
         return replica.promise(request, deadline, encodedBy(encodeVoteResponse, to));
       case "accept":

@@ -33,7 +33,7 @@ import type { Membership } from "../membership/membership.ts";
 
 interface RemoteReplicaModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly membership: Membership;
   /** Called with the key of a client write that did not reach the peer, or got no response. */
   readonly onMissed: (key: RecordKey) => void;
@@ -64,7 +64,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     this.#query({ kind: "digest", key }, deadline, decodeDigestResponse, onResponse);
   }
 
-  learn(
+  queryTimestamp(
     { key, idHash }: { readonly key: RecordKey; readonly idHash: WriteIdHash },
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
@@ -85,7 +85,11 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     this.#send(request, deadline, decodeWriteResponse, this.#reportingMisses(key, onResponse));
   }
 
-  mint(mint: SequencerRequest, deadline: Instant, onResponse: OnResponse<SequencerResponse>): void {
+  sequence(
+    mint: SequencerRequest,
+    deadline: Instant,
+    onResponse: OnResponse<SequencerResponse>,
+  ): void {
     const decode = (payload: Uint8Array) => decodeSequencerResponse(payload, mint.key);
     this.#query({ kind: "mint", mint }, deadline, decode, (response) => {
       if (response.kind === "refused" && response.reason === "stopping") {
@@ -153,10 +157,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     decode: (payload: Uint8Array) => ReplicaResponse<T>,
     onResponse: OnResponse<T>,
   ): void {
-    const { clock, document, membership } = this.#modules;
+    const { clock, clusterConfig, membership } = this.#modules;
     const remainingMs = deadline - clock.now();
     if (remainingMs <= 0) return onResponse({ kind: "refused", reason: "expired" });
-    const envelope = envelopeOf(document(), remainingMs);
+    const envelope = envelopeOf(clusterConfig(), remainingMs);
     membership.transport.send(this.#node, {
       deadline,
       waitsFor: thresholdsFor(request),

@@ -18,7 +18,7 @@ const RESPONSE_MS_MAX = 1_000;
 interface ReportsModules {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly membership: Pick<Membership, "introductionOf" | "transport" | "view">;
   /** undefined on a coordinator-only node, which does not know the other coordinator-only nodes. */
   readonly coordinators?: Pick<Coordinators, "present"> | undefined;
@@ -52,9 +52,9 @@ export class Reports {
    * result, because many consoles may be open.
    */
   others(): Promise<readonly PeerReport[]> {
-    const { coordinators, document, self } = this.#modules;
+    const { coordinators, clusterConfig, self } = this.#modules;
     this.#inFlight ??= Promise.all([
-      ...document()
+      ...clusterConfig()
         .layout.others(self)
         .map((peer) => this.#requestReport(peer)),
       ...(coordinators?.present ?? []).map((peer) => this.#await(peer)),
@@ -74,8 +74,8 @@ export class Reports {
   }
 
   /** Sends this node's report to a member that has requested it. */
-  async tell(member: NodeId): Promise<void> {
-    const { clock, document, membership, self } = this.#modules;
+  async sendReport(member: NodeId): Promise<void> {
+    const { clock, clusterConfig, membership, self } = this.#modules;
     const own = this.own();
     if (own.kind !== "ok") return;
     const request = { kind: "tell", told: { from: self, report: own.value } } as const;
@@ -84,13 +84,13 @@ export class Reports {
     // If the report is lost, the member will request it again.
     await requestPeer({ peer: member, request, deadline }, decodeWriteResponse, {
       clock,
-      document,
+      clusterConfig,
       transport,
     });
   }
 
   async #requestReport(node: NodeId): Promise<PeerReport> {
-    const { clock, document, membership } = this.#modules;
+    const { clock, clusterConfig, membership } = this.#modules;
     const { transport } = membership;
     const reported = membership.introductionOf(node);
     if (membership.view(node).release !== undefined && !isKnownTo(reported, "reports")) {
@@ -105,7 +105,7 @@ export class Reports {
     const response = await requestPeer(
       { peer: node, request: { kind: "report" }, deadline },
       decodeReportResponse,
-      { clock, document, transport },
+      { clock, clusterConfig, transport },
     );
     if (response.kind === "ok") return { node, report: response.value };
     return { node, ...this.#describeFailure(node, response) };

@@ -36,7 +36,7 @@ export interface AntiEntropyOptions {
 
 interface AntiEntropyModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly tombstoneGc: TombstoneGc;
   readonly replicas: Replicas;
   /**
@@ -128,7 +128,7 @@ export class AntiEntropy {
    * if this pass skipped it, it would have to wait for the next one.
    */
   async #waitForReconnected(): Promise<void> {
-    const { clock, document, replicas } = this.#modules;
+    const { clock, clusterConfig, replicas } = this.#modules;
     const until = clock.now() + RETURN_MS_MAX;
     const isComing = (peer: NodeId): boolean =>
       replicas.isConnected(peer) && !replicas.isPrompt(peer);
@@ -136,12 +136,12 @@ export class AntiEntropy {
     while (
       !this.#pauses.ended &&
       clock.now() < until &&
-      document().layout.others(replicas.self).some(isComing)
+      clusterConfig().layout.others(replicas.self).some(isComing)
     );
   }
 
   async #compareAll(): Promise<void> {
-    const { buckets } = this.#modules.document();
+    const { buckets } = this.#modules.clusterConfig();
     for (const [bucket, properties] of buckets) {
       for (const group of this.#groupsToCompare(bucket, properties)) {
         if (this.#pauses.ended) return;
@@ -157,8 +157,8 @@ export class AntiEntropy {
    * gaining a partition is excluded, because it has yet to copy it.
    */
   #groupsToCompare(bucket: BucketName, { mode, n }: BucketProperties): readonly PartitionGroup[] {
-    const { document, replicas } = this.#modules;
-    const { layout } = document();
+    const { clusterConfig, replicas } = this.#modules;
+    const { layout } = clusterConfig();
     const replicasOf = (partition: number): readonly NodeId[] => layout.sources(partition, { n });
     const isFirst = (partition: number): boolean =>
       replicasOf(partition).find((node) => this.#modules.replicas.isPrompt(node)) === replicas.self;
@@ -283,7 +283,7 @@ export class AntiEntropy {
    * tombstones (`lww`) or have a change feed, whose subscribers depend on the replicas being equal.
    */
   #missed(bucket: BucketName): void {
-    const properties = this.#modules.document().buckets.get(bucket);
+    const properties = this.#modules.clusterConfig().buckets.get(bucket);
     if (properties === undefined || properties.n === 1) return;
     if (properties.mode === "lww" || properties.changes === "on") this.#isComplete = false;
   }

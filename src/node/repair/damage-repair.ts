@@ -23,7 +23,7 @@ interface DamageRepairModules {
   readonly actor: () => ActorId;
   readonly clock: Clock;
   readonly commits: CommitQueue;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly quarantine: Quarantine;
   /** Switches this node to a new actor. */
   readonly renewActor: () => Promise<void>;
@@ -99,9 +99,14 @@ export class DamageRepair {
 
   async #repair(task: Task): Promise<"repaired" | "unproven" | "refused"> {
     const { key } = task;
-    const { clock, commits, document, replicas } = this.#modules;
+    const { clock, commits, clusterConfig, replicas } = this.#modules;
     const deadline = clock.now() + REPAIR_TIMEOUT_MS;
-    const repairRead = await readFromOthers({ key, document: document(), replicas, deadline });
+    const repairRead = await readFromOthers({
+      key,
+      clusterConfig: clusterConfig(),
+      replicas,
+      deadline,
+    });
     if (repairRead === undefined) return "unproven";
     if (!(await this.#renewActor(task))) return "refused";
     const response = await commits.maintain({
@@ -122,8 +127,8 @@ export class DamageRepair {
    * @returns false if it is too soon for a new actor, or it could not be stored.
    */
   async #renewActor({ key, actor }: Task): Promise<boolean> {
-    const { clock, document, renewActor } = this.#modules;
-    if (document().buckets.get(bucketOfRecordKey(key))?.mode !== "siblings") return true;
+    const { clock, clusterConfig, renewActor } = this.#modules;
+    if (clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode !== "siblings") return true;
     if (this.#modules.actor() !== actor) return true;
     const now = clock.now();
     const isSoon = now - this.#renewedAt < RENEWAL_EVERY_MS && this.#renewals >= RENEWALS_AT_ONCE;

@@ -36,7 +36,7 @@ interface Missed {
 
 interface HintsModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** Whether client requests are in flight on this node. */
   readonly isServing: () => boolean;
   readonly replicas: Replicas;
@@ -143,13 +143,13 @@ export class Hints {
   }
 
   #isMember(peer: NodeId): boolean {
-    return this.#modules.document().layout.members.some(({ id }) => id === peer);
+    return this.#modules.clusterConfig().layout.members.some(({ id }) => id === peer);
   }
 
   /** Reads the key from all its replicas that are up, among them the peer that missed a write. */
   async #repair(key: RecordKey): Promise<number> {
-    const { document, repair, replicas } = this.#modules;
-    const { buckets, layout } = document();
+    const { clusterConfig, repair, replicas } = this.#modules;
+    const { buckets, layout } = clusterConfig();
     const bucket = buckets.get(bucketOfRecordKey(key));
     // The bucket was removed meanwhile.
     if (bucket === undefined) return 0;

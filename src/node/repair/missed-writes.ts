@@ -16,7 +16,7 @@ const RESPONSE_MS_MAX = 1_000;
 
 interface MissedWritesModules extends PeerRequestModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly membership: Pick<Membership, "isAtLeast">;
 }
 
@@ -76,8 +76,8 @@ export class MissedWritesReporter {
   }
 
   async #isTaken(replica: NodeId, keys: readonly string[]): Promise<boolean> {
-    const { clock, document, membership } = this.#modules;
-    const member = document()
+    const { clock, clusterConfig, membership } = this.#modules;
+    const member = clusterConfig()
       .layout.others(replica)
       .find((id) => membership.isAtLeast(id, "prompt"));
     if (member === undefined) return false;

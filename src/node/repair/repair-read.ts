@@ -16,7 +16,7 @@ export interface RepairRead {
 
 interface RepairReadRequest {
   readonly key: RecordKey;
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   readonly replicas: Replicas;
   readonly deadline: Instant;
 }
@@ -29,12 +29,15 @@ interface RepairReadRequest {
  * @returns undefined if too few other replicas responded.
  */
 export function readFromOthers(query: RepairReadRequest): Promise<RepairRead | undefined> {
-  const { key, document, replicas, deadline } = query;
+  const { key, clusterConfig, replicas, deadline } = query;
   const bucket = bucketOfRecordKey(key);
-  if (document.removed.has(bucket)) return Promise.resolve({ record: undefined });
-  const properties = document.buckets.get(bucket);
+  if (clusterConfig.removed.has(bucket)) return Promise.resolve({ record: undefined });
+  const properties = clusterConfig.buckets.get(bucket);
   if (properties === undefined) return Promise.resolve(undefined);
-  const { list, n, w, extra } = document.layout.replicaSet(partitionOfRecordKey(key), properties);
+  const { list, n, w, extra } = clusterConfig.layout.replicaSet(
+    partitionOfRecordKey(key),
+    properties,
+  );
   const others: readonly NodeId[] = list.filter((node) => node !== replicas.self);
   // During a rebalance the list is longer than N. Each extra replica requires one more response, so that the responses
   // include as many of the previous replicas as before.

@@ -109,10 +109,10 @@ export class ValueCheck {
     for (const [i, key] of keys.entries()) {
       if (this.#pauses.ended) return;
       const found = metadata[i];
-      if (found?.kind === "whole") await commits.maintain({ kind: "rewrite", key });
-      if (found?.kind !== "outlined") continue;
+      if (found?.kind === "full") await commits.maintain({ kind: "rewrite", key });
+      if (found?.kind !== "metadata") continue;
       await stored.getMany([key]);
-      await this.#pauses.pause((1_000 * found.outline.recordBytes) / BYTES_PER_SECOND);
+      await this.#pauses.pause((1_000 * found.metadata.recordBytes) / BYTES_PER_SECOND);
     }
   }
 }

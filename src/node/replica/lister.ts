@@ -200,17 +200,17 @@ export class Lister {
     let bytes = 0;
     let read = 0;
     for await (const metadata of this.#metadata.read(keys, withRecent)) {
-      for (const outline of metadata) {
+      for (const recordMetadata of metadata) {
         read += 1;
-        if (outline === "nothing") continue;
-        if ("kind" in outline) return FAILURES[outline.kind];
-        const entry = { key: keyOfRecordKey(outline.key), value: outline.record };
+        if (recordMetadata === "nothing") continue;
+        if ("kind" in recordMetadata) return FAILURES[recordMetadata.kind];
+        const entry = { key: keyOfRecordKey(recordMetadata.key), value: recordMetadata.record };
         bytes += listEntryBytes(entry);
         if (bytes > RESPONSE_BYTES_MAX && entries.length > 0) {
           return { entries, ended: false, recordBytes };
         }
         entries.push(entry);
-        recordBytes += outline.recordBytes;
+        recordBytes += recordMetadata.recordBytes;
       }
       const failure = refusal();
       if (failure !== undefined) return failure;

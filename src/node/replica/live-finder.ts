@@ -143,7 +143,7 @@ export class LiveFinder {
       const address = parseRecordKey(key);
       if (address === undefined) return DAMAGED;
       const stored = decodeMetadataRecord(address, value);
-      const record = stored.kind === "outlined" ? stored.record : await this.#readAgain(address);
+      const record = stored.kind === "metadata" ? stored.record : await this.#readAgain(address);
       if (record === undefined) continue;
       if (record.kind !== "record") return record;
       if (!isLive(record, aliveAt)) continue;
@@ -157,7 +157,7 @@ export class LiveFinder {
     const [stored] = await this.#modules.stored.getMany([address]);
     if (stored?.kind === "failed") throw stored.error;
     if (stored?.kind === "newer") return NEWER;
-    return stored?.kind === "whole" ? stored.record : DAMAGED;
+    return stored?.kind === "full" ? stored.record : DAMAGED;
   }
 }
 

@@ -39,7 +39,7 @@ interface LogReaderModules {
 
 type Names = Pick<LogResponse, "ended"> & {
   readonly through: number;
-  readonly entries: readonly Omit<LogEntry, "outline">[];
+  readonly entries: readonly Omit<LogEntry, "metadata">[];
 };
 
 /** Serves this replica's change log to the coordinators of change feeds. */
@@ -62,7 +62,7 @@ export class LogReader {
   }
 
   /** Never rejects. */
-  answer(request: LogRequest, deadline: Instant): Promise<ReplicaResponse<LogResponse>> {
+  respond(request: LogRequest, deadline: Instant): Promise<ReplicaResponse<LogResponse>> {
     const response = this.#respond(request, deadline);
     this.#running.add(response);
     return response.finally(() => this.#running.delete(response));
@@ -130,7 +130,7 @@ export class LogReader {
     const { changeLog, storage } = this.#modules;
     const { end } = changeLog;
     const before = changeKey(bucket, end + 1);
-    const entries = new Map<string, Omit<LogEntry, "outline">>();
+    const entries = new Map<string, Omit<LogEntry, "metadata">>();
     let through = begin;
     for (let reads = 0; reads < READS_MAX && through < end; reads++) {
       const range = { after: changeKey(bucket, through), before };
@@ -163,19 +163,20 @@ export class LogReader {
       for (const decoded of metadata) {
         const name = names.entries[entries.length];
         if (name === undefined) break;
-        const outline = metadataIn(decoded);
-        bytes += name.key.length + (typeof outline === "object" ? outline.bytes.length : 0);
+        const recordMetadata = metadataIn(decoded);
+        bytes +=
+          name.key.length + (typeof recordMetadata === "object" ? recordMetadata.bytes.length : 0);
         if (bytes > RESPONSE_BYTES_MAX && entries.length > 0) {
           return { through: name.number - 1, ended: false, entries };
         }
-        entries.push({ ...name, outline });
+        entries.push({ ...name, metadata: recordMetadata });
       }
     }
     return { through: names.through, ended: names.ended, entries };
   }
 }
 
-function metadataIn(decoded: MetadataResult): LogEntry["outline"] {
+function metadataIn(decoded: MetadataResult): LogEntry["metadata"] {
   if (decoded === "nothing") return undefined;
   return "recordBytes" in decoded ? decoded.record : "unknown";
 }
@@ -185,7 +186,7 @@ function withoutMetadata({
   ended,
   entries,
 }: Names): Pick<LogResponse, "through" | "ended" | "entries"> {
-  return { through, ended, entries: entries.map((name) => ({ ...name, outline: "unknown" })) };
+  return { through, ended, entries: entries.map((name) => ({ ...name, metadata: "unknown" })) };
 }
 
 function beginsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {

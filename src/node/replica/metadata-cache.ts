@@ -24,7 +24,7 @@ export interface CachedMetadata {
 }
 
 interface Kept {
-  readonly outline: CachedMetadata;
+  readonly metadata: CachedMetadata;
   readonly ticket: ReadTicket;
   readonly readAt: Instant;
 }
@@ -54,16 +54,16 @@ export class MetadataCache {
     if (this.#entries.size === 0) return undefined;
     const entry = this.#entries.get(idOf({ key, withRecent }));
     if (entry === undefined || entry.ticket !== cache.ticket(key)) return undefined;
-    return clock.now() - entry.readAt <= ENTRY_MS_MAX ? entry.outline : undefined;
+    return clock.now() - entry.readAt <= ENTRY_MS_MAX ? entry.metadata : undefined;
   }
 
   /** @param ticket taken before the record was read */
-  enter(outline: CachedMetadata, ticket: ReadTicket): void {
-    if (outline.recordBytes < RECORD_BYTES_MIN) return;
-    const id = idOf(outline);
+  enter(metadata: CachedMetadata, ticket: ReadTicket): void {
+    if (metadata.recordBytes < RECORD_BYTES_MIN) return;
+    const id = idOf(metadata);
     this.#drop(id);
-    this.#entries.set(id, { outline, ticket, readAt: this.#modules.clock.now() });
-    this.#bytes += sizeOf(id, outline);
+    this.#entries.set(id, { metadata, ticket, readAt: this.#modules.clock.now() });
+    this.#bytes += sizeOf(id, metadata);
     for (const oldest of this.#entries.keys()) {
       if (this.#bytes <= CACHE_BYTES_MAX) return;
       this.#drop(oldest);
@@ -74,7 +74,7 @@ export class MetadataCache {
     const entry = this.#entries.get(id);
     if (entry === undefined) return;
     this.#entries.delete(id);
-    this.#bytes -= sizeOf(id, entry.outline);
+    this.#bytes -= sizeOf(id, entry.metadata);
   }
 }
 

@@ -15,7 +15,7 @@ const READ_RECORDS_FIRST = 4;
 export type MetadataResult =
   | CachedMetadata
   | "nothing"
-  | Exclude<Stored, { readonly kind: "whole" }>;
+  | Exclude<Stored, { readonly kind: "full" }>;
 
 interface MetadataReaderModules {
   readonly cache: Pick<RecordCache, "ticket">;
@@ -57,20 +57,20 @@ export class MetadataReader {
     const tickets = missing.map((key) => cache.ticket(key));
     const found = missing.length === 0 ? [] : await stored.getMetadata(missing);
     const read = found.map((each, i): MetadataResult => {
-      if (each.kind !== "whole" && each.kind !== "outlined") return each;
-      const [key, record] = [missing[i], each.kind === "whole" ? each.record : each.outline.record];
+      if (each.kind !== "full" && each.kind !== "metadata") return each;
+      const [key, record] = [missing[i], each.kind === "full" ? each.record : each.metadata.record];
       if (key === undefined || record === undefined) return "nothing";
-      const outline = {
+      const metadata = {
         key,
         record: metadataOf(key, record, withRecent),
         withRecent,
         recordBytes: record.bytes.length,
       };
-      memory.enter(outline, tickets[i] ?? 0);
-      return outline;
+      memory.enter(metadata, tickets[i] ?? 0);
+      return metadata;
     });
     const rest = read.values();
-    return known.map((outline) => outline ?? rest.next().value ?? "nothing");
+    return known.map((metadata) => metadata ?? rest.next().value ?? "nothing");
   }
 }
 

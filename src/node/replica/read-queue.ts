@@ -73,20 +73,22 @@ export class ReadQueue {
 
   async #readAll(batch: readonly Waiting[]): Promise<void> {
     const { cache, stored } = this.#modules;
-    const whole = new Set(batch.filter(({ withValues }) => withValues).map(({ key }) => key));
+    const keysWithValues = new Set(
+      batch.filter(({ withValues }) => withValues).map(({ key }) => key),
+    );
     const keys = batch.map(({ key }) => key);
-    const found = await stored.getMetadata(keys, whole);
+    const found = await stored.getMetadata(keys, keysWithValues);
     this.#outstanding -= batch.length;
     for (const [i, { key, ticket, onResponse }] of batch.entries()) {
       const each = found[i];
-      if (each?.kind === "whole" || each?.kind === "outlined") cache.enterRead(key, each, ticket);
+      if (each?.kind === "full" || each?.kind === "metadata") cache.enterRead(key, each, ticket);
       onResponse(responseOf(each));
     }
   }
 }
 
 function responseOf(stored: StoredMetadata | undefined): ReplicaResponse<KnownRecord> {
-  if (stored?.kind === "whole" || stored?.kind === "outlined") return { kind: "ok", value: stored };
+  if (stored?.kind === "full" || stored?.kind === "metadata") return { kind: "ok", value: stored };
   if (stored?.kind === "newer") return NEWER;
   if (stored?.kind === "quarantined") return { kind: "refused", reason: "damaged-record" };
   return { kind: "unknown", reason: "storage-error" };

@@ -73,7 +73,7 @@ export class Replica implements PeerHandler {
     const { clockReading } = this.#modules;
     this.#read({ key, withValues: true }, deadline, (response) => {
       if (response.kind !== "ok") return onResponse(response);
-      assert(response.value.kind === "whole", "the record was read with its values");
+      assert(response.value.kind === "full", "the record was read with its values");
       onResponse({ kind: "ok", value: { record: response.value.record, clock: clockReading() } });
     });
   }
@@ -83,12 +83,12 @@ export class Replica implements PeerHandler {
     this.#read({ key, withValues: false }, deadline, (response) => {
       if (response.kind !== "ok") return onResponse(response);
       const known = response.value;
-      const digest = known.kind === "whole" ? digestOf(known.record) : known.outline.digest;
+      const digest = known.kind === "full" ? digestOf(known.record) : known.metadata.digest;
       onResponse({ kind: "ok", value: { digest, clock: clockReading() } });
     });
   }
 
-  learn(
+  queryTimestamp(
     { key, idHash }: { readonly key: RecordKey; readonly idHash: WriteIdHash },
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
@@ -97,7 +97,7 @@ export class Replica implements PeerHandler {
     this.#read({ key, withValues: false }, deadline, (response) => {
       if (response.kind !== "ok") return onResponse(response);
       const known = response.value;
-      const record = known.kind === "whole" ? known.record : known.outline.record;
+      const record = known.kind === "full" ? known.record : known.metadata.record;
       onResponse({ kind: "ok", value: timestampQueryResponse(record, { idHash, fence: fence() }) });
     });
   }
@@ -111,9 +111,9 @@ export class Replica implements PeerHandler {
     deadline: Instant,
     onResponse: OnResponse<Vote>,
   ): void {
-    const judge = (stored: StrongRecord | undefined): StrongRecord | undefined =>
+    const decide = (stored: StrongRecord | undefined): StrongRecord | undefined =>
       promise(key, stored, ballot);
-    this.#vote({ key, record: undefined, purpose, judge }, deadline, onResponse);
+    this.#vote({ key, record: undefined, purpose, decide }, deadline, onResponse);
   }
 
   accept(
@@ -121,9 +121,9 @@ export class Replica implements PeerHandler {
     deadline: Instant,
     onResponse: OnResponse<Vote>,
   ): void {
-    const judge = (stored: StrongRecord | undefined): StrongRecord | undefined =>
+    const decide = (stored: StrongRecord | undefined): StrongRecord | undefined =>
       accept(stored, record);
-    this.#vote({ key, record, purpose, judge }, deadline, onResponse);
+    this.#vote({ key, record, purpose, decide }, deadline, onResponse);
   }
 
   list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
@@ -138,12 +138,12 @@ export class Replica implements PeerHandler {
   }
 
   log(request: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void {
-    void this.#logReader.answer(request, deadline).then(onResponse);
+    void this.#logReader.respond(request, deadline).then(onResponse);
   }
 
   /** A replica does not vote while its data directory may be missing earlier promises. */
   #vote(
-    { key, record, purpose, judge }: VoteStep,
+    { key, record, purpose, decide }: VoteStep,
     deadline: Instant,
     onResponse: OnResponse<Vote>,
   ): void {
@@ -153,7 +153,7 @@ export class Replica implements PeerHandler {
     let vote: Vote | undefined;
     const next = (stored: KvRecord | undefined): KvRecord | undefined => {
       const register = asRegister(stored);
-      const granted = judge(register);
+      const granted = decide(register);
       vote =
         granted === undefined
           ? { kind: "outbid", promised: register?.promised ?? NO_BALLOT }
@@ -198,7 +198,7 @@ interface VoteStep {
   readonly record: StrongRecord | undefined;
   readonly purpose: WritePurpose;
   /** Returns the register's new state; undefined if it has promised a higher ballot. */
-  readonly judge: (stored: StrongRecord | undefined) => StrongRecord | undefined;
+  readonly decide: (stored: StrongRecord | undefined) => StrongRecord | undefined;
 }
 
 const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };

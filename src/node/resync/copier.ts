@@ -173,9 +173,9 @@ export class Copier {
   }
 
   async #copyPartition(partition: number): Promise<void> {
-    const { clock, document, isResponding, missingPartitions } = this.#modules;
+    const { clock, clusterConfig, isResponding, missingPartitions } = this.#modules;
     const { areInbound: isInbound, generation } = missingPartitions;
-    const at = { document: document(), partition, node: this.#options.id, isInbound };
+    const at = { clusterConfig: clusterConfig(), partition, node: this.#options.id, isInbound };
     const copied = new Set<NodeId>();
     const missed = (await mayHoldCollected(partition, this.#modules))
       ? new MissedKeys(this.#options.id, this.#modules, this.#pauses)
@@ -183,7 +183,7 @@ export class Copier {
     const stored = new StoredPages();
     const sources = sourcesOf(at);
     const blockers = this.#incomplete.get(partition);
-    const away = this.#downForLong(at.document, blockers);
+    const away = this.#downForLong(at.clusterConfig, blockers);
     const failed = new Map<NodeId, Instant>();
     // The other sources were copied before. Try the blockers first, and recopy the rest only if that succeeds.
     const isLater = (peer: NodeId): number => (blockers?.has(peer) === true ? 0 : 1);
@@ -206,7 +206,7 @@ export class Copier {
         new Map([...(blockers ?? []), ...failed].filter(([peer]) => !copied.has(peer))),
       );
       // All live sources were copied, so only dead members may have had the rest. An operator must accept the loss.
-      const dead = failed.size === 0 ? at.document.layout.transfer?.dead : undefined;
+      const dead = failed.size === 0 ? at.clusterConfig.layout.transfer?.dead : undefined;
       for (const peer of dead ?? []) this.#blockers.set(peer, "declared dead");
       return;
     }
@@ -231,8 +231,8 @@ export class Copier {
 
   /** The buckets to copy in this partition; undefined stands for all of them in one scan. */
   #bucketsToCopy(partition: number): readonly (BucketName | undefined)[] {
-    const { document, missingPartitions } = this.#modules;
-    const { buckets, layout, voters } = document();
+    const { clusterConfig, missingPartitions } = this.#modules;
+    const { buckets, layout, voters } = clusterConfig();
     if (!missingPartitions.areInbound || voters === undefined) return [undefined];
     const gained = [...buckets].flatMap(([name, bucket]) =>
       layout.gaining(partition, bucket).includes(this.#options.id) ? [name] : [],

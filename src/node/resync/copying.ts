@@ -19,7 +19,7 @@ export class Copying {
   readonly #inbound: Copier;
 
   constructor(options: CopierOptions, modules: CopyingModules) {
-    const { inboundTransfers, document, onCopied, resync, telemetry } = modules;
+    const { inboundTransfers, clusterConfig, onCopied, resync, telemetry } = modules;
     const copying: Omit<CopierModules, "missingPartitions"> = {
       ...modules,
       scan: (peer, scan, deadline, stored) =>
@@ -44,7 +44,7 @@ export class Copying {
       onCopied: async () => {
         telemetry.log.info({}, "inbound transfer complete: all partitions are copied");
         // A joining node had no data before. Like a resynced node, it has received everything from other replicas.
-        if (!document().layout.isFullMember(options.id)) await onCopied();
+        if (!clusterConfig().layout.isFullMember(options.id)) await onCopied();
       },
     });
     resync.watch(() => this.wake());

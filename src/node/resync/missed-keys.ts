@@ -22,7 +22,7 @@ const OWN_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
 const STAYS: ReadonlySet<string> = new Set(["damaged-record", "newer-record"]);
 
 export interface MissedKeysModules {
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "maintain">;
   /** No record with a higher timestamp has ever been garbage-collected. */
   readonly highestFence: () => HlcTimestamp;
@@ -85,9 +85,9 @@ export class MissedKeys {
   /** @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key. */
   async note(page: Page, { peer, floor }: Source): Promise<boolean> {
     for await (const key of this.#notIn(page)) {
-      const document = this.#modules.document();
-      if (!isSourceOf(document, key, peer)) continue;
-      if (bucketOfBoth(document, key, [this.#self, peer])?.mode !== "lww") continue;
+      const clusterConfig = this.#modules.clusterConfig();
+      if (!isSourceOf(clusterConfig, key, peer)) continue;
+      if (bucketOfBoth(clusterConfig, key, [this.#self, peer])?.mode !== "lww") continue;
       if (floor === undefined) return false;
       const id = latin1Text(key);
       const known = this.#missed.get(id) ?? { key, by: new Set(), floor };
@@ -104,9 +104,9 @@ export class MissedKeys {
    * @returns false if a purge failed.
    */
   async forget(copied: ReadonlySet<NodeId>): Promise<boolean> {
-    const { commits, document } = this.#modules;
+    const { commits, clusterConfig } = this.#modules;
     for (const { key, by, floor } of this.#missed.values()) {
-      const sources = [...copied].filter((peer) => isSourceOf(document(), key, peer));
+      const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => by.has(peer))) continue;
       const isOld = (record: KvRecord): boolean => record.mode === "lww" && record.stamp <= floor;
       const response = await commits.maintain({ kind: "purge", key, canPurge: isOld });
@@ -118,16 +118,16 @@ export class MissedKeys {
   /** The local keys in the page's range that the page lacks, and that are old enough to have been garbage-collected. */
   async *#notIn({ partition, bucket, after, through, entries }: Page): AsyncIterable<RecordKey> {
     const { highestFence, storage } = this.#modules;
-    const held = new Set(entries.map(({ key }) => latin1Text(key)));
+    const stored = new Set(entries.map(({ key }) => latin1Text(key)));
     const whole = rangeOf(partition, bucket);
     const range = { after: after ?? whole.after, before: through ?? whole.before };
     for await (const page of metadataPages(storage, range, OWN_PAGE)) {
       if (this.#copy.ended) return;
       for (const { key: bytes, value } of page) {
         const key = parseRecordKey(bytes);
-        if (key === undefined || held.has(latin1Text(key))) continue;
+        if (key === undefined || stored.has(latin1Text(key))) continue;
         const decoded = decodeMetadataRecord(key, value);
-        if (decoded.kind !== "outlined" || decoded.record.stamp <= highestFence()) yield key;
+        if (decoded.kind !== "metadata" || decoded.record.stamp <= highestFence()) yield key;
       }
     }
   }

@@ -39,7 +39,7 @@ export interface PageCopierOptions {
 
 export interface PageCopierModules {
   readonly clock: Clock;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "copy" | "write">;
   /** @param stored decodes the page, unless an identical one is already stored */
   readonly scan: (
@@ -77,11 +77,11 @@ export class PageCopier {
     stored: StoredPages,
   ): Promise<ReplicaResponse<SourcePage>> {
     for (let attempt = 1; ; attempt++) {
-      const answer = await this.#page(peer, scan, stored);
-      const result = answer.kind === "ok" ? "ok" : answer.reason;
+      const response = await this.#page(peer, scan, stored);
+      const result = response.kind === "ok" ? "ok" : response.reason;
       this.#modules.telemetry.metrics.resyncPages.with(peer, result).add();
-      const isFinal = answer.kind === "ok" || FINAL.has(answer.reason);
-      if (isFinal || attempt === PAGE_ATTEMPTS_MAX || this.#pauses.ended) return answer;
+      const isFinal = response.kind === "ok" || FINAL.has(response.reason);
+      if (isFinal || attempt === PAGE_ATTEMPTS_MAX || this.#pauses.ended) return response;
       await this.#pauses.pause(PAGE_PAUSE_MS * 2 ** attempt);
     }
   }
@@ -92,9 +92,11 @@ export class PageCopier {
     stored: StoredPages,
   ): Promise<ReplicaResponse<SourcePage>> {
     const { clock, commits, telemetry } = this.#modules;
-    const { answer, deadline } = await this.#fetching.run(() => this.#fetch(peer, request, stored));
-    if (answer.kind !== "ok") return answer;
-    const page = answer.value;
+    const { answer: response, deadline } = await this.#fetching.run(() =>
+      this.#fetch(peer, request, stored),
+    );
+    if (response.kind !== "ok") return response;
+    const page = response.value;
     const entries = this.#entriesOfBoth(page, peer);
     const { commitQueueMax } = this.#options;
     const after = request.after ?? rangeOf(request.partition, request.bucket).after;
@@ -111,7 +113,7 @@ export class PageCopier {
     if (entries.length === page.records) stored.add(page);
     telemetry.metrics.resyncRecords.with().add(page.records);
     telemetry.metrics.resyncBytes.with().add(page.bytes);
-    return answer;
+    return response;
   }
 
   async #fetch(
@@ -124,24 +126,24 @@ export class PageCopier {
     const begun = clock.now();
     const deadline = begun + PAGE_MS_MAX;
     if (this.#pauses.ended) return { answer: { kind: "refused", reason: "stopping" }, deadline };
-    const answer = await scan(peer, request, deadline, stored);
-    if (answer.kind === "ok" && !answer.value.ended) {
-      this.#dueAt = begun + (1_000 * answer.value.bytes) / this.#options.resyncBytesPerSecond;
+    const response = await scan(peer, request, deadline, stored);
+    if (response.kind === "ok" && !response.value.ended) {
+      this.#dueAt = begun + (1_000 * response.value.bytes) / this.#options.resyncBytesPerSecond;
     }
-    return { answer, deadline };
+    return { answer: response, deadline };
   }
 
   /**
    * The entries for which both this node and the peer are replicas. Adjacent entries are usually in the same bucket.
    */
   #entriesOfBoth({ entries }: SourcePage, peer: NodeId): SourcePage["entries"] {
-    const document = this.#modules.document();
+    const clusterConfig = this.#modules.clusterConfig();
     let last: BucketName | undefined;
     let isOfBoth = false;
     return entries.filter(({ key }) => {
       if (last !== undefined && isInBucket(key, last)) return isOfBoth;
       last = bucketOfRecordKey(key);
-      isOfBoth = bucketOfBoth(document, key, [this.#options.id, peer]) !== undefined;
+      isOfBoth = bucketOfBoth(clusterConfig, key, [this.#options.id, peer]) !== undefined;
       return isOfBoth;
     });
   }
@@ -166,8 +168,8 @@ export class PageCopier {
         purpose: "repair",
         isCopy: true,
       } as const;
-      commits.write(write, deadline, (answer) =>
-        resolve(answer.kind === "ok" ? undefined : answer),
+      commits.write(write, deadline, (response) =>
+        resolve(response.kind === "ok" ? undefined : response),
       );
     });
   }

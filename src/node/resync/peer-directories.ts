@@ -67,7 +67,7 @@ export class PeerDirectories {
     return this.#known.get(peer)?.state;
   }
 
-  onHeard(peer: NodeId, response: HeartbeatResponse): void {
+  onHeartbeatResponse(peer: NodeId, response: HeartbeatResponse): void {
     const now = this.#modules.clock.now();
     const known = this.#known.get(peer);
     const state = remember(known?.state, response);

@@ -21,7 +21,7 @@ export interface ResyncStateOptions {
 
 interface ResyncStateModules {
   readonly directory: Directory;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** Whether a peer has a newer cluster configuration than this node. */
   readonly isBehind: () => boolean;
   /** Writes metadata atomically, with fsync. */
@@ -71,7 +71,7 @@ export class ResyncState {
     const identity = directory.isNew || options.acceptDataLoss ? "fresh" : "inherited";
     this.#state = initialState(entry, identity);
     this.#missing = new Set(entry.missing);
-    this.#configuration = modules.document();
+    this.#configuration = modules.clusterConfig();
     this.#updateGauge();
   }
 
@@ -135,14 +135,14 @@ export class ResyncState {
    * it, so it cannot have lost a write, and it need not wait for members that are down.
    */
   get #isConfirmedAsJoining(): boolean {
-    const { layout, voters } = this.#modules.document();
+    const { layout, voters } = this.#modules.clusterConfig();
     if (voters === undefined || layout.isFullMember(this.#options.id)) return false;
     const confirmed = [...voters.keys()].filter((voter) => this.#confirmed.has(voter));
     return confirmed.length >= majority(voters.size);
   }
 
   /** Every peer has reported what it remembers of this node. */
-  get hasHeardAll(): boolean {
+  get hasAllPeerReports(): boolean {
     return this.#peers().every((peer) => this.#reported.has(peer));
   }
 
@@ -154,8 +154,8 @@ export class ResyncState {
   }
 
   /** Every peer has reported, and it is known whether there is anything to copy. */
-  get isJudged(): boolean {
-    return !awaitsConfirmation(this.#state) && this.hasHeardAll;
+  get isDirectoryChecked(): boolean {
+    return !awaitsConfirmation(this.#state) && this.hasAllPeerReports;
   }
 
   /** Calls `onChange` whenever one of the properties above may have changed. */
@@ -166,7 +166,7 @@ export class ResyncState {
   /** Called when the cluster configuration has changed. New buckets or replicas can make finished copies incomplete. */
   onConfig(): void {
     const before = this.#configuration;
-    this.#configuration = this.#modules.document();
+    this.#configuration = this.#modules.clusterConfig();
     const partitions = this.#state.phase === "in-sync" ? [] : this.#outdatedSince(before);
     if (partitions.length > 0) {
       this.#apply({ kind: "copies-outdated", partitions });
@@ -186,14 +186,14 @@ export class ResyncState {
   }
 
   /** Compares the data directory with what a peer remembers of it. Call this before responding to the heartbeat. */
-  onAsked({ from, remembered }: Heartbeat): void {
-    const { directory, document } = this.#modules;
+  onHeartbeatRequest({ from, remembered }: Heartbeat): void {
+    const { directory, clusterConfig } = this.#modules;
     this.#reported.add(from);
     if (remembered !== undefined) {
       const own = { ...directory.state, runs: directory.runs };
       const { directoryId } = remembered;
       // The node was decommissioned with that directory and has joined again since, so nothing depends on its data.
-      const isRetired = document().gone?.has(directoryId) === true;
+      const isRetired = clusterConfig().gone?.has(directoryId) === true;
       if (!isRetired && contradicts(remembered, own, this.#state.entry.predecessors))
         this.#onContradiction(from, remembered);
       else if (isRetired || directoryId === directory.state.directoryId) this.#confirmed.add(from);
@@ -219,14 +219,14 @@ export class ResyncState {
   }
 
   #onContradiction(peer: NodeId, remembered: RememberedDirectory): void {
-    const { directory, document, telemetry } = this.#modules;
+    const { directory, clusterConfig, telemetry } = this.#modules;
     const own = directory.state;
     const before = this.#state;
     this.#apply({
       kind: "contradicted",
       rememberedIds: idsOf(remembered),
       ownId: own.directoryId,
-      allPartitions: allPartitions(document()),
+      allPartitions: allPartitions(clusterConfig()),
     });
     if (before.identity === "fresh") {
       if (awaitsConfirmation(before)) telemetry.log.warn({ peer }, DATA_MISSING);
@@ -298,7 +298,7 @@ export class ResyncState {
 
   /** The peers whose reports are needed. Members that are being removed as dead will never send one. */
   #peers(): readonly NodeId[] {
-    const { layout } = this.#modules.document();
+    const { layout } = this.#modules.clusterConfig();
     const others = layout.others(this.#options.id);
     return layout.transfer === undefined ? others : others.filter((peer) => !layout.isDead(peer));
   }
@@ -308,9 +308,9 @@ export class ResyncState {
  * The metadata of a new data directory. Unless the node is the only member, it starts as `unconfirmed` with every
  * partition missing, because it may replace a directory that was lost.
  */
-export function firstEntries(document: ClusterConfig): readonly StorageWrite[] {
-  if (document.layout.members.length === 1) return [];
-  return [resyncWrite({ cause: "new", missing: allPartitions(document), predecessors: [] })];
+export function firstEntries(clusterConfig: ClusterConfig): readonly StorageWrite[] {
+  if (clusterConfig.layout.members.length === 1) return [];
+  return [resyncWrite({ cause: "new", missing: allPartitions(clusterConfig), predecessors: [] })];
 }
 
 /**

@@ -26,7 +26,7 @@ export const PEER_REPORTS_MS_MAX = 2_000;
 interface ResyncModules {
   readonly clock: Clock;
   readonly directory: Directory;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** A newer cluster configuration exists, which may have more buckets. */
   readonly isBehind: () => boolean;
   /** Called when a stored record is found to be corrupt. */
@@ -48,7 +48,7 @@ export class Resync {
   readonly #openedAt: Instant;
   readonly #scans: ScanServer;
   #onLacking = (): void => {};
-  #onJudged: (() => void)[] = [];
+  #onDirectoryChecked: (() => void)[] = [];
 
   private constructor(
     modules: ResyncModules,
@@ -63,7 +63,7 @@ export class Resync {
   }
 
   static async open(options: ResyncStateOptions, modules: ResyncModules): Promise<Resync> {
-    const peers = modules.document().layout.others(options.id);
+    const peers = modules.clusterConfig().layout.others(options.id);
     const memory = await PeerDirectories.open(peers, modules);
     const resyncState = await ResyncState.open(options, modules);
     return new Resync(modules, { memory, resyncState });
@@ -87,14 +87,14 @@ export class Resync {
   /** Every peer has had time to report a data loss on this node. */
   get hasListened(): boolean {
     return (
-      this.#resyncState.isJudged ||
+      this.#resyncState.isDirectoryChecked ||
       this.#modules.clock.now() - this.#openedAt >= PEER_REPORTS_MS_MAX
     );
   }
 
   /** Every peer has reported what it remembers of this node. */
-  get hasHeardAll(): boolean {
-    return this.#resyncState.hasHeardAll;
+  get hasAllPeerReports(): boolean {
+    return this.#resyncState.hasAllPeerReports;
   }
 
   /** A majority of the members, including this node, has checked this node for data loss. */
@@ -112,10 +112,10 @@ export class Resync {
   }
 
   /** Resolves when every peer has reported, and it is known whether there is anything to copy. */
-  judged(): Promise<void> {
-    if (this.#resyncState.isJudged) return Promise.resolve();
+  startupChecked(): Promise<void> {
+    if (this.#resyncState.isDirectoryChecked) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#onJudged.push(resolve);
+      this.#onDirectoryChecked.push(resolve);
     });
   }
 
@@ -134,12 +134,12 @@ export class Resync {
     return this.#peerDirectories.remembered(peer);
   }
 
-  onHeard(peer: NodeId, response: HeartbeatResponse): void {
-    this.#peerDirectories.onHeard(peer, response);
+  onHeartbeatResponse(peer: NodeId, response: HeartbeatResponse): void {
+    this.#peerDirectories.onHeartbeatResponse(peer, response);
   }
 
-  onAsked(heartbeat: Heartbeat): void {
-    this.#resyncState.onAsked(heartbeat);
+  onHeartbeatRequest(heartbeat: Heartbeat): void {
+    this.#resyncState.onHeartbeatRequest(heartbeat);
   }
 
   /** Called when the cluster configuration has changed. */
@@ -153,6 +153,7 @@ export class Resync {
 
   #changed(): void {
     this.#onLacking();
-    if (this.#resyncState.isJudged) for (const resolve of this.#onJudged.splice(0)) resolve();
+    if (this.#resyncState.isDirectoryChecked)
+      for (const resolve of this.#onDirectoryChecked.splice(0)) resolve();
   }
 }

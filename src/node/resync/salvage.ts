@@ -51,10 +51,10 @@ export async function salvageDatabase({
   const count = { kept: 0, damaged: 0, gaps: 0 };
   const leases = [await Directory.leaseOf(from), await Directory.leaseOf(to)];
   const lease = Math.max(NO_TIMESTAMP, ...leases.filter((it) => it !== undefined)) as HlcTimestamp;
-  const document = newer(await salvageClusterConfig(from), await salvageClusterConfig(to));
+  const clusterConfig = newer(await salvageClusterConfig(from), await salvageClusterConfig(to));
   const entries = [
     ...(lease === NO_TIMESTAMP ? [] : [Directory.leaseWrite(lease)]),
-    ...(document === undefined ? [] : [document.write]),
+    ...(clusterConfig === undefined ? [] : [clusterConfig.write]),
   ];
   // Uses fsync, because a new database may fail to open if it loses power before its first synced write.
   await to.batch(entries, { sync: true });

@@ -197,7 +197,7 @@ export class ChangeLog {
    * Updates the logging state of a bucket.
    * @returns the state to store
    */
-  learn(name: BucketName, known: Partial<Logged>): StorageWrite | undefined {
+  update(name: BucketName, known: Partial<Logged>): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined) return undefined;
     this.#logged.set(name, { ...logged, ...known });
@@ -212,7 +212,7 @@ export class ChangeLog {
     const logged = this.#logged.get(name);
     if (logged === undefined || logged.from > number) return undefined;
     const stamp = Math.max(logged.stamp, this.#marks.highestUpTo(number)) as HlcTimestamp;
-    return this.learn(name, { from: number + 1, stamp });
+    return this.update(name, { from: number + 1, stamp });
   }
 
   /**

@@ -54,7 +54,7 @@ export class KeyCommit {
   /** Readers may see a different result than before. A register's new promise alone is invisible to them. */
   isNews = false;
   changes = false;
-  #before: "whole" | "quarantined" = "whole";
+  #before: "intact" | "quarantined" = "intact";
   /** The size of the stored record; undefined if it is corrupt. */
   #replacedBytes: number | undefined;
   /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
@@ -81,8 +81,8 @@ export class KeyCommit {
    * stored record is not retained, because a batch of small writes may replace many large values.
    */
   merge(stored: Mergeable, fence: HlcTimestamp): void {
-    const before = stored.kind === "outlined" ? stored.outline.record : stored.record;
-    this.#before = stored.kind === "quarantined" ? "quarantined" : "whole";
+    const before = stored.kind === "metadata" ? stored.metadata.record : stored.record;
+    this.#before = stored.kind === "quarantined" ? "quarantined" : "intact";
     this.#replacedBytes = sizeOf(stored);
     this.merged = before;
     this.#late = undefined;
@@ -107,8 +107,8 @@ export class KeyCommit {
     this.changes = this.merged !== before || this.lifts || isRewritten;
     this.isNews = this.changes && !isSameToReaders(before, this.merged);
     this.needsValues =
-      stored.kind === "outlined"
-        ? !replaces(this.merged, stored.outline.record)
+      stored.kind === "metadata"
+        ? !replaces(this.merged, stored.metadata.record)
         : stored.kind === "quarantined" && stored.isUnread === true;
   }
 
@@ -134,13 +134,13 @@ export class KeyCommit {
 
   /** The record is not quarantined after this commit. */
   get isConfirmed(): boolean {
-    return this.#before === "whole" || this.lifts;
+    return this.#before === "intact" || this.lifts;
   }
 
   /** A corrupt register rejects promises and accepts, because its earlier promises are unknown. */
   responseTo(writer: QueuedWrite): ReplicaResponse<"applied"> {
     if (this.#late?.has(writer) === true) return TOO_LATE;
-    return writer.next === undefined || this.#before === "whole" ? APPLIED : DAMAGED;
+    return writer.next === undefined || this.#before === "intact" ? APPLIED : DAMAGED;
   }
 
   /** The storage write for `merged`. If a repair found that the key is absent, this removes the corrupt bytes. */
@@ -159,8 +159,8 @@ export class KeyCommit {
 
 /** @returns undefined if it is not known. */
 function sizeOf(stored: Mergeable): number | undefined {
-  if (stored.kind === "outlined") return stored.outline.recordBytes;
-  return stored.kind === "whole" ? (stored.record?.bytes.length ?? 0) : undefined;
+  if (stored.kind === "metadata") return stored.metadata.recordBytes;
+  return stored.kind === "full" ? (stored.record?.bytes.length ?? 0) : undefined;
 }
 
 /** Whether `merged` keeps nothing of `before` except its list of recent writes. */

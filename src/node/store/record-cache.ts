@@ -16,14 +16,14 @@ const POOLED_BYTES_MAX = 4096;
 
 /** The stored record with its values; `record` is undefined if the key is known to be absent. */
 export interface FullRecord {
-  readonly kind: "whole";
+  readonly kind: "full";
   readonly record: KvRecord | undefined;
 }
 
 /** A stored record, either in full or as metadata only. */
 export type KnownRecord =
   | FullRecord
-  | { readonly kind: "outlined"; readonly outline: MetadataRecord };
+  | { readonly kind: "metadata"; readonly metadata: MetadataRecord };
 
 interface Kept {
   readonly known: KnownRecord;
@@ -76,7 +76,7 @@ export class RecordCache {
   /** @param id the key's text, for callers that have it already. The same holds for the methods below. */
   lookUp(key: RecordKey, id: string = latin1Text(key)): FullRecord | undefined {
     const entry = this.#entries.get(id);
-    if (entry?.known.kind !== "whole") {
+    if (entry?.known.kind !== "full") {
       this.#misses.add();
       return undefined;
     }
@@ -111,12 +111,12 @@ export class RecordCache {
     if (this.ticket(key) !== ticket) return;
     const id = latin1Text(key);
     // An existing entry has at least as much information as the metadata.
-    if (known.kind === "whole" || !this.#entries.has(id)) this.#enter(id, known);
+    if (known.kind === "full" || !this.#entries.has(id)) this.#enter(id, known);
   }
 
   enterCommit(key: RecordKey, record: KvRecord, id: string = latin1Text(key)): void {
     this.#outdateTickets(key);
-    this.#enter(id, { kind: "whole", record });
+    this.#enter(id, { kind: "full", record });
   }
 
   /** Removes the key, and keeps the results of reads in progress from being cached. */
@@ -163,7 +163,7 @@ export class RecordCache {
       const [id, entry] = value;
       this.#entries.delete(id);
       if (entry.used) {
-        const known = entry.isUnpooled ? entry.known : apart(id, entry.known);
+        const known = entry.isUnpooled ? entry.known : unpooled(id, entry.known);
         this.#entries.set(id, { known, used: false, isUnpooled: true });
       } else {
         this.#bytes -= sizeOf(id, entry.known);
@@ -175,15 +175,15 @@ export class RecordCache {
 /**
  * Copies a record out of its pooled buffer. Its neighbours are being evicted, and it must not keep their memory alive.
  */
-function apart(id: string, known: KnownRecord): KnownRecord {
+function unpooled(id: string, known: KnownRecord): KnownRecord {
   // Metadata comes from the storage, which allocates it a buffer of its own.
-  const bytes = known.kind === "whole" ? known.record?.bytes : undefined;
+  const bytes = known.kind === "full" ? known.record?.bytes : undefined;
   if (bytes === undefined || bytes.length > POOLED_BYTES_MAX) return known;
-  return { kind: "whole", record: recordOf(latin1(id) as RecordKey, copyUnpooled(bytes)) };
+  return { kind: "full", record: recordOf(latin1(id) as RecordKey, copyUnpooled(bytes)) };
 }
 
 function sizeOf(id: string, known: KnownRecord): number {
-  const record = known.kind === "whole" ? known.record : known.outline.record;
+  const record = known.kind === "full" ? known.record : known.metadata.record;
   return ENTRY_OVERHEAD_BYTES + id.length + (record?.bytes.length ?? 0);
 }
 

@@ -41,7 +41,7 @@ export interface StoreModules {
   /** Holds the initial cluster configuration. `open` replaces it with the one on disk. */
   readonly current: CurrentConfig;
   /** The metadata to write if this start creates the data directory. */
-  readonly firstEntries: (document: ClusterConfig) => readonly StorageWrite[];
+  readonly firstEntries: (clusterConfig: ClusterConfig) => readonly StorageWrite[];
   /**
    * Called when the storage has failed permanently. The outcome of the last batch is unknown, and the node must stop.
    */
@@ -168,7 +168,7 @@ export class Store implements StoreParts {
   }
 
   /** Stores the cluster configuration. A finalised one also moves the data directory to the finalised format. */
-  putDocument(write: StorageWrite, { finality }: ClusterConfig): Promise<void> {
+  putClusterConfig(write: StorageWrite, { finality }: ClusterConfig): Promise<void> {
     if (finality === undefined) return this.pledge(write);
     return this.directory.finalise([write], (writes) => this.pledge(...writes));
   }
@@ -209,7 +209,7 @@ async function openDirectory(
 ): Promise<Pick<StoreParts, "directory" | "hadConfig">> {
   const first = current.get();
   const known = await findClusterConfig(id, first, storage);
-  const { layout, finality } = known.document;
+  const { layout, finality } = known.clusterConfig;
   // A rebalance also changes the placement, and the data directory may still record the previous one.
   const isMoved = layout.epoch.number > FIRST_EPOCH_NUMBER;
   const directory = await Directory.open(
@@ -221,11 +221,11 @@ async function openDirectory(
       layout,
       acceptLayout: acceptDataLoss || isMoved,
       isFinal: finality !== undefined,
-      firstEntries: firstEntries(known.document),
+      firstEntries: firstEntries(known.clusterConfig),
     },
   );
   // A reinitialised data directory has deleted its stored configuration.
   const found = directory.isNew ? await findClusterConfig(id, first, storage) : known;
-  current.set(found.document);
+  current.set(found.clusterConfig);
   return { directory, hadConfig: found.isStored };
 }

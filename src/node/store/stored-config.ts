@@ -13,7 +13,7 @@ const SALVAGED_KEY = metaKey("salvaged-document");
 
 /** The cluster configuration found at startup. */
 export interface FoundConfig {
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   /** It was stored normally, not salvaged, so no change that this node acknowledged is missing. */
   readonly isStored: boolean;
 }
@@ -37,13 +37,13 @@ export async function findClusterConfig(
   const [stored, salvaged] = await storage.getMany([CONFIG_KEY, SALVAGED_KEY]);
   const isStored = stored !== undefined;
   const bytes = stored ?? salvaged;
-  if (bytes === undefined) return { document: first, isStored };
+  if (bytes === undefined) return { clusterConfig: first, isStored };
   const json = decodeMeta(isStored ? CONFIG_KEY : SALVAGED_KEY, bytes);
   if (json === undefined) {
     throw new KvError("directory-damaged", "the stored cluster configuration is damaged");
   }
-  const document = readStored(json, first);
-  if (isMember(document, self)) return { document, isStored };
+  const clusterConfig = readStored(json, first);
+  if (isMember(clusterConfig, self)) return { clusterConfig, isStored };
   const detail = `${self} has left the cluster; to add it again, start it with an empty data directory`;
   throw new KvError("directory-refused", detail);
 }
@@ -74,6 +74,6 @@ export function isMember({ layout }: ClusterConfig, node: NodeId): boolean {
   return layout.members.some(({ id }) => id === node);
 }
 
-export function clusterConfigWrite(document: ClusterConfig): StorageWrite {
-  return { key: CONFIG_KEY, value: encodeMeta(CONFIG_KEY, clusterConfigJson(document)) };
+export function clusterConfigWrite(clusterConfig: ClusterConfig): StorageWrite {
+  return { key: CONFIG_KEY, value: encodeMeta(CONFIG_KEY, clusterConfigJson(clusterConfig)) };
 }

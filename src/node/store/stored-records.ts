@@ -70,17 +70,17 @@ export class StoredRecords {
     const { storage } = this.#modules;
     const found = await this.#read(keys, (some) => storage.getMany(some));
     return found.map((each) => {
-      assert(each.kind !== "outlined", "records are read with their values");
+      assert(each.kind !== "metadata", "records are read with their values");
       return each;
     });
   }
 
-  /** Like `getMany`, but large records are returned as metadata only, unless their keys are in `whole`. */
+  /** Like `getMany`, but large records are returned as metadata only, unless their keys are in `keysWithValues`. */
   getMetadata(
     keys: readonly RecordKey[],
-    whole?: ReadonlySet<RecordKey>,
+    keysWithValues?: ReadonlySet<RecordKey>,
   ): Promise<readonly StoredMetadata[]> {
-    return this.#read(keys, (some) => this.#modules.storage.getMetadata(some, whole));
+    return this.#read(keys, (some) => this.#modules.storage.getMetadata(some, keysWithValues));
   }
 
   async #read(keys: readonly RecordKey[], read: Read): Promise<readonly StoredMetadata[]> {
@@ -92,14 +92,14 @@ export class StoredRecords {
       found = await this.#find(keys, read);
     }
     telemetry.metrics.readDuration.with().observe((clock.now() - begun) / 1_000);
-    const judged = keys.map((key, i) =>
+    const classified = keys.map((key, i) =>
       this.#classify(key, found[i] ?? { kind: "bytes", bytes: undefined }),
     );
-    const failed = judged.filter((each) => each.kind === "failed");
+    const failed = classified.filter((each) => each.kind === "failed");
     if (failed[0] !== undefined) {
       telemetry.log.error({ err: failed[0].error, keys: failed.length }, "storage read failed");
     }
-    return judged;
+    return classified;
   }
 
   /**
@@ -142,10 +142,10 @@ export class StoredRecords {
     // A quarantined key stays so even if its bytes are now valid or gone, because a newer version may have been lost.
     const isQuarantined = quarantine.has(key);
     if (stored?.hasValues === false) {
-      if (!isQuarantined) return { kind: "outlined", outline: stored };
+      if (!isQuarantined) return { kind: "metadata", metadata: stored };
       return { kind: "quarantined", record: undefined, isUnread: true };
     }
-    return { kind: isQuarantined ? "quarantined" : "whole", record: stored?.record };
+    return { kind: isQuarantined ? "quarantined" : "full", record: stored?.record };
   }
 
   #reportNewer(key: RecordKey): void {

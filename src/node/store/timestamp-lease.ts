@@ -102,17 +102,17 @@ export class TimestampLease implements Timestamps {
     }
   }
 
-  mint(): HlcTimestamp | Promise<HlcTimestamp> {
+  assign(): HlcTimestamp | Promise<HlcTimestamp> {
     this.#modules.checkClock();
     // Read the clock once. The process may stall between two readings, and the second might be past the lease.
     const wallMs = this.#modules.clock.wallMs();
-    return this.#headroom(wallMs) > 0 ? this.#hlc.mint(wallMs) : this.#assignLater();
+    return this.#headroom(wallMs) > 0 ? this.#hlc.assign(wallMs) : this.#assignLater();
   }
 
   assignPromptly(): Dot | Promise<Dot> {
     this.#modules.checkClock();
     const wallMs = this.#modules.clock.wallMs();
-    if (this.#headroom(wallMs) > 0) return { stamp: this.#hlc.mint(wallMs), actor: this.actor };
+    if (this.#headroom(wallMs) > 0) return { stamp: this.#hlc.assign(wallMs), actor: this.actor };
     // Do not wait for a hanging disk, or every write would leave a waiter behind.
     const isHanging = this.#renewal !== undefined && this.#waitLeftMs <= 0;
     return isHanging ? this.#assignWithoutLease(wallMs) : this.#assignInTime();
@@ -136,7 +136,7 @@ export class TimestampLease implements Timestamps {
 
   #assignWithoutLease(wallMs: number): Dot {
     this.#temporaryActor ??= parseActorId(hex(this.#modules.rng.bytes(ACTOR_BYTES)));
-    return { stamp: this.#hlc.mint(wallMs), actor: this.#temporaryActor };
+    return { stamp: this.#hlc.assign(wallMs), actor: this.#temporaryActor };
   }
 
   /** How much longer to wait for the current renewal. */
@@ -161,7 +161,7 @@ export class TimestampLease implements Timestamps {
     }
     this.#modules.checkClock();
     const lastMs = msOfTimestamp((this.#lease - 1) as HlcTimestamp);
-    return this.#hlc.mint(Math.min(this.#modules.clock.wallMs(), lastMs));
+    return this.#hlc.assign(Math.min(this.#modules.clock.wallMs(), lastMs));
   }
 
   /** The number of timestamps left before the lease runs out. */

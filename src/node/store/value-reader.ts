@@ -26,7 +26,7 @@ const ALL: Wanted = () => true;
 interface MetadataEntry {
   readonly at: number;
   readonly key: RecordKey;
-  readonly outlined: MetadataRecord;
+  readonly metadataRecord: MetadataRecord;
 }
 
 /** Replaces record metadata with the full records that are stored separately. */
@@ -64,10 +64,11 @@ export class ValueReader {
     const values = await this.#storage.getMany(metadata.map(({ key }) => valueKey(key)));
     const joined = [...found];
     const others: MetadataEntry[] = [];
-    for (const [i, outline] of metadata.entries()) {
+    for (const [i, recordMetadata] of metadata.entries()) {
       const value = values[i];
-      if (value !== undefined && outline.outlined.isOf(value)) joined[outline.at] = value;
-      else others.push(outline);
+      if (value !== undefined && recordMetadata.metadataRecord.isOf(value))
+        joined[recordMetadata.at] = value;
+      else others.push(recordMetadata);
     }
     if (others.length === 0) return joined;
     // A batch may have replaced them between the two reads.
@@ -96,9 +97,9 @@ export class ValueReader {
     const joined = found.slice(0, keys.length);
     const values = new Map(wanted.map((key, i) => [key, found[keys.length + i]]));
     const metadata = metadataAmong(keys, joined).filter(({ key }) => isWanted(key));
-    for (const { at, key, outlined } of metadata) {
+    for (const { at, key, metadataRecord } of metadata) {
       const value = values.get(key);
-      joined[at] = value !== undefined && outlined.isOf(value) ? value : DAMAGED;
+      joined[at] = value !== undefined && metadataRecord.isOf(value) ? value : DAMAGED;
     }
     if (metadata.length > 0) this.#expecting = READS_EXPECTING;
     else if (wanted.length > 0) this.#expecting -= 1;
@@ -109,7 +110,7 @@ export class ValueReader {
 /** The size of the full record, given either that record or its metadata. */
 export function recordBytesAt(key: Uint8Array, value: Uint8Array): number {
   if (!isMetadataEntry(value)) return value.length;
-  return metadataAmong([key], [value])[0]?.outlined.recordBytes ?? value.length;
+  return metadataAmong([key], [value])[0]?.metadataRecord.recordBytes ?? value.length;
 }
 
 /** Skips corrupt metadata, which the caller then sees as a corrupt record. */
@@ -118,8 +119,9 @@ function metadataAmong(keys: readonly Uint8Array[], found: Found): readonly Meta
   for (const [at, value] of found.entries()) {
     const key = keys[at];
     if (value === undefined || !isMetadataEntry(value) || key === undefined) continue;
-    const outlined = isRecordKey(key) ? decodeMetadataRecord(key, value) : undefined;
-    if (isRecordKey(key) && outlined?.kind === "outlined") metadata.push({ at, key, outlined });
+    const metadataRecord = isRecordKey(key) ? decodeMetadataRecord(key, value) : undefined;
+    if (isRecordKey(key) && metadataRecord?.kind === "metadata")
+      metadata.push({ at, key, metadataRecord });
   }
   return metadata;
 }

@@ -57,10 +57,11 @@ export class ValueSeparatingStorage implements MetadataStorage {
 
   async getMetadata(
     keys: readonly Uint8Array[],
-    whole?: ReadonlySet<Uint8Array>,
+    keysWithValues?: ReadonlySet<Uint8Array>,
   ): Promise<readonly (Uint8Array | undefined)[]> {
-    if (whole === undefined || whole.size === 0) return this.#storage.getMany(keys);
-    return this.#reading(() => this.#values.read(keys, (key) => whole.has(key)));
+    if (keysWithValues === undefined || keysWithValues.size === 0)
+      return this.#storage.getMany(keys);
+    return this.#reading(() => this.#values.read(keys, (key) => keysWithValues.has(key)));
   }
 
   scan(range: ScanRange, bounds: ScanBounds): Promise<StoragePage> {

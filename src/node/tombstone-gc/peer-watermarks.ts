@@ -24,7 +24,7 @@ export class PeerWatermarks {
     return this.#clusterWatermark;
   }
 
-  onHeard(member: NodeId, { floor: { floor } }: HeartbeatResponse): void {
+  onHeartbeatResponse(member: NodeId, { floor: { floor } }: HeartbeatResponse): void {
     this.#floors.set(member, floor);
     this.#highest = Math.max(this.#highest, floor) as HlcTimestamp;
     const floors = this.#members().map((one) => this.#floors.get(one) ?? NO_TIMESTAMP);

@@ -27,7 +27,7 @@ interface SweeperModules {
   readonly commits: Pick<CommitQueue, "maintain">;
   /** Tombstones up to this timestamp can be garbage-collected. */
   readonly clusterWatermarkNow: () => HlcTimestamp;
-  readonly document: () => Pick<ClusterConfig, "buckets" | "removed" | "version">;
+  readonly clusterConfig: () => Pick<ClusterConfig, "buckets" | "removed" | "version">;
   /** There may be buckets that this node does not know yet. */
   readonly isBehind: () => boolean;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
@@ -78,9 +78,9 @@ export class Sweeper {
   }
 
   async #sweep(): Promise<void> {
-    const { document, clusterWatermarkNow, storage, telemetry } = this.#modules;
+    const { clusterConfig, clusterWatermarkNow, storage, telemetry } = this.#modules;
     const clusterWatermark = clusterWatermarkNow();
-    const { removed, version } = document();
+    const { removed, version } = clusterConfig();
     const isDue = removed.size > 0 && version > this.#versionSwept;
     if (clusterWatermark <= this.#swept && !isDue) return;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
@@ -110,7 +110,7 @@ export class Sweeper {
       const mayDrop = (record: KvRecord): boolean =>
         this.#isOfNoBucket(bucket, { record, clusterWatermark }) || isCollectable(record, until);
       const decoded = decodeMetadataRecord(key, value);
-      return decoded.kind === "outlined" && mayDrop(decoded.record) ? [{ key, mayDrop }] : [];
+      return decoded.kind === "metadata" && mayDrop(decoded.record) ? [{ key, mayDrop }] : [];
     });
     const { commits } = this.#modules;
     const responses = await Promise.all(
@@ -124,8 +124,8 @@ export class Sweeper {
    * The timestamp up to which the bucket's tombstones can be collected. Buckets with a change feed keep them longer.
    */
   #collectableUpTo(bucket: BucketName, clusterWatermark: HlcTimestamp): HlcTimestamp {
-    const { clock, document } = this.#modules;
-    const properties = document().buckets.get(bucket);
+    const { clock, clusterConfig } = this.#modules;
+    const properties = clusterConfig().buckets.get(bucket);
     if (properties?.changesSince === undefined) return clusterWatermark;
     const kept = timestampOfMs(Math.max(0, clock.wallMs() - 1_000 * properties.deletesKeptSeconds));
     return Math.min(clusterWatermark, kept) as HlcTimestamp;
@@ -143,7 +143,7 @@ export class Sweeper {
       clusterWatermark,
     }: { readonly record: KvRecord; readonly clusterWatermark: HlcTimestamp },
   ): boolean {
-    const { buckets, removed } = this.#modules.document();
+    const { buckets, removed } = this.#modules.clusterConfig();
     if (removed.has(bucket)) return true;
     if (buckets.has(bucket) || this.#modules.isBehind()) return false;
     return record.stamp > NO_TIMESTAMP && record.stamp <= clusterWatermark;

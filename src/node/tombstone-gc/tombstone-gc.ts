@@ -89,7 +89,10 @@ export class TombstoneGc {
     return this.#highestFence;
   }
 
-  onHeard(peer: NodeId, { floor: state, resynchronising, wallMs }: HeartbeatResponse): void {
+  onHeartbeatResponse(
+    peer: NodeId,
+    { floor: state, resynchronising, wallMs }: HeartbeatResponse,
+  ): void {
     const aheadMs = wallMs - this.#modules.clock.wallMs();
     this.#peerStates.set(peer, { state, isLacking: resynchronising, aheadMs });
     this.#recompute();

@@ -33,7 +33,7 @@ export interface HandoffCleanupOptions {
 interface HandoffCleanupModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "maintain">;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** Whether the current cluster configuration is in effect on all nodes. */
   readonly checkInEffect: () => boolean;
   /** Writes metadata with fsync. */
@@ -78,7 +78,7 @@ export class HandoffCleanup {
     options: HandoffCleanupOptions,
     modules: HandoffCleanupModules,
   ): Promise<HandoffCleanup> {
-    const isFirst = modules.document().layout.epoch.number === FIRST_EPOCH_NUMBER;
+    const isFirst = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
     const [bytes] = isFirst ? [] : await modules.storage.getMany([CLEARED_KEY]);
     const cleared = bytes && decodeMeta(CLEARED_KEY, bytes);
     const known = typeof cleared === "number" ? cleared : FIRST_EPOCH_NUMBER;
@@ -86,14 +86,14 @@ export class HandoffCleanup {
   }
 
   get isDone(): boolean {
-    return lastUnmoved(this.#modules.document().layout) <= this.#cleared;
+    return lastUnmoved(this.#modules.clusterConfig().layout) <= this.#cleared;
   }
 
   /** Called when there may be something to delete. */
   wake(): void {
     if (this.#running !== undefined || this.#pauses.ended || this.isDone) return;
     // A node that was declared dead by mistake keeps its data, which may still be needed.
-    if (this.#modules.document().layout.isDead(this.#options.id)) return;
+    if (this.#modules.clusterConfig().layout.isDead(this.#options.id)) return;
     if (!this.#modules.checkInEffect()) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
@@ -106,8 +106,8 @@ export class HandoffCleanup {
   }
 
   async #run(): Promise<void> {
-    const { document, put, telemetry } = this.#modules;
-    const { layout } = document();
+    const { clusterConfig, put, telemetry } = this.#modules;
+    const { layout } = clusterConfig();
     // The next rebalance may have been planned before this node could clean up after the last one.
     const hadKeys = layout.isFullMember(this.#options.id) || this.#cleared > FIRST_EPOCH_NUMBER;
     const isOverdue = hadKeys && this.#cleared < layout.epoch.number - 1;
@@ -116,7 +116,7 @@ export class HandoffCleanup {
       await this.#pauses.pause(this.#options.requestTimeoutMaxMs);
       if (this.#pauses.ended) return;
     }
-    const epoch = lastUnmoved(document().layout);
+    const epoch = lastUnmoved(clusterConfig().layout);
     try {
       const cleared = await this.#clear(epoch);
       if (cleared === undefined) return;
@@ -139,10 +139,10 @@ export class HandoffCleanup {
    * @returns the count and the first failure; undefined if this node is stopping.
    */
   async #clear(epoch: number): Promise<Cleared | undefined> {
-    const { document, storage } = this.#modules;
+    const { clusterConfig, storage } = this.#modules;
     let dropped = 0;
     let failure: Failure["reason"] | undefined;
-    for (let partition = 0; partition < document().layout.partitionCount; partition++) {
+    for (let partition = 0; partition < clusterConfig().layout.partitionCount; partition++) {
       if (this.#isOwn(partition)) continue;
       const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
       for await (const entries of metadataPages(storage, range, PAGE)) {
@@ -184,7 +184,7 @@ export class HandoffCleanup {
    * Whether this node owns the partition for all buckets. A bucket with fewer replicas may have moved away on its own.
    */
   #isOwn(partition: number): boolean {
-    const { buckets, layout } = this.#modules.document();
+    const { buckets, layout } = this.#modules.clusterConfig();
     return [...new Set(buckets.values())].every((bucket) =>
       layout.replicaSet(partition, bucket).list.includes(this.#options.id),
     );
@@ -195,7 +195,7 @@ export class HandoffCleanup {
    * be.
    */
   #isForeign(key: RecordKey): boolean {
-    const { buckets, layout } = this.#modules.document();
+    const { buckets, layout } = this.#modules.clusterConfig();
     const bucket = buckets.get(bucketOfRecordKey(key));
     if (bucket === undefined) return false;
     const list = layout.replicaSet(partitionOfRecordKey(key), bucket).list;

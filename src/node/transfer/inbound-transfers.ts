@@ -18,7 +18,7 @@ interface Entry {
 
 interface InboundTransfersModules {
   readonly clock: Pick<Clock, "now">;
-  readonly document: () => ClusterConfig;
+  readonly clusterConfig: () => ClusterConfig;
   /** Whether the current cluster configuration is in effect on all nodes. */
   readonly checkInEffect: () => boolean;
   /** Writes metadata with fsync. */
@@ -50,7 +50,7 @@ export class InboundTransfers implements MissingPartitions {
   }
 
   static async open(id: NodeId, modules: InboundTransfersModules): Promise<InboundTransfers> {
-    const isFirst = modules.document().layout.epoch.number === FIRST_EPOCH_NUMBER;
+    const isFirst = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
     const [bytes] = isFirst ? [] : await modules.storage.getMany([INBOUND_KEY]);
     const stored = bytes && decodeMeta(INBOUND_KEY, bytes);
     return new InboundTransfers(id, modules, isEntry(stored) ? stored : undefined);
@@ -87,11 +87,11 @@ export class InboundTransfers implements MissingPartitions {
    * again.
    */
   onConfig(): void {
-    const document = this.#modules.document();
-    const epoch = document.layout.epoch.number;
+    const clusterConfig = this.#modules.clusterConfig();
+    const epoch = clusterConfig.layout.epoch.number;
     if (this.#entry.epoch === epoch) return;
     this.#copiedAt = [];
-    this.#update({ epoch, left: gainedBy(document, this.#id) });
+    this.#update({ epoch, left: gainedBy(clusterConfig, this.#id) });
   }
 
   async copied(partition: number, generation: number): Promise<void> {

@@ -22,7 +22,9 @@ interface StageModules {
 /** This node's view of the current stage of a rebalance. */
 export class Stage {
   readonly #modules: StageModules;
-  #last: { readonly document: ClusterConfig; readonly participants: readonly NodeId[] } | undefined;
+  #last:
+    | { readonly clusterConfig: ClusterConfig; readonly participants: readonly NodeId[] }
+    | undefined;
 
   constructor(modules: StageModules) {
     this.#modules = modules;
@@ -30,10 +32,10 @@ export class Stage {
 
   /** The members that the stage is waiting for; empty if no rebalance is in progress. */
   get awaited(): readonly AwaitedMember[] {
-    const document = this.#modules.configManager.current;
-    if (document.layout.transfer === undefined) return [];
-    return this.#participants(document).flatMap((node) => {
-      const why = blockerOf(document, this.#reportOf(node));
+    const clusterConfig = this.#modules.configManager.current;
+    if (clusterConfig.layout.transfer === undefined) return [];
+    return this.#participants(clusterConfig).flatMap((node) => {
+      const why = blockerOf(clusterConfig, this.#reportOf(node));
       return why === undefined ? [] : [{ node, why }];
     });
   }
@@ -56,9 +58,9 @@ export class Stage {
     };
   }
 
-  #participants(document: ClusterConfig): readonly NodeId[] {
-    if (this.#last?.document !== document) {
-      this.#last = { document, participants: participants(document) };
+  #participants(clusterConfig: ClusterConfig): readonly NodeId[] {
+    if (this.#last?.clusterConfig !== clusterConfig) {
+      this.#last = { clusterConfig, participants: participants(clusterConfig) };
     }
     return this.#last.participants;
   }

@@ -118,8 +118,8 @@ export async function openPeer(
     onLaterEpoch,
     handler,
     ...(introduction && { introduction }),
-    refusalOfPeer: (peer, said) =>
-      refusalOfPeer({ id: member.id, finality: finality() }, { peer, said }),
+    refusalOfPeer: (peer, presented) =>
+      refusalOfPeer({ id: member.id, finality: finality() }, { peer, introduction: presented }),
   });
   return { secret: shared, transport, telemetry, [Symbol.asyncDispose]: () => transport.close() };
 }

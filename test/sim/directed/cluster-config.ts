@@ -51,7 +51,7 @@ export const DOCUMENTS: readonly Schedule[] = [
       stage.expect(early === undefined, "Only A knows what it has decided with B.");
       await cluster.run(a.start());
       await insist(stage, c, { ttlSeconds: 7 });
-      stage.expect(rOf(c.document) === 3, "R=3 was decided.");
+      stage.expect(rOf(c.clusterConfig) === 3, "R=3 was decided.");
       await expectOneDocument(stage);
       return stage.end();
     },
@@ -96,7 +96,9 @@ export const DOCUMENTS: readonly Schedule[] = [
 export async function openWithVoters(options: VirtualClusterOptions = {}): Promise<Stage> {
   const stage = await Stage.open(options);
   const { nodes, time } = stage.cluster;
-  await time.runUntil(() => nodes.every(({ document }) => document.voters?.size === nodes.length));
+  await time.runUntil(() =>
+    nodes.every(({ clusterConfig }) => clusterConfig.voters?.size === nodes.length),
+  );
   await stage.advance(SETTLED_MS);
   return stage;
 }
@@ -107,7 +109,7 @@ async function decideUnheard(stage: Stage): Promise<void> {
   stage.hold({ kind: "document", ask: "take", from: a.id }).drop();
   stage.hold({ kind: "document", ask: "accept", from: a.id, to: c.id }).drop();
   void a.change(put({ r: 3 })).catch(() => {});
-  await stage.until(() => rOf(a.document) === 3, "Two of three voters are enough.");
+  await stage.until(() => rOf(a.clusterConfig) === 3, "Two of three voters are enough.");
   a.kill();
 }
 
@@ -135,8 +137,8 @@ export async function insist(
   given: Partial<BucketProperties>,
 ): Promise<ClusterConfig | undefined> {
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-    const document = await changed(stage, node, given);
-    if (document !== undefined) return document;
+    const clusterConfig = await changed(stage, node, given);
+    if (clusterConfig !== undefined) return clusterConfig;
   }
   stage.expect(false, `${JSON.stringify(given)} needs no more than two members.`);
   return undefined;
@@ -144,12 +146,12 @@ export async function insist(
 
 async function expectOneDocument(stage: Stage): Promise<void> {
   await stage.advance(SETTLED_MS);
-  const texts = stage.cluster.nodes.map(({ document }) =>
-    JSON.stringify(clusterConfigJson(document)),
+  const texts = stage.cluster.nodes.map(({ clusterConfig }) =>
+    JSON.stringify(clusterConfigJson(clusterConfig)),
   );
   stage.expect(new Set(texts).size === 1, "All members go by one document.");
 }
 
-function rOf(document: ClusterConfig | undefined): number | undefined {
-  return document?.buckets.get(DEFAULT_BUCKET)?.r;
+function rOf(clusterConfig: ClusterConfig | undefined): number | undefined {
+  return clusterConfig?.buckets.get(DEFAULT_BUCKET)?.r;
 }

@@ -31,7 +31,7 @@ export const LAYOUTS: readonly Schedule[] = [
       const repairs = stage.hold({ kind: "repair", leg: "request", to: [two.id, joining.id] });
       await cluster.run(stage.get(leaving, key, { timeoutMs: SOON_MS }));
       repairs.drop();
-      stage.expect(joining.document.layout.transfer !== undefined, "All this was in time.");
+      stage.expect(joining.clusterConfig.layout.transfer !== undefined, "All this was in time.");
       heartbeats.release();
       await cluster.steady();
       stage.hold({ kind: ["read", "digest"], leg: "request", to: one.id }).drop();
@@ -52,7 +52,7 @@ export const LAYOUTS: readonly Schedule[] = [
       const writes = stage.hold({ kind: "write", leg: "request", to: [one.id, two.id] });
       await cluster.run(stage.put(leaving, key, "1", { timeoutMs: SOON_MS }));
       writes.drop();
-      stage.expect(joining.document.layout.transfer !== undefined, "All this was in time.");
+      stage.expect(joining.clusterConfig.layout.transfer !== undefined, "All this was in time.");
       heartbeats.release();
       await cluster.steady();
       stage.hold({ kind: ["read", "digest"], leg: "request", to: joining.id }).drop();
@@ -69,7 +69,7 @@ export const LAYOUTS: readonly Schedule[] = [
       const joining = cluster.machine();
       await cluster.run(joining.start());
       const addition = additionOf(joining);
-      const { members } = cluster.document.layout;
+      const { members } = cluster.clusterConfig.layout;
       const to = addition.kind === "add-member" ? [...members, addition.member] : members;
       const { key, leaving, staying } = keyMovingTo(stage, joining, to);
       const [one, two] = staying;
@@ -78,7 +78,7 @@ export const LAYOUTS: readonly Schedule[] = [
       writes.drop();
       stage.hold({ kind: "scan", from: joining.id });
       await cluster.run(cluster.node(1).change(addition));
-      await cluster.time.runUntil(() => one.document.layout.transfer?.stage === "moving");
+      await cluster.time.runUntil(() => one.clusterConfig.layout.transfer?.stage === "moving");
       await stage.advance(SOON_MS);
       const late = stage.hold({
         kind: ["read", "digest"],
@@ -101,11 +101,11 @@ export const LAYOUTS: readonly Schedule[] = [
       const { cluster, a, b, c, key } = stage;
       const d = cluster.node(4);
       await cluster.run(stage.put(a, key, "1", { w: 3 }));
-      const { document } = cluster;
+      const { clusterConfig } = cluster;
       const zones = ["one", "two", "two", "three"].map(parseZone);
-      const members = document.layout.members.map((it, i) => ({ ...it, zone: zones[i] }));
-      const { number } = document.layout.epoch;
-      d.toldDocument = { ...document, layout: new Layout({ number, members }) };
+      const members = clusterConfig.layout.members.map((it, i) => ({ ...it, zone: zones[i] }));
+      const { number } = clusterConfig.layout.epoch;
+      d.toldDocument = { ...clusterConfig, layout: new Layout({ number, members }) };
       d.kill();
       // Otherwise its data directory would reject the different zones.
       await cluster.run(d.start({ acceptDataLoss: true }));
@@ -133,9 +133,9 @@ interface MovingKey {
  * copying.
  */
 async function movingKey({ cluster }: Stage, joining: VirtualNode): Promise<MovingKey> {
-  const stageNow = (): string | undefined => joining.document.layout.transfer?.stage;
+  const stageNow = (): string | undefined => joining.clusterConfig.layout.transfer?.stage;
   await cluster.time.runUntil(() => stageNow() === "moving" && !joining.isTransferring);
-  return keyMovingTo({ cluster }, joining, joining.document.layout.transfer?.to ?? []);
+  return keyMovingTo({ cluster }, joining, joining.clusterConfig.layout.transfer?.to ?? []);
 }
 
 /** The same, before the change to these members has been requested. */

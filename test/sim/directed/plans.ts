@@ -47,8 +47,8 @@ export const PLANS: readonly Schedule[] = [
 async function make(stage: Stage, node: VirtualNode, plan: Partial<PlanChange>): Promise<void> {
   const { cluster } = stage;
   await cluster.run(node.change({ ...NO_PLAN, ...plan }));
-  for (let ms = 0; ms < TRANSFER_MS_MAX && node.document.layout.transfer; ms += LOOK_MS) {
+  for (let ms = 0; ms < TRANSFER_MS_MAX && node.clusterConfig.layout.transfer; ms += LOOK_MS) {
     await stage.advance(LOOK_MS);
   }
-  stage.expect(node.document.layout.transfer === undefined, "The transfer comes to its end.");
+  stage.expect(node.clusterConfig.layout.transfer === undefined, "The transfer comes to its end.");
 }

@@ -164,7 +164,7 @@ export class Stage {
     for (const hold of this.#holds) hold.release();
     await this.advance(REST_MS);
     // A plan may have changed it.
-    const n = this.cluster.node(1).document.buckets.get(DEFAULT_BUCKET)?.n ?? this.#n;
+    const n = this.cluster.node(1).clusterConfig.buckets.get(DEFAULT_BUCKET)?.n ?? this.#n;
     for (const key of this.#keys) {
       for (const node of this.cluster.nodes.filter((it) => it.isUp)) {
         await this.cluster.run(this.get(node, key, this.#isStrong ? {} : { r: n }));
@@ -193,7 +193,7 @@ export class Stage {
   }
 
   get #bucket(): BucketProperties {
-    const bucket = this.cluster.document.buckets.get(DEFAULT_BUCKET);
+    const bucket = this.cluster.clusterConfig.buckets.get(DEFAULT_BUCKET);
     if (bucket === undefined) throw new Error("the bucket 'default' always exists");
     return bucket;
   }

@@ -281,11 +281,11 @@ export function mayLoseADisk(
   // when it is in sync.
   if (diskRolledBack) return false;
   // The data of dead members is still being copied from the others.
-  if (now.document.layout.transfer?.dead !== undefined) return false;
+  if (now.clusterConfig.layout.transfer?.dead !== undefined) return false;
   if (w < 2 || weakShare > 0 || faults.includes("bit-rot") || faults.includes("swap")) return false;
   // Losing all voters would lose their decisions, so a member counts again only once it has
   // regained its vote.
-  const { voters } = now.document;
+  const { voters } = now.clusterConfig;
   const isBack = ({ disk, id, isReady, isInSync }: SupervisedMachine): boolean =>
     isReady && isInSync && (voters === undefined || voters.get(id) === directoryIdOn(disk));
   const lost = now.members.filter((member) => !isBack(member)).length;

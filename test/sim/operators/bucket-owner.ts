@@ -34,13 +34,13 @@ const LAST_MS_MAX = 120_000;
 type Given = Partial<BucketProperties>;
 
 /** How one attempt at a change ended. */
-interface Told extends Pick<RequestedChange, "outcome" | "document"> {
+interface Told extends Pick<RequestedChange, "outcome" | "clusterConfig"> {
   readonly code?: string;
   /** The machine that received the request. */
   readonly by?: SupervisedMachine | undefined;
 }
 
-const NOTHING_TOLD: Told = { outcome: "unknown", document: undefined };
+const NOTHING_TOLD: Told = { outcome: "unknown", clusterConfig: undefined };
 
 /**
  * An operator who keeps changing buckets during faults. At any moment, the R of the bucket in use
@@ -136,15 +136,15 @@ export class BucketOwner {
     const at = this.asked.push({ change, call, ...NOTHING_TOLD }) - 1;
     const late = this.#world.pause(ANSWER_MS_MAX).then(() => NOTHING_TOLD);
     const told = await Promise.race([responseTo(node.change(change)), late]);
-    const { outcome, document } = told;
+    const { outcome, clusterConfig } = told;
     this.#world.sometimes.note(`a change of a bucket: ${told.code ?? outcome}`);
-    this.asked[at] = { change, call, outcome, document };
+    this.asked[at] = { change, call, outcome, clusterConfig };
     if (isInUse(change)) this.#learn(change.given, told);
     return { ...told, by };
   }
 
-  #learn(given: Given, { outcome, document }: Told): void {
-    this.#r = document?.buckets.get(DEFAULT_BUCKET)?.r ?? this.#r;
+  #learn(given: Given, { outcome, clusterConfig }: Told): void {
+    this.#r = clusterConfig?.buckets.get(DEFAULT_BUCKET)?.r ?? this.#r;
     if (outcome !== "not-applied") this.#leastW = Math.min(this.#leastW, given.w ?? Infinity);
     if (outcome !== "unknown") return;
     this.#doubts.push({ given, until: this.#world.time.now() + LATE_MS_MAX });
@@ -225,9 +225,9 @@ function isInUse(change: BucketChange): change is BucketChange & { readonly kind
 
 async function responseTo(change: Promise<ClusterConfig>): Promise<Told> {
   try {
-    return { outcome: "ok", document: await change };
+    return { outcome: "ok", clusterConfig: await change };
   } catch (error) {
     if (!(error instanceof KvError)) throw error;
-    return { outcome: error.outcome, document: undefined, code: error.code };
+    return { outcome: error.outcome, clusterConfig: undefined, code: error.code };
   }
 }

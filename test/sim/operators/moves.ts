@@ -34,7 +34,7 @@ const REPLICAS_LEAST = 2;
  * full plan.
  */
 export function drawMove(world: World, rng: SeededRng): ConfigChange | undefined {
-  const { layout, voters } = world.now.document;
+  const { layout, voters } = world.now.clusterConfig;
   const isBack = layout.transfer !== undefined && rng.fraction() < TAKEN_BACK_SHARE;
   if (voters === undefined) return isBack ? planCancelled(world) : drawStep(world, rng);
   if (isBack) return { kind: "take-back" };
@@ -59,7 +59,7 @@ function drawStep(world: World, rng: SeededRng): ConfigChange | undefined {
 }
 
 function planCancelled({ now }: World): ConfigChange | undefined {
-  const { layout } = now.document;
+  const { layout } = now.clusterConfig;
   const to = layout.transfer?.to ?? [];
   const joining = to.find(({ id }) => !layout.isFullMember(id));
   if (joining !== undefined) return { kind: "remove-member", id: joining.id };
@@ -73,10 +73,10 @@ function drawPlan(world: World, rng: SeededRng): PlanChange | undefined {
   const wants = (): boolean => rng.fraction() < PART_SHARE;
   const leaves = (): boolean => rng.fraction() < LEAVE_SHARE;
   const join = strangersTo(now.members, machines).filter(wants).flatMap(memberOf);
-  const n = now.document.buckets.get(DEFAULT_BUCKET)?.n ?? scenario.n;
+  const n = now.clusterConfig.buckets.get(DEFAULT_BUCKET)?.n ?? scenario.n;
   const most = now.members.length + join.length;
   const wanted = (scenario.changesN === true && wants() ? drawN(rng, n, most) : undefined) ?? n;
-  const others = [...now.document.buckets].filter(([name]) => name !== DEFAULT_BUCKET);
+  const others = [...now.clusterConfig.buckets].filter(([name]) => name !== DEFAULT_BUCKET);
   const least = Math.max(wanted, ...others.map(([, bucket]) => bucket.n));
   const leave = now.members
     .filter(leaves)

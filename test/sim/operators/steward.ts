@@ -50,7 +50,7 @@ export class Steward {
   constructor(world: World) {
     this.#world = world;
     this.#rng = world.rng.fork("members");
-    this.#seen = world.now.document;
+    this.#seen = world.now.clusterConfig;
     if (world.scenario.joiners === undefined) return;
     this.#next();
     this.#look();
@@ -71,13 +71,14 @@ export class Steward {
 
   get #isSteady(): boolean {
     const { now, time } = this.#world;
-    const { document, members } = now;
+    const { clusterConfig, members } = now;
     return (
       time.now() >= this.#mayChangeUntil &&
-      document.layout.transfer === undefined &&
+      clusterConfig.layout.transfer === undefined &&
       members.every(
         ({ node }) =>
-          node?.document.version === document.version && node.memberStatus?.isTransferring !== true,
+          node?.clusterConfig.version === clusterConfig.version &&
+          node.memberStatus?.isTransferring !== true,
       )
     );
   }
@@ -98,7 +99,7 @@ export class Steward {
     const { machines, now, sometimes, time } = this.#world;
     // While no node is serving, perhaps because all are waiting for the one that left, use the last
     // known configuration.
-    if (machines.some((it) => it.isReady)) this.#seen = now.document;
+    if (machines.some((it) => it.isReady)) this.#seen = now.clusterConfig;
     for (const machine of machines) {
       if (this.#seen.layout.isFullMember(machine.id)) continue;
       if (machine.isBroken) {
@@ -123,7 +124,7 @@ export class Steward {
           broken.map(({ id }) => id),
         ),
       );
-    const isDue = now.document.voters !== undefined && this.#rng.fraction() < BROKEN_SHARE;
+    const isDue = now.clusterConfig.voters !== undefined && this.#rng.fraction() < BROKEN_SHARE;
     if (!isDue || !this.#mayBreak) return this.#ask(drawMove(this.#world, this.#rng));
     sometimes.note("a machine failed permanently");
     any(
@@ -138,9 +139,9 @@ export class Steward {
   get #mayBreak(): boolean {
     const { machines, now } = this.#world;
     const others = now.members.length - 1 + strangersTo(now.members, machines).length;
-    const most = Math.max(...[...now.document.buckets.values()].map(({ n }) => n));
+    const most = Math.max(...[...now.clusterConfig.buckets.values()].map(({ n }) => n));
     return (
-      now.document.layout.transfer === undefined && others >= most && mayLoseADisk(this.#world)
+      now.clusterConfig.layout.transfer === undefined && others >= most && mayLoseADisk(this.#world)
     );
   }
 

@@ -183,15 +183,15 @@ export class Followers {
     while (!this.#over) {
       const node = this.#world.machines.find((it) => it.isServing)?.node;
       const asked = { change: ON, call: this.#world.time.now() };
-      const at = this.asked.push({ ...asked, outcome: "unknown", document: undefined }) - 1;
+      const at = this.asked.push({ ...asked, outcome: "unknown", clusterConfig: undefined }) - 1;
       const answer = node?.change(ON).catch(() => undefined);
-      const document = await Promise.race([
+      const clusterConfig = await Promise.race([
         answer ?? Promise.resolve(undefined),
         this.#world.pause(ANSWER_MS_MAX).then(() => undefined),
       ]);
-      if (document === undefined) await this.#world.pause(100);
+      if (clusterConfig === undefined) await this.#world.pause(100);
       else {
-        this.asked[at] = { ...asked, outcome: "ok", document };
+        this.asked[at] = { ...asked, outcome: "ok", clusterConfig };
         return true;
       }
     }

@@ -22,7 +22,7 @@ const GET_AND_PUT = ["get", "put"] as const;
  * After recovery, each node must read and write a key promptly. An operation that still fails or
  * waits is stuck on a fault that is over.
  */
-export async function checkWhole(world: World, keys: readonly string[]): Promise<void> {
+export async function rejectPartialWrite(world: World, keys: readonly string[]): Promise<void> {
   const { scenario, liveness } = world;
   const machines = world.serving;
   for (const [i, machine] of machines.entries()) {

@@ -12,11 +12,14 @@ const FINALISING = { ...SEQUENCED, voters: new Map(IDS.map((id) => [id, id])), v
 const VOTED = { ...FINALISING, version: 3 };
 
 /** Whether the history has a document that `held` nodes went by, of which `lost` have lost their disks. */
-function isJudged(document: ClusterConfig, { held, lost }: { held: number; lost: number }) {
+function isDirectoryChecked(
+  clusterConfig: ClusterConfig,
+  { held, lost }: { held: number; lost: number },
+) {
   const machines = IDS.slice(0, held).map((id) => ({
     id,
     disk: new MemoryDisk(),
-    document,
+    clusterConfig,
     isServing: true,
   }));
   const documents = new SeenConfigs();
@@ -28,17 +31,17 @@ function isJudged(document: ClusterConfig, { held, lost }: { held: number; lost:
 describe.for([
   ["before a majority decides", SEQUENCED],
   ["that names the first voters", FINALISING],
-] as const)("a document %s", ([, document]) => {
+] as const)("a document %s", ([, clusterConfig]) => {
   test("is not judged if it was lost before all members had it", () => {
-    expect(isJudged(document, { held: 1, lost: 1 })).toBe(false);
+    expect(isDirectoryChecked(clusterConfig, { held: 1, lost: 1 })).toBe(false);
   });
 
   test("is judged while a disk holds it, or if all members had it", () => {
-    expect(isJudged(document, { held: 2, lost: 1 })).toBe(true);
-    expect(isJudged(document, { held: 3, lost: 3 })).toBe(true);
+    expect(isDirectoryChecked(clusterConfig, { held: 2, lost: 1 })).toBe(true);
+    expect(isDirectoryChecked(clusterConfig, { held: 3, lost: 3 })).toBe(true);
   });
 });
 
 test("a document that a majority has decided is judged, whatever became of the disks", () => {
-  expect(isJudged(VOTED, { held: 1, lost: 1 })).toBe(true);
+  expect(isDirectoryChecked(VOTED, { held: 1, lost: 1 })).toBe(true);
 });

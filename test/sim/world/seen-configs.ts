@@ -9,7 +9,7 @@ import type { SupervisedMachine } from "./supervised-machine.ts";
 
 const FIRST_VERSION = 1;
 
-export type Watched = Pick<SupervisedMachine, "id" | "disk" | "document" | "isServing">;
+export type Watched = Pick<SupervisedMachine, "id" | "disk" | "clusterConfig" | "isServing">;
 
 interface Sighting {
   readonly seen: SeenConfig;
@@ -28,10 +28,10 @@ export class SeenConfigs {
    */
   look(machines: readonly Watched[], at: number): void {
     for (const machine of machines) {
-      const { document } = machine;
-      if (document === undefined || document.version === FIRST_VERSION) continue;
-      if (this.#last.get(machine)?.document === document || !machine.isServing) continue;
-      const seen = { node: machine.id, at, document };
+      const { clusterConfig } = machine;
+      if (clusterConfig === undefined || clusterConfig.version === FIRST_VERSION) continue;
+      if (this.#last.get(machine)?.clusterConfig === clusterConfig || !machine.isServing) continue;
+      const seen = { node: machine.id, at, clusterConfig };
       this.#last.set(machine, seen);
       this.#all.push({ seen, machine, disk: machine.disk });
     }
@@ -53,9 +53,9 @@ export class SeenConfigs {
   #lostHalfway(): ReadonlySet<Sighting> {
     const byText = new Map<string, Sighting[]>();
     for (const sighting of this.#all) {
-      const { document } = sighting.seen;
-      if (isVoted(document)) continue;
-      const text = clusterConfigText(document);
+      const { clusterConfig } = sighting.seen;
+      if (isVoted(clusterConfig)) continue;
+      const text = clusterConfigText(clusterConfig);
       byText.set(text, [...(byText.get(text) ?? []), sighting]);
     }
     return new Set([...byText.values()].filter(isLostHalfway).flat());
@@ -70,6 +70,7 @@ function isLostHalfway(sightings: readonly Sighting[]): boolean {
   const nodes = new Set(sightings.map(({ seen }) => seen.node));
   return sightings.every(
     ({ seen, machine, disk }) =>
-      machine.disk !== disk && seen.document.layout.fullMembers.some(({ id }) => !nodes.has(id)),
+      machine.disk !== disk &&
+      seen.clusterConfig.layout.fullMembers.some(({ id }) => !nodes.has(id)),
   );
 }

@@ -56,12 +56,12 @@ export class SupervisedMachine extends Machine {
 
   /** The readiness check that a load balancer would use. */
   get isServing(): boolean {
-    return this.node?.isInformed === true && this.node.memberStatus?.isMember !== false;
+    return this.node?.hasClusterConfig === true && this.node.memberStatus?.isMember !== false;
   }
 
   /** The node's cluster configuration; undefined while it is not serving. */
-  get document(): ClusterConfig | undefined {
-    return this.node?.document;
+  get clusterConfig(): ClusterConfig | undefined {
+    return this.node?.clusterConfig;
   }
 
   /** Its node was removed from the cluster. */
@@ -165,7 +165,7 @@ export class SupervisedMachine extends Machine {
       const node = await program.open(options, {
         ...equipment,
         ...(scenario.valuesApart === true && { apartBytesMin: 1 }),
-        document: this.#world.toldTo(this),
+        clusterConfig: this.#world.toldTo(this),
         buggify: (point) => this.#world.buggify(this.id, point),
         // As in main.ts, the process exits.
         onStorageError: (error) =>
@@ -187,7 +187,7 @@ export class SupervisedMachine extends Machine {
    * if the node is removed, because no peer then contacts it.
    */
   async #judged(node: ServedNode): Promise<void> {
-    const judged = node.judged().then(() => true);
+    const judged = node.startupChecked().then(() => true);
     const waited = (): Promise<boolean> => sleep(this.clock, PEER_REPORTS_MS_MAX).then(() => false);
     while (!(await Promise.race([judged, waited()]))) {
       if (!this.#world.diskRolledBack || node.memberStatus?.isMember === false) return;

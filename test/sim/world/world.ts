@@ -59,7 +59,7 @@ export class World {
   readonly time: VirtualTime;
   readonly network = new InProcessNetwork();
   /** The configuration of the initial members. */
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   readonly machines: readonly SupervisedMachine[];
   /** The coordinator-only machines. */
   readonly coordinators: readonly SupervisedMachine[];
@@ -122,13 +122,13 @@ export class World {
       ...scenario.knobs,
     };
     for (const knob of Object.keys(scenario.knobs ?? {})) this.sometimes.note(`knob ${knob}`);
-    this.document = clusterConfigOf(ids.slice(0, scenario.nodes), {
+    this.clusterConfig = clusterConfigOf(ids.slice(0, scenario.nodes), {
       n,
       r,
       w,
       ...bucketOf(scenario),
     });
-    this.#all = scenario.joiners === undefined ? this.document : clusterConfigOf(ids);
+    this.#all = scenario.joiners === undefined ? this.clusterConfig : clusterConfigOf(ids);
     this.network.fate = (message) => this.#fate(message);
     const stateless = Array.from({ length: scenario.coordinators ?? 0 }, (_, i) =>
       parseNodeId(`c${i + 1}`),
@@ -145,15 +145,15 @@ export class World {
    */
   toldTo({ id, isCoordinator, joinsAgain }: SupervisedMachine): ClusterConfig {
     if (isCoordinator) return this.#peerList;
-    const isFounder = this.document.layout.members.some((member) => member.id === id);
-    return isFounder && !joinsAgain ? this.document : this.#all;
+    const isFounder = this.clusterConfig.layout.members.some((member) => member.id === id);
+    return isFounder && !joinsAgain ? this.clusterConfig : this.#all;
   }
 
   /** The peer list that an operator would write from the current members. */
   get #peerList(): ClusterConfig {
-    const { layout } = this.now.document;
-    const haveChanged = layout.epoch.number > this.document.layout.epoch.number;
-    return haveChanged ? clusterConfigOf(layout.members.map(({ id }) => id)) : this.document;
+    const { layout } = this.now.clusterConfig;
+    const haveChanged = layout.epoch.number > this.clusterConfig.layout.epoch.number;
+    return haveChanged ? clusterConfigOf(layout.members.map(({ id }) => id)) : this.clusterConfig;
   }
 
   /**
@@ -169,14 +169,14 @@ export class World {
    * The newest configuration that any node uses, and its members that have not been declared dead.
    */
   get now(): {
-    readonly document: ClusterConfig;
+    readonly clusterConfig: ClusterConfig;
     readonly members: readonly SupervisedMachine[];
   } {
-    const documents = this.machines.map((machine) => machine.document ?? this.document);
-    const document = documents.reduce((a, b) => (b.version > a.version ? b : a));
-    const { layout } = document;
+    const documents = this.machines.map((machine) => machine.clusterConfig ?? this.clusterConfig);
+    const clusterConfig = documents.reduce((a, b) => (b.version > a.version ? b : a));
+    const { layout } = clusterConfig;
     const ids = layout.members.map(({ id }) => id).filter((id) => !layout.isDead(id));
-    return { document, members: this.machines.filter(({ id }) => ids.includes(id)) };
+    return { clusterConfig, members: this.machines.filter(({ id }) => ids.includes(id)) };
   }
 
   /**
@@ -184,13 +184,13 @@ export class World {
    * only once it is finalised.
    */
   get serving(): readonly SupervisedMachine[] {
-    const { document, members } = this.now;
-    return document.finality === undefined ? members : [...members, ...this.coordinators];
+    const { clusterConfig, members } = this.now;
+    return clusterConfig.finality === undefined ? members : [...members, ...this.coordinators];
   }
 
   /** The replicas of a key of the bucket in use, in the newest configuration. */
   replicasOf(key: RecordKey): readonly NodeId[] {
-    const { buckets, layout } = this.now.document;
+    const { buckets, layout } = this.now.clusterConfig;
     const bucket = buckets.get(DEFAULT_BUCKET);
     if (bucket === undefined) throw new Error("the bucket 'default' always exists");
     return layout.replicaSet(partitionOfRecordKey(key), bucket).list;

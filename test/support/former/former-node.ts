@@ -10,11 +10,25 @@ import { StorageError } from "../../../src/ports/storage.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { formerRelease } from "./release.ts";
 
+type OpenArguments = Parameters<Program["open"]>;
+/** The previous release calls the cluster configuration `document`. */
+type WithDocument<T> = Omit<T, "clusterConfig"> & { readonly document: ClusterConfig };
+type FormerModules = WithDocument<OpenArguments[1]>;
+type FormerNode = WithDocument<ServedNode>;
+
+/** Members of {@link ServedNode} that have another name in the previous release. */
+const FORMER_NAMES: ReadonlyMap<string | symbol, string> = new Map<keyof ServedNode, string>([
+  ["hasClusterConfig", "isInformed"],
+  ["startupChecked", "judged"],
+]);
+
 interface FormerModule {
   readonly documentJson: (document: ClusterConfig) => unknown;
   readonly firstClusterDocument: (members: readonly Member[]) => ClusterConfig;
   readonly KvError: typeof KvError;
-  readonly Node: Program;
+  readonly Node: {
+    open(options: OpenArguments[0], modules: FormerModules): Promise<FormerNode>;
+  };
   readonly readDocument: (json: unknown, layout: Layout) => ClusterConfig;
   readonly StorageError: typeof StorageError;
 }
@@ -25,10 +39,10 @@ export async function formerNode(): Promise<Program> {
   const former = (await import(path)) as FormerModule;
   shareErrors(former);
   return {
-    open: async (options, modules) => {
-      const { layout } = modules.document;
+    open: async (options, { clusterConfig, ...modules }) => {
+      const { layout } = clusterConfig;
       const first = former.firstClusterDocument(layout.members);
-      const document = former.readDocument(clusterConfigJson(modules.document), first.layout);
+      const document = former.readDocument(clusterConfigJson(clusterConfig), first.layout);
       const node = await former.Node.open(options, { ...modules, document });
       return asPresent(node, (its) => readClusterConfig(former.documentJson(its), layout));
     },
@@ -53,14 +67,14 @@ function shareErrors(former: FormerModule): void {
  * whose methods may have other names.
  */
 function asPresent(
-  node: ServedNode,
+  node: FormerNode,
   translated: (its: ClusterConfig) => ClusterConfig,
 ): ServedNode {
   let its = node.document;
   let document = translated(its);
   return new Proxy(node, {
     get(target, name) {
-      if (name === "document") {
+      if (name === "clusterConfig") {
         if (its !== target.document) {
           its = target.document;
           document = translated(its);
@@ -72,8 +86,8 @@ function asPresent(
       if (name === "change") {
         return async (change: ConfigChange) => translated(await target.change(change));
       }
-      const member: unknown = Reflect.get(target, name, target);
+      const member: unknown = Reflect.get(target, FORMER_NAMES.get(name) ?? name, target);
       return typeof member === "function" ? (member.bind(target) as unknown) : member;
     },
-  });
+  }) as unknown as ServedNode;
 }

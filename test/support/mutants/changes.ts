@@ -52,7 +52,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     workload: "followers",
     checkers: ["followers"],
     file: "src/core/changes/replica-versions",
-    find: "return held.records.filter((outline) => digestOf(outline) === digest).length >= holders;",
+    find: "return versions.records.filter((metadata) => digestOf(metadata) === digest).length >= holders;",
     replace: "return true;",
   },
 };

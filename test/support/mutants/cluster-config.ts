@@ -23,7 +23,7 @@ export const DOCUMENTS: Readonly<Record<string, Mutant>> = {
   "vote-of-another-directory": {
     breaks: "a member votes although it has lost the data directory that its vote is bound to",
     file: "src/node/cluster-config/majority-changes",
-    find: "vote.granted && isVoter(document, id, vote)",
+    find: "vote.granted && isVoter(clusterConfig, id, vote)",
     replace: "vote.granted",
   },
   "acts-without-the-right": {
@@ -38,7 +38,7 @@ export const DOCUMENTS: Readonly<Record<string, Mutant>> = {
       "a change takes effect while members that missed it still use the previous configuration",
     checkers: ["regular"],
     file: "src/node/cluster-config/majority-changes",
-    find: "while (this.#versionInEffect < document.version)",
+    find: "while (this.#versionInEffect < clusterConfig.version)",
     replace: "while (false)",
   },
   "n-falls-without-a-copy": {

@@ -63,7 +63,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
       "a node counts itself in a quorum with peers that have not yet reported its directory history",
     checkers: ["regular"],
     file: "src/core/membership/liveness",
-    find: "if (!hasAsked)",
+    find: "if (!hasSentHeartbeat)",
     replace: "if (false)",
   },
   "salvage-without-resync": {
@@ -93,6 +93,6 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     checkers: ["regular", "monotonic-reads"],
     file: "src/node/store/stored-records",
     find: 'return { kind: "quarantined", record: stored.record };',
-    replace: 'return { kind: "whole", record: stored.record };',
+    replace: 'return { kind: "full", record: stored.record };',
   },
 };

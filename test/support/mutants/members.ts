@@ -32,7 +32,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     workload: "members",
     checkers: ["regular", "monotonic-reads", "write-order", "durability"],
     file: "src/node/transfer/inbound-transfers",
-    find: "left: gainedBy(document, this.#id)",
+    find: "left: gainedBy(clusterConfig, this.#id)",
     replace: "left: []",
   },
   "silent-replicas-waited-for": {

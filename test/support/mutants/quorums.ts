@@ -23,9 +23,9 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     breaks: "a hedged request goes to the unresponsive replica again, which then counts twice",
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/rounds/round",
-    find: "this.#plan.ask(this.#modules.replicas.of(node),",
+    find: "this.#plan.send(this.#modules.replicas.of(node),",
     replace:
-      "const asked = isHedge ? (this.#silent()[0]?.node ?? node) : node; this.#plan.ask(this.#modules.replicas.of(asked),",
+      "const asked = isHedge ? (this.#silent()[0]?.node ?? node) : node; this.#plan.send(this.#modules.replicas.of(asked),",
   },
   "suspicion-changes-quorum": {
     breaks:
@@ -107,8 +107,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     breaks: "a read uses the normal quorum size while a partition moves",
     checkers: ["regular"],
     file: "src/coordinator/rounds/quorum-read",
-    find: "needed: r }, modules.clusterWatermark());\n    let asked = 0;",
-    replace: "needed: plan.r }, modules.clusterWatermark());\n    let asked = 0;",
+    find: "needed: r }, modules.clusterWatermark());\n    let queried = 0;",
+    replace: "needed: plan.r }, modules.clusterWatermark());\n    let queried = 0;",
   },
   "unknown-as-not-applied": {
     breaks: "a write of unknown outcome is reported as not applied",

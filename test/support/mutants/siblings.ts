@@ -112,7 +112,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
       "a node numbers versions from the record that it stores, and never changes its actor id",
     checkers: ["lost-siblings", "one-dot"],
     file: "src/coordinator/siblings/siblings-sequencer",
-    find: "const stamp = timestampAfter({\n            own: minted.stamp,\n            newest: newestKnown(newest, before, context),\n        });",
+    find: "const stamp = timestampAfter({\n            own: assigned.stamp,\n            newest: newestKnown(newest, before, context),\n        });",
     replace:
       "const actor = modules.timestamps.actor; const held = before?.context.get(actor) ?? 0; const stamp = Math.max(held, context.get(actor) ?? 0) + 1;",
     also: [

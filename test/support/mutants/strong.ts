@@ -45,9 +45,9 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/coordinator/strong/write",
-    find: "const decided = await forward(asked, order, modules);",
+    find: "const decided = await forward(requested, order, modules);",
     replace:
-      'const { ifMatch, ifNoneMatch } = condition ?? {}; let decided = await forward({ ...asked, intent: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...asked, condition: undefined }, order, modules);',
+      'const { ifMatch, ifNoneMatch } = condition ?? {}; let decided = await forward({ ...requested, intent: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...requested, condition: undefined }, order, modules);',
   },
   "lost-directory-votes": {
     breaks: "a replica votes although it may have lost its promises and accepted values",

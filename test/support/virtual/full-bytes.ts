@@ -12,8 +12,8 @@ export function fullBytes(
   address: RecordKey,
 ): Uint8Array | undefined {
   const bytes = disk.get(address);
-  const outlined = bytes && decodeMetadataRecord(address, bytes);
-  if (outlined?.kind !== "outlined" || outlined.hasValues) return bytes;
+  const metadataRecord = bytes && decodeMetadataRecord(address, bytes);
+  if (metadataRecord?.kind !== "metadata" || metadataRecord.hasValues) return bytes;
   const value = disk.get(valueKey(address));
-  return value !== undefined && outlined.isOf(value) ? value : EMPTY_BYTES;
+  return value !== undefined && metadataRecord.isOf(value) ? value : EMPTY_BYTES;
 }

@@ -66,7 +66,7 @@ export interface SentRequest {
 export class VirtualCluster {
   readonly time = new VirtualTime({ drain });
   readonly network = new InProcessNetwork();
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   readonly rng: SeededRng;
   readonly nodes: VirtualNode[];
   /** What any node has garbage-collected. */
@@ -88,11 +88,11 @@ export class VirtualCluster {
       seed = 1,
     } = opts;
     const ids = Array.from({ length: nodes }, (_, i) => parseNodeId(`n${i + 1}`));
-    this.document = clusterConfigOf(ids, bucket);
+    this.clusterConfig = clusterConfigOf(ids, bucket);
     this.#options = options;
     this.rng = new SeededRng(seed);
     this.network.fate = (message) => this.#carry(message);
-    this.nodes = ids.map((id) => this.#machine(id, this.document));
+    this.nodes = ids.map((id) => this.#machine(id, this.clusterConfig));
     for (const [i, node] of this.nodes.entries()) {
       node.program = programs[i + 1] ?? node.program;
       node.wallOffsetMs = wallOffsetsMs[i] ?? 0;
@@ -142,15 +142,15 @@ export class VirtualCluster {
     return node;
   }
 
-  #machine(id: NodeId, document: ClusterConfig): VirtualNode {
+  #machine(id: NodeId, clusterConfig: ClusterConfig): VirtualNode {
     const { forgotten, network, rng, time } = this;
-    const modules = { document, forgotten, network, rng: rng.fork(id), time };
+    const modules = { clusterConfig, forgotten, network, rng: rng.fork(id), time };
     return new VirtualNode({ ...QUIET, ...this.#options, id }, modules);
   }
 
   /** Starts a coordinator-only machine, which is not added to `nodes`. */
   async coordinator(name = "c1"): Promise<VirtualNode> {
-    const machine = this.#machine(parseNodeId(name), this.document);
+    const machine = this.#machine(parseNodeId(name), this.clusterConfig);
     machine.program = COORDINATOR;
     await this.run(machine.start());
     await this.time.runUntil(
@@ -174,11 +174,11 @@ export class VirtualCluster {
   steady(): Promise<void> {
     return this.time.runUntil(() => {
       const [first, ...others] = this.nodes.filter((node) => node.isMember);
-      const version = first?.document.version;
+      const version = first?.clusterConfig.version;
       return [first, ...others].every(
         (node) =>
-          node?.document.version === version &&
-          node?.document.layout.transfer === undefined &&
+          node?.clusterConfig.version === version &&
+          node?.clusterConfig.layout.transfer === undefined &&
           !node?.isTransferring,
       );
     });
@@ -213,7 +213,8 @@ export class VirtualCluster {
   final(): Promise<void> {
     return this.time.runUntil(() =>
       this.nodes.every(
-        ({ document }) => document.finality !== undefined && document.votedSince === undefined,
+        ({ clusterConfig }) =>
+          clusterConfig.finality !== undefined && clusterConfig.votedSince === undefined,
       ),
     );
   }
@@ -243,14 +244,14 @@ export class VirtualCluster {
   }
 
   preferenceList(key: string): readonly NodeId[] {
-    const { layout, buckets } = this.document;
+    const { layout, buckets } = this.clusterConfig;
     const n = buckets.get(DEFAULT_BUCKET)?.n ?? 0;
     return layout.preferenceList(partitionOfRecordKey(addressOf(key)), n);
   }
 
   /** The replicas of a key in the current layout. */
   holders(key: string): readonly NodeId[] {
-    const { layout, buckets } = this.node(1).document;
+    const { layout, buckets } = this.node(1).clusterConfig;
     const n = buckets.get(DEFAULT_BUCKET)?.n ?? 0;
     return layout.preferenceList(partitionOfRecordKey(addressOf(key)), n);
   }

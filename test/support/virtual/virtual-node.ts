@@ -35,7 +35,7 @@ import type { Forgotten } from "./garbage-collected.ts";
 import { fullBytes } from "./full-bytes.ts";
 
 interface VirtualNodeModules extends MachineModules {
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
   /** Is notified of everything that the disk drops. */
   readonly forgotten: Forgotten;
 }
@@ -64,9 +64,12 @@ export class VirtualNode extends Machine {
   pretence: Partial<Introduction> = {};
   readonly #forgotten: Forgotten;
 
-  constructor(options: MachineOptions, { document, forgotten, ...modules }: VirtualNodeModules) {
+  constructor(
+    options: MachineOptions,
+    { clusterConfig, forgotten, ...modules }: VirtualNodeModules,
+  ) {
     super(options, modules);
-    this.toldDocument = document;
+    this.toldDocument = clusterConfig;
     this.#forgotten = forgotten;
   }
 
@@ -77,7 +80,7 @@ export class VirtualNode extends Machine {
         { ...usual, ...options },
         {
           ...equipment,
-          document: this.toldDocument,
+          clusterConfig: this.toldDocument,
           transport: this.#disguised(transport),
           onStorageError: (error) => this.storageErrors.push(error),
         },
@@ -139,11 +142,11 @@ export class VirtualNode extends Machine {
 
   /** Whether the node has made contact with its cluster and can serve clients. */
   get isReady(): boolean {
-    return this.node?.isInformed === true;
+    return this.node?.hasClusterConfig === true;
   }
 
-  get document(): ClusterConfig {
-    return this.#running.document;
+  get clusterConfig(): ClusterConfig {
+    return this.#running.clusterConfig;
   }
 
   change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {

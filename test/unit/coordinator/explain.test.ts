@@ -245,7 +245,7 @@ describe("explain (N=3 R=W=2)", () => {
 
 test("locate names partition, epoch and the replicas in order, and asks nobody", async () => {
   const { cluster, n1, key } = await opened();
-  const { layout } = cluster.document;
+  const { layout } = cluster.clusterConfig;
   cluster.requests.length = 0;
   const placement = n1.operations.locate(parseBucketName("default"), parseKey(utf8(key)));
   expect(placement.epoch).toEqual(layout.epoch);

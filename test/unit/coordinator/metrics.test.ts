@@ -105,7 +105,7 @@ describe("what a node shows of its state", () => {
   test("partitions by how well off they are, and those it owns (N=3 of 5)", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
     const node = cluster.node(1);
-    const { layout } = cluster.document;
+    const { layout } = cluster.clusterConfig;
     const all = layout.partitionCount;
     const gauge = (state: string) => node.telemetry.gauge("partitions", state);
     await cluster.time.advance(1_000);
@@ -116,7 +116,7 @@ describe("what a node shows of its state", () => {
       lists.filter((list) => list.includes(node.id)).length,
     );
     expect(node.telemetry.gauge("layoutEpoch")).toBe(layout.epoch.number);
-    expect(node.telemetry.gauge("documentVersion")).toBe(node.document.version);
+    expect(node.telemetry.gauge("documentVersion")).toBe(node.clusterConfig.version);
 
     const gone = [cluster.node(4), cluster.node(5)];
     cluster.cut([node], gone);
@@ -129,7 +129,7 @@ describe("what a node shows of its state", () => {
   test("a node that lost its directory is missing in its own eyes and in those of the others", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const all = cluster.document.layout.partitionCount;
+    const all = cluster.clusterConfig.layout.partitionCount;
     await cluster.run(n1.put("k", "v"));
     await cluster.time.advance(1_000);
     await cluster.run(n3.stop());

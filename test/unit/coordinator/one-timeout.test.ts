@@ -52,14 +52,14 @@ test.each(Object.keys(ASK))(
     const until: Instant[] = [];
     const coordinator = new Coordinator(OPTIONS, {
       clock,
-      document: () => cluster.document,
-      news: new WaitingSubscribers(),
+      clusterConfig: () => cluster.clusterConfig,
+      subscribers: new WaitingSubscribers(),
       telemetry: new RecordingTelemetry(),
       caughtUp: (_: string, at: Instant) => {
         until.push(at);
         return sleep(clock, TIMEOUT_MS / 5);
       },
-      rightToAct: (_: string, at: Instant) => {
+      awaitLease: (_: string, at: Instant) => {
         until.push(at);
         return Promise.reject(new KvError("starting-or-draining", "nobody has confirmed it"));
       },

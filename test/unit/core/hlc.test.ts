@@ -31,7 +31,7 @@ describe("Hlc", () => {
         const clock = new Hlc();
         let last = -1;
         for (const wall of walls) {
-          const minted = clock.mint(wall);
+          const minted = clock.assign(wall);
           expect(minted).toBeGreaterThan(last);
           expect(minted).toBeGreaterThanOrEqual(Math.floor(wall) * 2048);
           expect(clock.last).toBe(minted);
@@ -54,7 +54,7 @@ describe("Hlc", () => {
       [fc.array(wallMs, { maxLength: 60 })],
       (walls) => {
         const clock = new Hlc();
-        expect(walls.map((wall) => clock.mint(wall))).toEqual(naive(walls));
+        expect(walls.map((wall) => clock.assign(wall))).toEqual(naive(walls));
       },
       500,
     );
@@ -65,23 +65,23 @@ describe("Hlc", () => {
     forAll([lease, wallMs], (notBefore, wall) => {
       const clock = new Hlc(notBefore);
       expect(clock.last).toBe(notBefore);
-      expect(clock.mint(wall)).toBeGreaterThan(notBefore);
+      expect(clock.assign(wall)).toBeGreaterThan(notBefore);
     });
   });
 
   test("5,000 stamps within one stuck millisecond run into the next ones without a repeat", () => {
     const clock = new Hlc();
-    const minted = Array.from({ length: 5_000 }, () => clock.mint(YEAR_2026_MS));
+    const minted = Array.from({ length: 5_000 }, () => clock.assign(YEAR_2026_MS));
     expect(new Set(minted).size).toBe(5_000);
     expect(msOfTimestamp(clock.last)).toBe(YEAR_2026_MS + 2);
-    expect(clock.mint(YEAR_2026_MS + 1)).toBeGreaterThan(minted.at(-1) ?? 0);
-    expect(clock.mint(YEAR_2026_MS + 3)).toBe(timestampOfMs(YEAR_2026_MS + 3));
+    expect(clock.assign(YEAR_2026_MS + 1)).toBeGreaterThan(minted.at(-1) ?? 0);
+    expect(clock.assign(YEAR_2026_MS + 3)).toBe(timestampOfMs(YEAR_2026_MS + 3));
   });
 
   test("stops when no safe integer is left", () => {
     const clock = new Hlc((Number.MAX_SAFE_INTEGER - 1) as HlcTimestamp);
-    expect(clock.mint(0)).toBe(Number.MAX_SAFE_INTEGER);
-    expect(() => clock.mint(0)).toThrow(AssertionError);
+    expect(clock.assign(0)).toBe(Number.MAX_SAFE_INTEGER);
+    expect(() => clock.assign(0)).toThrow(AssertionError);
   });
 });
 

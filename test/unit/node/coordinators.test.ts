@@ -52,7 +52,7 @@ test("it leaves changes of buckets to a member, and goes by them", async () => {
   const d = await cluster.coordinator();
   await cluster.run(d.change(withTtl(60)));
   const ttls = [d, cluster.node(1)].map(
-    ({ document }) => document.buckets.get(DEFAULT_BUCKET)?.ttlSeconds,
+    ({ clusterConfig }) => clusterConfig.buckets.get(DEFAULT_BUCKET)?.ttlSeconds,
   );
   expect(ttls).toEqual([60, 60]);
 });
@@ -66,7 +66,7 @@ test("it leaves nothing to a member that is being removed as dead and has come b
   await cluster.run(other.change({ ...NO_PLAN, dead: [dead.id] }));
   await cluster.run(dead.start());
   await cluster.time.advance(3_000);
-  expect(d.document.layout.isDead(dead.id)).toBe(true);
+  expect(d.clusterConfig.layout.isDead(dead.id)).toBe(true);
   const changed = await cluster.run(d.change(withTtl(60)));
   expect(changed.buckets.get(DEFAULT_BUCKET)?.ttlSeconds).toBe(60);
   expect(d.sees(dead)).toBe(false);

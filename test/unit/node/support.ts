@@ -190,10 +190,10 @@ export class ReplicaBench {
     return answers;
   }
 
-  learn(key: string, withinMs = LONG_MS): ReplicaResponse<number>[] {
+  queryTimestamp(key: string, withinMs = LONG_MS): ReplicaResponse<number>[] {
     const answers: ReplicaResponse<number>[] = [];
     const question = { key: addressOf(key), idHash: "0".repeat(16) as WriteIdHash };
-    this.replica.learn(question, this.time.now() + withinMs, (answer) =>
+    this.replica.queryTimestamp(question, this.time.now() + withinMs, (answer) =>
       answers.push(answer.kind === "ok" ? { kind: "ok", value: answer.value.newest } : answer),
     );
     return answers;

@@ -23,7 +23,7 @@ interface Write {
 /** A cluster of three nodes, with what a web page needs to play with it. Nodes are numbered from 1. */
 export class Cluster {
   readonly #time: VirtualTime;
-  readonly #document = clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId));
+  readonly #clusterConfig = clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId));
   readonly #machines: readonly Machine[];
 
   /** @param drain as in {@link VirtualTime} */
@@ -31,7 +31,7 @@ export class Cluster {
     this.#time = new VirtualTime({ drain });
     const modules = { time: this.#time, network: new InProcessNetwork() };
     const rng = new SeededRng(1);
-    this.#machines = this.#document.layout.members.map(
+    this.#machines = this.#clusterConfig.layout.members.map(
       ({ id }) => new Machine({ id }, { ...modules, rng: rng.fork(id) }),
     );
   }
@@ -52,10 +52,10 @@ export class Cluster {
     return machine.run(async (options, equipment) => {
       const node = await Node.open(options, {
         ...equipment,
-        document: this.#document,
+        clusterConfig: this.#clusterConfig,
         onStorageError: () => machine.kill(),
       });
-      await node.judged();
+      await node.startupChecked();
       return node;
     });
   }

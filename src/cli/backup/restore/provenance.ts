@@ -22,9 +22,9 @@ export class Provenance {
   }
 
   /** Whether the key has a value, and all its values were restored from a backup of this source. */
-  isRestored(held: Reading | KeyValue): boolean {
-    if (held.kind === "absent") return false;
-    const versions = held.kind === "siblings" ? held.siblings : [held];
+  isRestored(entry: Reading | KeyValue): boolean {
+    if (entry.kind === "absent") return false;
+    const versions = entry.kind === "siblings" ? entry.siblings : [entry];
     return versions.every(({ writeId }) => writeId?.startsWith(this.#prefix) === true);
   }
 }

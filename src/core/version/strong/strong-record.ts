@@ -104,14 +104,14 @@ export function decodeStrong(bytes: Uint8Array, reader: ByteReader): StrongRecor
   const promised = readBallot(reader);
   const accepted = readBallot(reader);
   if (promised < accepted) throw new DecodeError("accepted ballot exceeds the promised ballot");
-  const held = reader.ended ? undefined : heldIn(reader.rest());
+  const held = reader.ended ? undefined : storedIn(reader.rest());
   if (held !== undefined && accepted === NO_BALLOT)
     throw new DecodeError("value without an accepted ballot");
   return new StrongRecord(bytes, { promised, accepted, held });
 }
 
 /** The record within a register. The register's checksum covers it too, so its own is not checked. */
-function heldIn(bytes: Uint8Array): LwwRecord {
+function storedIn(bytes: Uint8Array): LwwRecord {
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   if (reader.u8() !== FORMAT || reader.u8() !== MODE_LWW) {
     throw new NewerFormatError("unknown format or mode of the record held");

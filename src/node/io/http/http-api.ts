@@ -100,7 +100,8 @@ export class HttpApi {
     this.#originGuard = new OriginGuard(options, {
       cors: this.#cors,
       isOpen: users === undefined && (certificates === undefined || this.#allowPlaintext),
-      isMember: (host) => view.document.layout.members.some(({ address }) => address.host === host),
+      isMember: (host) =>
+        view.clusterConfig.layout.members.some(({ address }) => address.host === host),
     });
     this.#server = this.#createServer(modules.certificates);
     const serve = (request: IncomingMessage | BufferedRequest, response: HttpResponder): void =>

@@ -173,7 +173,7 @@ async function salvage(options: DatabaseOptions, modules: DatabaseModules): Prom
   await refuseIfInUse(join(data, UNFINISHED));
   await rm(join(data, UNFINISHED), { recursive: true, force: true });
   try {
-    const copy = (await markOf(data)) === IN_PARTS ? salvageParts : salvageWhole;
+    const copy = (await markOf(data)) === IN_PARTS ? salvageParts : salvageAll;
     return await withNew(join(data, UNFINISHED), (to) => copy(to, options, modules));
   } catch (error) {
     await rm(join(data, UNFINISHED), { recursive: true, force: true });
@@ -192,7 +192,7 @@ async function refuseIfInUse(path: string): Promise<void> {
   }
 }
 
-async function salvageWhole(
+async function salvageAll(
   to: Storage,
   { data, salvage: isVouchedFor }: DatabaseOptions,
   { ownership, rescue }: DatabaseModules,

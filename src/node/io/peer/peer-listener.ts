@@ -7,7 +7,7 @@ import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
 import type { Introduction } from "../../../core/releases/features.ts";
 import { isNodeId, parseNodeId } from "../../../core/ids.ts";
-import { claimsAsMember, isToldToStranger } from "../../../core/membership/peer-rejection.ts";
+import { claimsAsMember, isSentToUnknownPeer } from "../../../core/membership/peer-rejection.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { NOT_IN_FLIGHT } from "../../../core/limits/in-flight.ts";
 import type { Clock, Instant } from "../../../ports/clock.ts";
@@ -236,7 +236,7 @@ export class PeerListener {
     }
     if (!isNodeId(from)) return notMemberReason(from);
     const refusal = this.#modules.refusalOfPeer?.(from, introduction);
-    return refusal !== undefined && isToldToStranger(from, refusal)
+    return refusal !== undefined && isSentToUnknownPeer(from, refusal)
       ? refusal
       : notMemberReason(from);
   }

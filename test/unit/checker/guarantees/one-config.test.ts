@@ -20,12 +20,12 @@ function put(given: Partial<BucketProperties>): BucketChange {
   return { kind: "put", name: DEFAULT_BUCKET, given, expect: "present" };
 }
 
-function seen(node: string, at: number, document: ClusterConfig): SeenConfig {
-  return { node, at, document };
+function seen(node: string, at: number, clusterConfig: ClusterConfig): SeenConfig {
+  return { node, at, clusterConfig };
 }
 
-function acked(call: number, change: BucketChange, document: ClusterConfig): RequestedChange {
-  return { change, call, outcome: "ok", document };
+function acked(call: number, change: BucketChange, clusterConfig: ClusterConfig): RequestedChange {
+  return { change, call, outcome: "ok", clusterConfig };
 }
 
 function verdict(documents: Partial<ConfigHistory>): string {
@@ -58,7 +58,7 @@ describe("one-document", () => {
       change,
       call: 1,
       outcome: "unknown",
-      document: undefined,
+      clusterConfig: undefined,
     }));
     expect(verdict({ seen: [seen("a", 2, second), seen("b", 9, second)], asked })).toBe("true");
     expect(verdict({ seen: [seen("a", 2, second), seen("b", 9, other)], asked })).toBe("false");
@@ -77,7 +77,7 @@ describe("one-document", () => {
     const asked = [acked(10, raised, second), acked(30, lasting, made)];
     expect(verdict({ seen: all, asked })).toBe("false");
     // Somebody may have asked for R=2 again.
-    const back: RequestedChange = { ...acked(20, put({ r: 2 }), FIRST), document: undefined };
+    const back: RequestedChange = { ...acked(20, put({ r: 2 }), FIRST), clusterConfig: undefined };
     const both = { ...changedConfig(second, put({ r: 2 })), version: 3 };
     const steps = [seen("a", 11, second), seen("a", 31, both)];
     const inDoubt = { ...back, outcome: "unknown" } as const;

@@ -125,7 +125,7 @@ function apiOf(cluster: VirtualCluster, { id, node }: VirtualNode): Promise<Http
   const access = () => ({ clients: "any", users: undefined });
   return openApi({
     view: liveView(config, { access, isDamaged: () => false, isDraining: () => false, node }),
-    document: () => node.document,
+    clusterConfig: () => node.clusterConfig,
     change: (change) => cluster.run(node.change(change)),
     operations: { read: (request) => cluster.run(node.operations.read(request)) },
   });

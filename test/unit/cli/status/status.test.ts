@@ -186,7 +186,10 @@ describe("the verdict", () => {
   test("a member that is refused for its release: one problem, whoever tells it", () => {
     const finality = { release: "0.2.0", identity: "aaaaaaaaaaaaaaaa" };
     const peer = parseNodeId("n3");
-    const reason = refusalOfPeer({ id: parseNodeId("n1"), finality }, { peer, said: undefined });
+    const reason = refusalOfPeer(
+      { id: parseNodeId("n1"), finality },
+      { peer, introduction: undefined },
+    );
     const blind = (node: string, other: string, why: string) => ({
       members: statusOf(node).members.map((member) =>
         member.id === other ? { ...member, state: "unreachable", reason: why } : member,

@@ -6,7 +6,7 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 /** An operation that started at configuration version 1, and whose lease is renewed at this version. */
 function renewedAt(version: number): Promise<void> | undefined {
   const config = { ...firstClusterConfig(parsePeers("n1=h1:1")), version };
-  const modules = { document: () => config, rightToAct: () => Promise.resolve() };
+  const modules = { clusterConfig: () => config, awaitLease: () => Promise.resolve() };
   return checkLease({ version: 1, outcome: "unknown", until: 0 }, modules);
 }
 

@@ -5,7 +5,7 @@ const OPTIONS = { spareDelayMs: 50, spareDelayMinMs: 5 };
 
 function after(times: readonly number[]): Hedging {
   const hedging = new Hedging(OPTIONS);
-  for (const ms of times) hedging.answered(ms);
+  for (const ms of times) hedging.recordResponse(ms);
   return hedging;
 }
 
@@ -26,15 +26,15 @@ describe("the delay", () => {
     expect(after(repeat(100, 0.2)).delayMs).toBe(5);
     expect(after(repeat(100, 900)).delayMs).toBe(50);
     const hedging = new Hedging({ spareDelayMs: 3, spareDelayMinMs: 5 });
-    for (const ms of repeat(100, 0.2)) hedging.answered(ms);
+    for (const ms of repeat(100, 0.2)) hedging.recordResponse(ms);
     expect(hedging.delayMs).toBe(3);
   });
 
   test("follows a cluster that has become slower, and one that has become quicker again", () => {
     const hedging = after(repeat(600, 10));
-    for (const ms of repeat(64, 30)) hedging.answered(ms);
+    for (const ms of repeat(64, 30)) hedging.recordResponse(ms);
     expect(hedging.delayMs).toBe(30);
-    for (const ms of repeat(640, 10)) hedging.answered(ms);
+    for (const ms of repeat(640, 10)) hedging.recordResponse(ms);
     expect(hedging.delayMs).toBe(10);
   });
 });

@@ -74,7 +74,7 @@ test("what this node mints is written to its own disk, whatever becomes of the o
         knows: () => true,
         isConnected: () => true,
         isPrompt: () => true,
-        mints: () => true,
+        canSequence: () => true,
         cost: () => 0,
       },
       telemetry: new RecordingTelemetry(),

@@ -34,7 +34,7 @@ function repairAt(w: number): SequencerRequest {
 
 /** Three replicas of a register. `repair` asks n1 in the name of n3, which counts by another N. */
 async function threeReplicas() {
-  const opened: Omit<PeerRequestModules, "document">[] = [];
+  const opened: Omit<PeerRequestModules, "clusterConfig">[] = [];
   const tapped: Program = {
     open: (options, equipment) => {
       opened.push(equipment);
@@ -57,7 +57,7 @@ async function threeReplicas() {
       requestPeer(
         { peer: n1.id, request, deadline: clock.now() + TIMEOUT_MS },
         (payload) => decodeSequencerResponse(payload, KEY),
-        { clock, transport, document: () => n1.document },
+        { clock, transport, clusterConfig: () => n1.clusterConfig },
       ),
     );
     if (answer.kind !== "ok") throw new Error(`n1 did not answer: ${answer.reason}`);

@@ -63,20 +63,20 @@ class PaperReplica implements PeerHandler {
   /** Of the next messages, one after the other; further ones are done. */
   readonly fates: Fate[] = [];
   readonly #clock: Clock;
-  readonly #onAsked: () => void;
+  readonly #onHeartbeatRequest: () => void;
 
-  constructor(clock: Clock, onAsked: () => void) {
+  constructor(clock: Clock, onHeartbeatRequest: () => void) {
     this.#clock = clock;
-    this.#onAsked = onAsked;
+    this.#onHeartbeatRequest = onHeartbeatRequest;
   }
 
   promise({ key, ballot }: PromiseRequest, _deadline: number, onResponse: OnResponse<Vote>): void {
-    this.#onAsked();
+    this.#onHeartbeatRequest();
     this.#vote(() => promise(key, this.register, ballot), onResponse);
   }
 
   accept({ record }: AcceptRequest, _deadline: number, onResponse: OnResponse<Vote>): void {
-    this.#onAsked();
+    this.#onHeartbeatRequest();
     this.#vote(() => accept(this.register, record), onResponse);
   }
 
@@ -97,11 +97,11 @@ class PaperReplica implements PeerHandler {
 
   read = neverAsked;
   digest = neverAsked;
-  learn = neverAsked;
+  queryTimestamp = neverAsked;
   write = neverAsked;
   list = neverAsked;
   log = neverAsked;
-  mint = neverAsked;
+  sequence = neverAsked;
 }
 
 /** A proposer at n1 whose replicas, clock and rivals are in the hands of the test. */
@@ -120,7 +120,7 @@ class Stage implements Replicas {
       reading: () => NOW,
       latest: () => NOW,
       prepare: () => {},
-      mint: () => this.#mint(),
+      assign: () => this.#mint(),
       assignPromptly: () => ({ actor: ACTOR, stamp: NOW }),
     },
     telemetry: new RecordingTelemetry(),
@@ -134,10 +134,13 @@ class Stage implements Replicas {
   documentVersion = 1;
 
   constructor() {
-    const onAsked = (): void => this.before.shift()?.();
+    const onHeartbeatRequest = (): void => this.before.shift()?.();
     const others = (): void => {};
     this.#replicas = new Map(
-      IDS.map((id) => [id, new PaperReplica(this.#clock, id === this.self ? onAsked : others)]),
+      IDS.map((id) => [
+        id,
+        new PaperReplica(this.#clock, id === this.self ? onHeartbeatRequest : others),
+      ]),
     );
   }
 
@@ -158,7 +161,7 @@ class Stage implements Replicas {
 
   isConnected = (): boolean => true;
   isPrompt = (): boolean => true;
-  mints = (): boolean => true;
+  canSequence = (): boolean => true;
   cost = (): number => 0;
 
   /** Others have decided this meanwhile, by a ballot that is above all so far. */

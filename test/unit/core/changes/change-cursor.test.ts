@@ -23,9 +23,9 @@ const SIMPLE: ChangeCursor = {
   members: new Map([[N1, POSITION]]),
 };
 
-function scopeOf(release: string, document: CursorScope["document"] = {}): CursorScope {
+function scopeOf(release: string, clusterConfig: CursorScope["clusterConfig"] = {}): CursorScope {
   const finality = { release, identity: IDENTITY };
-  return { followed: FOLLOWED, members: MEMBERS, document: { finality, ...document } };
+  return { followed: FOLLOWED, members: MEMBERS, clusterConfig: { finality, ...clusterConfig } };
 }
 
 const position: fc.Arbitrary<LogPosition> = fc.record({
@@ -38,7 +38,7 @@ const cursor: fc.Arbitrary<ChangeCursor> = fc.record({
   members: fc
     .array(fc.tuple(fc.constantFrom(...MEMBERS), position))
     .map((entries) => new Map(entries)),
-  anew: fc.option(
+  snapshot: fc.option(
     fc.record({
       fence: stamp,
       after: fc.option(
@@ -59,11 +59,12 @@ describe.each(["0.5.0", "0.6.0"])("a cursor of a cluster that is final at %s", (
 
   test("comes back from its text whole", () => {
     forAll([cursor], (one) => {
-      const { anew, ...rest } = parseCursor(scope, cursorText(scope, one));
-      const { anew: expected, ...expectedRest } = one;
+      const { snapshot, ...rest } = parseCursor(scope, cursorText(scope, one));
+      const { snapshot: expected, ...expectedRest } = one;
       expect(rest).toEqual(expectedRest);
-      const plain = (it: typeof anew): unknown => it && { ...it, after: it.after && [...it.after] };
-      expect(plain(anew)).toEqual(plain(expected));
+      const plain = (it: typeof snapshot): unknown =>
+        it && { ...it, after: it.after && [...it.after] };
+      expect(plain(snapshot)).toEqual(plain(expected));
     });
   });
 
@@ -108,8 +109,8 @@ describe("the cluster check", () => {
 
   test("of a cursor of 0.5.0 needs one data directory of a current or removed member", () => {
     const text = cursorText(scopeOf("0.5.0"), SIMPLE);
-    const parsedBy = (document: CursorScope["document"]): ChangeCursor =>
-      parseCursor(scopeOf("0.6.0", document), text);
+    const parsedBy = (clusterConfig: CursorScope["clusterConfig"]): ChangeCursor =>
+      parseCursor(scopeOf("0.6.0", clusterConfig), text);
     expect(parsedBy({ voters: new Map([[N1, DIRECTORY]]) })).toEqual(SIMPLE);
     expect(parsedBy({ voters: otherDirectories, gone: new Set([DIRECTORY]) })).toEqual(SIMPLE);
     expect(() => parsedBy({ voters: otherDirectories })).toThrow(TOO_OLD);

@@ -24,7 +24,7 @@ const answer: fc.Arbitrary<LogResponse> = fc
     entries: keys.map((name, at) => ({
       number: gap * (at + 1),
       key: parseKey(utf8(`k${name}`)),
-      outline: undefined,
+      metadata: undefined,
     })),
   }));
 const answers = fc

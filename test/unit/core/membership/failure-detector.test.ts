@@ -41,7 +41,7 @@ class NaiveSuspicion {
     if (how === "answered" && last !== undefined && this.#isSilent()) last.until = at;
   }
 
-  standing(at: number): PeerStatus {
+  status(at: number): PeerStatus {
     if (this.#isSilent()) return "silent";
     return this.#lateAt().some((since) => since <= at && at < since + LATE_MS) ? "late" : "prompt";
   }
@@ -132,16 +132,16 @@ describe("Suspicion", () => {
             if (asked !== undefined) open.push({ asked, id: suspicion.sent(now) });
           } else if (what === "judge") {
             naive.do("judge", now);
-            suspicion.judge(now);
+            suspicion.evaluate(now);
           } else if (open.length > 0) {
             const [ending] = open.splice(which % open.length, 1);
             if (ending === undefined) throw new Error("one is open");
             naive.end(ending.asked, what === "answer" ? "answered" : "ended", now);
-            if (what === "answer") suspicion.answered(ending.id, now);
+            if (what === "answer") suspicion.recordResponse(ending.id, now);
             else suspicion.ended(ending.id, now);
           }
-          expect(suspicion.standing(now)).toBe(naive.standing(now));
-          expect(suspicion.isSilent).toBe(naive.standing(now) === "silent");
+          expect(suspicion.status(now)).toBe(naive.status(now));
+          expect(suspicion.isSilent).toBe(naive.status(now) === "silent");
           expect(suspicion.inFlight).toBe(open.length);
         }
       },
@@ -155,7 +155,7 @@ describe("Suspicion", () => {
     let now = 0;
     for (let i = 0; i < count; i++) {
       now += 200;
-      suspicion.answered(suspicion.sent(now), now + tookMs);
+      suspicion.recordResponse(suspicion.sent(now), now + tookMs);
       now += tookMs;
     }
     return { suspicion, now };
@@ -165,7 +165,7 @@ describe("Suspicion", () => {
   function suspectAfter(suspicion: FailureDetector, now: number): number {
     suspicion.sent(now);
     for (let ms = 1; ms < 10_000; ms++) {
-      suspicion.judge(now + ms);
+      suspicion.evaluate(now + ms);
       if (suspicion.isSilent) return ms;
     }
     throw new Error("never suspect");
@@ -184,59 +184,59 @@ describe("Suspicion", () => {
 
   test("a peer that is asked nothing is prompt, for however long", () => {
     const { suspicion, now } = answering(1);
-    suspicion.judge(now + 3_600_000);
-    expect(suspicion.standing(now + 3_600_000)).toBe("prompt");
+    suspicion.evaluate(now + 3_600_000);
+    expect(suspicion.status(now + 3_600_000)).toBe("prompt");
   });
 
   test("one answer ends a silence; what was held up in it is no lateness", () => {
     const { suspicion, now } = answering(1);
     const held = [now, now + 10, now + 20].map((at) => suspicion.sent(at));
-    suspicion.judge(now + 2_000);
-    expect(suspicion.standing(now + 2_000)).toBe("silent");
+    suspicion.evaluate(now + 2_000);
+    expect(suspicion.status(now + 2_000)).toBe("silent");
     for (const [i, id] of held.entries()) {
-      suspicion.answered(id, now + 2_100 + i);
-      expect(suspicion.standing(now + 2_100 + i)).toBe("prompt");
+      suspicion.recordResponse(id, now + 2_100 + i);
+      expect(suspicion.status(now + 2_100 + i)).toBe("prompt");
     }
-    suspicion.judge(now + 2_200);
-    expect(suspicion.standing(now + 2_200)).toBe("prompt");
+    suspicion.evaluate(now + 2_200);
+    expect(suspicion.status(now + 2_200)).toBe("prompt");
   });
 
   test("a request that no answer came to by its deadline is owed all the same", () => {
     const { suspicion, now } = answering(1);
     suspicion.ended(suspicion.sent(now), now + 100);
     expect(suspicion.inFlight).toBe(0);
-    suspicion.judge(now + MIN_MS + 1);
-    expect(suspicion.standing(now + MIN_MS + 1)).toBe("silent");
+    suspicion.evaluate(now + MIN_MS + 1);
+    expect(suspicion.status(now + MIN_MS + 1)).toBe("silent");
   });
 
   test("a peer that answers heartbeats and nothing else is late, and again when it goes on so", () => {
     const { suspicion, now } = answering(1);
     suspicion.sent(now);
     const beat = (at: number): void => {
-      suspicion.answered(suspicion.sent(at), at + 1);
-      suspicion.judge(at + 2);
+      suspicion.recordResponse(suspicion.sent(at), at + 1);
+      suspicion.evaluate(at + 2);
     };
     for (let at = now; at <= now + 1_000; at += 200) beat(at);
-    expect(suspicion.standing(now + 1_000)).toBe("late");
+    expect(suspicion.status(now + 1_000)).toBe("late");
   });
 
   test("a late peer is prompt 5 s after it was last late", () => {
     const { suspicion, now } = answering(1);
-    suspicion.answered(suspicion.sent(now), now + 100);
+    suspicion.recordResponse(suspicion.sent(now), now + 100);
     const slow = suspicion.sent(now);
-    suspicion.answered(suspicion.sent(now + 500), now + 501);
-    suspicion.answered(slow, now + 700);
-    expect(suspicion.standing(now + 700 + LATE_MS - 1)).toBe("late");
-    expect(suspicion.standing(now + 700 + LATE_MS)).toBe("prompt");
+    suspicion.recordResponse(suspicion.sent(now + 500), now + 501);
+    suspicion.recordResponse(slow, now + 700);
+    expect(suspicion.status(now + 700 + LATE_MS - 1)).toBe("late");
+    expect(suspicion.status(now + 700 + LATE_MS)).toBe("prompt");
   });
 
   test("a peer is late with a large value only if its disk has stored nothing else meanwhile", () => {
     const { suspicion, now } = answering(1);
     suspicion.sent(now, "disk");
     const judgeAt = (at: number): string => {
-      suspicion.answered(suspicion.sent(at - 1), at);
-      suspicion.judge(at);
-      return suspicion.standing(at);
+      suspicion.recordResponse(suspicion.sent(at - 1), at);
+      suspicion.evaluate(at);
+      return suspicion.status(at);
     };
     suspicion.stored(now + 500);
     expect(judgeAt(now + 500 + MAX_MS)).toBe("prompt");
@@ -246,53 +246,53 @@ describe("Suspicion", () => {
   test("a peer whose disk is quick is not late with what queues there for one key; then it is, like any other", () => {
     const { suspicion, now } = answering(1);
     const [first, second] = [suspicion.sent(now, "key"), suspicion.sent(now, "key")];
-    const beat = (at: number): void => suspicion.answered(suspicion.sent(at), at + 1);
+    const beat = (at: number): void => suspicion.recordResponse(suspicion.sent(at), at + 1);
     for (let at = now; at <= now + 1_000; at += 200) {
       beat(at);
       suspicion.storedQuickly(at);
-      suspicion.judge(at + 2);
+      suspicion.evaluate(at + 2);
     }
     suspicion.ended(first, now + 1_100);
-    expect(suspicion.standing(now + 1_100)).toBe("prompt");
+    expect(suspicion.status(now + 1_100)).toBe("prompt");
     for (let at = now + 1_200; at <= now + 1_600; at += 200) beat(at);
-    suspicion.judge(now + 1_000 + MAX_MS);
-    expect(suspicion.standing(now + 1_000 + MAX_MS)).toBe("prompt");
-    suspicion.answered(second, now + 1_001 + MAX_MS);
-    expect(suspicion.standing(now + 1_001 + MAX_MS)).toBe("late");
+    suspicion.evaluate(now + 1_000 + MAX_MS);
+    expect(suspicion.status(now + 1_000 + MAX_MS)).toBe("prompt");
+    suspicion.recordResponse(second, now + 1_001 + MAX_MS);
+    expect(suspicion.status(now + 1_001 + MAX_MS)).toBe("late");
   });
 
   test("a request that never left is not owed", () => {
     const { suspicion, now } = answering(1);
     suspicion.unsent(suspicion.sent(now));
-    suspicion.judge(now + 10_000);
-    expect(suspicion.standing(now + 10_000)).toBe("prompt");
+    suspicion.evaluate(now + 10_000);
+    expect(suspicion.status(now + 10_000)).toBe("prompt");
   });
 
   test("a request that never left takes nothing from what others owe", () => {
     const { suspicion, now } = answering(1);
     suspicion.ended(suspicion.sent(now), now + 10);
     suspicion.unsent(suspicion.sent(now + 20));
-    suspicion.judge(now + MIN_MS + 1);
-    expect(suspicion.standing(now + MIN_MS + 1)).toBe("silent");
+    suspicion.evaluate(now + MIN_MS + 1);
+    expect(suspicion.status(now + MIN_MS + 1)).toBe("silent");
   });
 
   test("time in which this node itself was held up is nobody's silence", () => {
     const { suspicion, now } = answering(1);
     const id = suspicion.sent(now);
-    suspicion.judge(now + 50);
+    suspicion.evaluate(now + 50);
     suspicion.excuse(5_000, now + 5_050);
-    suspicion.judge(now + 5_050);
-    expect(suspicion.standing(now + 5_050)).toBe("prompt");
-    suspicion.answered(id, now + 5_060);
-    suspicion.judge(now + 5_100);
-    expect(suspicion.standing(now + 5_100)).toBe("prompt");
+    suspicion.evaluate(now + 5_050);
+    expect(suspicion.status(now + 5_050)).toBe("prompt");
+    suspicion.recordResponse(id, now + 5_060);
+    suspicion.evaluate(now + 5_100);
+    expect(suspicion.status(now + 5_100)).toBe("prompt");
   });
 
   test("after such a time a peer that stays silent is suspect all the same", () => {
     const { suspicion, now } = answering(1);
     suspicion.sent(now);
     suspicion.excuse(5_000, now + 5_000);
-    suspicion.judge(now + 5_000 + MIN_MS + 1);
-    expect(suspicion.standing(now + 5_000 + MIN_MS + 1)).toBe("silent");
+    suspicion.evaluate(now + 5_000 + MIN_MS + 1);
+    expect(suspicion.status(now + 5_000 + MIN_MS + 1)).toBe("silent");
   });
 });

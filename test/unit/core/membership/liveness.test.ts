@@ -5,16 +5,16 @@ import type { Liveness, LivenessSignals } from "../../../../src/core/membership/
 const WELL: LivenessSignals = {
   isConnected: true,
   hasResponded: true,
-  hasAsked: true,
-  standing: "prompt",
+  hasSentHeartbeat: true,
+  status: "prompt",
 };
 
 test.each<[string, Partial<LivenessSignals>, Liveness]>([
   ["without a connection, whatever was heard before", { isConnected: false }, "away"],
   ["that has asked, but not answered on this connection", { hasResponded: false }, "connected"],
-  ["that has answered, but asked nothing yet", { hasAsked: false }, "answered"],
-  ["that is silent", { standing: "silent" }, "met"],
-  ["that answers late", { standing: "late" }, "late"],
+  ["that has answered, but asked nothing yet", { hasSentHeartbeat: false }, "answered"],
+  ["that is silent", { status: "silent" }, "met"],
+  ["that answers late", { status: "late" }, "late"],
   ["that does all this", {}, "prompt"],
 ])("a member %s", (_, signs, presence) => {
   expect(livenessOf({ ...WELL, ...signs })).toBe(presence);

@@ -13,9 +13,9 @@ function refusal(
   { final, identity }: { final?: string; identity?: string },
 ) {
   const finality = final === undefined ? undefined : { release: final, identity: OWN };
-  const said: Introduction | undefined =
+  const introduction: Introduction | undefined =
     release === undefined ? undefined : { release, features: [], since: 0, identity };
-  return refusalOfPeer({ id: SELF, finality }, { peer: PEER, said });
+  return refusalOfPeer({ id: SELF, finality }, { peer: PEER, introduction });
 }
 
 test.each([
@@ -42,7 +42,10 @@ describe("a peer of a final cluster, and a host whose cluster may go back", () =
   const refusalBetween = (host: object, peer: object) =>
     refusalOfPeer(
       { id: SELF, finality: undefined, ...host },
-      { peer: PEER, said: { release: "0.2.0", features: [], since: 0, identity: OWN, ...peer } },
+      {
+        peer: PEER,
+        introduction: { release: "0.2.0", features: [], since: 0, identity: OWN, ...peer },
+      },
     );
 
   test.each([
@@ -67,8 +70,8 @@ describe("a peer of a final cluster, and a host whose cluster may go back", () =
 test.each([
   ["another cluster", { identity: FOREIGN }, "correct --peers, and give each"],
   ["an earlier release", {}, "start 'n2' with 0.3.0"],
-])("either side's status has what is wrong and what to do: %s", (_name, said, advice) => {
-  const reason = refusal("0.2.0", { final: "0.3.0", ...said }) ?? "";
+])("either side's status has what is wrong and what to do: %s", (_name, introduction, advice) => {
+  const reason = refusal("0.2.0", { final: "0.3.0", ...introduction }) ?? "";
   const parts = partsOfRefusal(reason);
   expect(`${parts?.what}: ${parts?.advice}`).toBe(reason);
   expect(parts?.advice.startsWith(advice)).toBe(true);

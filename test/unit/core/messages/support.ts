@@ -68,7 +68,7 @@ const scan: fc.Arbitrary<PeerRequest> = fc
     bucket: fc.option(fc.constantFrom("default", "a.b-c").map(parseBucketName), { nil: undefined }),
   })
   .map(({ bucket, ...whole }) => ({ kind: "scan", scan: bucket ? { ...whole, bucket } : whole }));
-const document: fc.Arbitrary<PeerRequest> = fc
+const clusterConfig: fc.Arbitrary<PeerRequest> = fc
   .constantFrom(
     { ask: "tell" } as const,
     { ask: "adopt", document: { version: 2, buckets: {}, removed: ["gone"] } } as const,
@@ -177,7 +177,7 @@ export const message: fc.Arbitrary<Message> = fc.record({
     list,
     look,
     log,
-    document,
+    clusterConfig,
   ),
 });
 

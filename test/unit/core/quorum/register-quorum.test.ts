@@ -44,7 +44,7 @@ function verdicts(answers: readonly ReplicaResponse<ReadResponse | DigestRespons
   const replicas = nodeIds(n);
   const quorum = new RegisterQuorum({ replicas, needed: majority(n) });
   const after = answers.map((answer, at) => {
-    quorum.add(replicas[at] ?? ("" as never), quorum.judge(answer));
+    quorum.add(replicas[at] ?? ("" as never), quorum.classify(answer));
     return quorum.verdict();
   });
   return { quorum, after };

@@ -28,7 +28,7 @@ function quorumOf(answer: ReplicaResponse<SequencerResponse> | undefined): Seque
   const quorum = new SequencerQuorum();
   const [node] = nodeIds(1);
   quorum.send();
-  if (answer !== undefined && node !== undefined) quorum.add(node, quorum.judge(answer));
+  if (answer !== undefined && node !== undefined) quorum.add(node, quorum.classify(answer));
   return quorum;
 }
 

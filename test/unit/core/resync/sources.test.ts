@@ -13,13 +13,13 @@ const N1 = parseNodeId("n1");
 
 function clusterConfigOf(members: number, ...sizes: readonly { n: number; w: number }[]) {
   const names = Array.from({ length: members }, (_, i) => `n${i + 1}=n${i + 1}:1`);
-  const document = firstClusterConfig(parsePeers(names.join()));
-  const properties = document.buckets.get(DEFAULT_BUCKET);
+  const clusterConfig = firstClusterConfig(parsePeers(names.join()));
+  const properties = clusterConfig.buckets.get(DEFAULT_BUCKET);
   if (properties === undefined) throw new Error("the bucket 'default' always exists");
   const buckets = sizes.map(
     (size, i) => [parseBucketName(`bucket-${i}`), { ...properties, ...size }] as const,
   );
-  return { ...document, buckets: new Map(buckets) };
+  return { ...clusterConfig, buckets: new Map(buckets) };
 }
 
 function subsets<T>(items: readonly T[]): readonly (readonly T[])[] {
@@ -35,9 +35,9 @@ function subsets<T>(items: readonly T[]): readonly (readonly T[])[] {
  * The naive rule: whatever W replicas of a bucket, the node among them, acknowledged: some copied one
  * is among them. With W = 1 nothing can be enough; then all that there is must have been copied.
  */
-function isEnough(document: ClusterConfig, partition: number, copied: ReadonlySet<NodeId>) {
-  return [...document.buckets.values()].every(({ n, w }) => {
-    const list = document.layout.preferenceList(partition, n);
+function isEnough(clusterConfig: ClusterConfig, partition: number, copied: ReadonlySet<NodeId>) {
+  return [...clusterConfig.buckets.values()].every(({ n, w }) => {
+    const list = clusterConfig.layout.preferenceList(partition, n);
     if (!list.includes(N1)) return true;
     const quorums = subsets(list).filter((quorum) => quorum.length === w && quorum.includes(N1));
     if (w === 1) return list.every((node) => node === N1 || copied.has(node));
@@ -67,12 +67,12 @@ describe("the sources of a copy", () => {
       ],
     ],
   ] as const)("of %i members are enough exactly when they must hold it: %o", (members, sizes) => {
-    const document = clusterConfigOf(members, ...sizes);
-    for (const partition of partitionsOf(document, N1)) {
-      const copy = { document, partition, node: N1, isInbound: false };
+    const clusterConfig = clusterConfigOf(members, ...sizes);
+    for (const partition of partitionsOf(clusterConfig, N1)) {
+      const copy = { clusterConfig, partition, node: N1, isInbound: false };
       const sources = sourcesOf(copy);
       for (const copied of subsets(sources).map((nodes) => new Set(nodes))) {
-        expect(areEnough(copied, copy)).toBe(isEnough(document, partition, copied));
+        expect(areEnough(copied, copy)).toBe(isEnough(clusterConfig, partition, copied));
       }
       // All together always are, or a copy would never end.
       expect(areEnough(new Set(sources), copy)).toBe(true);
@@ -80,14 +80,14 @@ describe("the sources of a copy", () => {
   });
 
   test("a node copies the partitions of its buckets and no others", () => {
-    const document = clusterConfigOf(5, { n: 2, w: 2 }, { n: 3, w: 2 });
-    const own = partitionsOf(document, N1);
+    const clusterConfig = clusterConfigOf(5, { n: 2, w: 2 }, { n: 3, w: 2 });
+    const own = partitionsOf(clusterConfig, N1);
     for (let partition = 0; partition < 256; partition++) {
-      const list = document.layout.preferenceList(partition, 3);
+      const list = clusterConfig.layout.preferenceList(partition, 3);
       expect(own.includes(partition)).toBe(list.includes(N1));
       if (!list.includes(N1)) continue;
       const others = list.filter((node) => node !== N1);
-      const copy = { document, partition, node: N1, isInbound: false };
+      const copy = { clusterConfig, partition, node: N1, isInbound: false };
       expect([...sourcesOf(copy)].toSorted()).toEqual(others.toSorted());
     }
   });
@@ -119,19 +119,19 @@ describe.each(MOVES)("of former replicas, while partitions move: %o,", ({ n, w, 
     },
   );
   const { epoch } = planned.layout;
-  const document = changedConfig(planned, { kind: "advance", epoch: epoch.number });
-  const [bucket] = document.buckets.values();
+  const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
+  const [bucket] = clusterConfig.buckets.values();
   if (bucket === undefined) throw new Error("there is one bucket");
   const copies = Array.from({ length: 32 }, (_, partition) =>
-    document.layout
+    clusterConfig.layout
       .gaining(partition, bucket)
-      .map((node) => ({ document, partition, node, isInbound: true })),
+      .map((node) => ({ clusterConfig, partition, node, isInbound: true })),
   ).flat();
 
   test("a node that gains a partition copies all, be it one of them itself", () => {
     expect(copies).not.toEqual([]);
     for (const copy of copies) {
-      const former = document.layout.sources(copy.partition, bucket);
+      const former = clusterConfig.layout.sources(copy.partition, bucket);
       const others = former.filter((node) => node !== copy.node);
       for (const copied of subsets(others)) {
         expect(areEnough(new Set(copied), copy)).toBe(copied.length === others.length);
@@ -141,7 +141,7 @@ describe.each(MOVES)("of former replicas, while partitions move: %o,", ({ n, w, 
 
   test("those that are away are left out as long as the others have all that was acknowledged", () => {
     for (const copy of copies) {
-      const former = document.layout.sources(copy.partition, bucket);
+      const former = clusterConfig.layout.sources(copy.partition, bucket);
       const others = former.filter((node) => node !== copy.node);
       for (const copied of subsets(others).map((nodes) => new Set(nodes))) {
         const away = new Set(others.filter((node) => !copied.has(node)));
@@ -160,10 +160,10 @@ test("a member that was taken for dead is no source, and nobody waits for it", (
   const dead = parseNodeId("n5");
   const planned = changedConfig({ ...five, voters }, { ...NO_PLAN, dead: [dead] });
   const { epoch } = planned.layout;
-  const document = changedConfig(planned, { kind: "advance", epoch: epoch.number });
+  const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
   for (const partition of Array.from({ length: 256 }, (_, i) => i)) {
-    for (const node of document.layout.gaining(partition, { n: 3 })) {
-      const copy = { document, partition, node, isInbound: true };
+    for (const node of clusterConfig.layout.gaining(partition, { n: 3 })) {
+      const copy = { clusterConfig, partition, node, isInbound: true };
       expect(sourcesOf(copy)).not.toContain(dead);
       expect(areEnough(new Set(sourcesOf(copy)), copy)).toBe(true);
     }

@@ -44,22 +44,22 @@ const recordsOf = (value: string): Readonly<Record<KvRecord["mode"], KvRecord>> 
 describe.each(["lww", "siblings", "strong"] as const)("the outline of a record (%s)", (mode) => {
   const record = recordsOf("value".repeat(1_000))[mode];
   const stored = metadataBytes(KEY, record);
-  const outlined = decodeMetadataRecord(KEY, stored);
+  const metadataRecord = decodeMetadataRecord(KEY, stored);
 
   test("says what the record would: its digest, size, stamp and recent writes", () => {
-    if (outlined.kind !== "outlined") throw new Error(outlined.kind);
+    if (metadataRecord.kind !== "metadata") throw new Error(metadataRecord.kind);
     expect(stored.length).toBeLessThan(250);
-    expect(outlined.hasValues).toBe(false);
-    expect(outlined.digest).toBe(digestOf(record));
-    expect(outlined.recordBytes).toBe(record.bytes.length);
-    expect(hex(outlined.record.bytes)).toBe(hex(metadataOf(KEY, record, true).bytes));
+    expect(metadataRecord.hasValues).toBe(false);
+    expect(metadataRecord.digest).toBe(digestOf(record));
+    expect(metadataRecord.recordBytes).toBe(record.bytes.length);
+    expect(hex(metadataRecord.record.bytes)).toBe(hex(metadataOf(KEY, record, true).bytes));
   });
 
   test("is that of this record and of no other", () => {
-    if (outlined.kind !== "outlined") throw new Error(outlined.kind);
-    expect(outlined.isOf(record.bytes)).toBe(true);
-    expect(outlined.isOf(recordsOf("VALUE".repeat(1_000))[mode].bytes)).toBe(false);
-    expect(outlined.isOf(recordsOf("value".repeat(999))[mode].bytes)).toBe(false);
+    if (metadataRecord.kind !== "metadata") throw new Error(metadataRecord.kind);
+    expect(metadataRecord.isOf(record.bytes)).toBe(true);
+    expect(metadataRecord.isOf(recordsOf("VALUE".repeat(1_000))[mode].bytes)).toBe(false);
+    expect(metadataRecord.isOf(recordsOf("value".repeat(999))[mode].bytes)).toBe(false);
   });
 
   test("never passes for the record", () => {
@@ -78,8 +78,8 @@ describe.each(["lww", "siblings", "strong"] as const)("the outline of a record (
 
 test("a record that is stored whole is read as it is, an unconfirmed one as that", () => {
   const record = lww("small");
-  const outlined = decodeMetadataRecord(KEY, record.bytes);
-  expect(outlined).toMatchObject({ hasValues: true, recordBytes: record.bytes.length });
-  expect(outlined).toMatchObject({ digest: digestOf(record) });
+  const metadataRecord = decodeMetadataRecord(KEY, record.bytes);
+  expect(metadataRecord).toMatchObject({ hasValues: true, recordBytes: record.bytes.length });
+  expect(metadataRecord).toMatchObject({ digest: digestOf(record) });
   expect(decodeMetadataRecord(KEY, unconfirmedBytes(record)).kind).toBe("unconfirmed");
 });

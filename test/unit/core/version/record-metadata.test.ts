@@ -29,9 +29,9 @@ function merged(records: readonly KvRecord[]): KvRecord | undefined {
 
 function expectSameLife(records: readonly KvRecord[]): void {
   const whole = merged(records);
-  const outlined = merged(records.map((record) => metadataOf(KEY, record)));
+  const metadataRecord = merged(records.map((record) => metadataOf(KEY, record)));
   for (const reading of readings) {
-    expect(outlined && isLive(outlined, reading)).toBe(whole && isLive(whole, reading));
+    expect(metadataRecord && isLive(metadataRecord, reading)).toBe(whole && isLive(whole, reading));
   }
 }
 
@@ -136,11 +136,11 @@ describe("the outline of a record", () => {
       ...versionOf({ at: 1, i: 0, dead: false, expiresAt: 5 }),
       content,
     });
-    const outline = metadataOf(KEY, record);
-    expect(outline.bytes.byteLength).toBeLessThan(60);
-    const found = decodeRecord(KEY, outline.bytes);
+    const metadata = metadataOf(KEY, record);
+    expect(metadata.bytes.byteLength).toBeLessThan(60);
+    const found = decodeRecord(KEY, metadata.bytes);
     expect(found.kind).toBe("record");
-    expect(outline.versions[0]).toMatchObject({ stamp: 1, writeId: "w0", expiresAt: 5 });
-    expect(outline.versions[0]?.content?.value).toHaveLength(0);
+    expect(metadata.versions[0]).toMatchObject({ stamp: 1, writeId: "w0", expiresAt: 5 });
+    expect(metadata.versions[0]?.content?.value).toHaveLength(0);
   });
 });

@@ -68,7 +68,7 @@ export function openApi(given: {
   /** Unless given, `kv dev` runs n1 alone, and does all that it is asked for. */
   readonly dev?: DevNodes;
   /** In the place of the view's. */
-  readonly document?: () => ClusterConfig;
+  readonly clusterConfig?: () => ClusterConfig;
 }): Promise<HttpApi> {
   const { log, metrics } = given.telemetry ?? new RecordingTelemetry();
   const write = given.operations?.write ?? (() => Promise.reject(new Error("nobody writes")));
@@ -144,8 +144,8 @@ export function openApi(given: {
         bucket: () => undefined,
         reports: () => Promise.resolve([]),
         ...given.view,
-        get document() {
-          return given.document?.() ?? given.view?.document ?? FIRST;
+        get clusterConfig() {
+          return given.clusterConfig?.() ?? given.view?.clusterConfig ?? FIRST;
         },
       },
       dev: given.dev ?? ofDev(),
@@ -179,15 +179,15 @@ export function decidedDocument(peers: string = PEERS): ClusterConfig {
 
 /** A node of a cluster that makes each change at once, and moves no key. */
 export async function openDecided(peers?: string) {
-  let document = decidedDocument(peers);
+  let clusterConfig = decidedDocument(peers);
   const asked: ConfigChange[] = [];
   const api = await openApi({
     change: async (change) => {
       asked.push(change);
-      document = changedConfig(document, change);
-      return document;
+      clusterConfig = changedConfig(clusterConfig, change);
+      return clusterConfig;
     },
-    document: () => document,
+    clusterConfig: () => clusterConfig,
     // n1 reaches nobody: any other may be dead.
     view: {
       member: () => ({
@@ -208,10 +208,10 @@ export async function openDecided(peers?: string) {
 export function changes(
   first: string | ClusterConfig = PEERS,
 ): (change: ConfigChange) => Promise<ClusterConfig> {
-  let document = typeof first === "string" ? firstClusterConfig(parsePeers(first)) : first;
+  let clusterConfig = typeof first === "string" ? firstClusterConfig(parsePeers(first)) : first;
   return async (change) => {
-    document = changedConfig(document, change);
-    return document;
+    clusterConfig = changedConfig(clusterConfig, change);
+    return clusterConfig;
   };
 }
 

@@ -57,8 +57,8 @@ export function fullNode(): Promise<World> {
 
 /** The client port alone, of one of four that a majority changes. */
 export async function planningNode(): Promise<World> {
-  const document = decidedDocument("n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4");
-  const api = await openApi({ change: changes(document), view: { document } });
+  const clusterConfig = decidedDocument("n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4");
+  const api = await openApi({ change: changes(clusterConfig), view: { clusterConfig } });
   return { port: api.address.port, [Symbol.asyncDispose]: () => api.drain() };
 }
 

@@ -42,7 +42,7 @@ beforeEach(async () => {
     telemetry,
     users,
     change: changes(),
-    view: { bucket: () => defaultBucketProperties(3), document: DOCUMENT },
+    view: { bucket: () => defaultBucketProperties(3), clusterConfig: DOCUMENT },
     operations: {
       batch: async ({ items }) => items.map(() => ({ kind: "failed", error: UNDONE })),
     },
@@ -60,7 +60,10 @@ const CHANGES: readonly ConfigChange[] = [
   { kind: "put", name: parseBucketName("gone"), given: {}, expect: "any" },
   { kind: "remove", name: parseBucketName("gone") },
 ];
-const DOCUMENT = CHANGES.reduce((document, change) => changedConfig(document, change), FIRST);
+const DOCUMENT = CHANGES.reduce(
+  (clusterConfig, change) => changedConfig(clusterConfig, change),
+  FIRST,
+);
 
 const UNDONE = new KvError("internal", "what was allowed is not done here");
 

@@ -42,12 +42,12 @@ test("a member votes on nothing while its directory may lack what it has promise
     store: store as unknown as Parameters<typeof Ballots.open>[1]["store"],
   });
   // It has started a moment ago, and others may remember more of it than it does.
-  expect(await ballots.answer(promise(1))).toMatchObject({ granted: false });
+  expect(await ballots.respond(promise(1))).toMatchObject({ granted: false });
   resync.hasListened = true;
   directory.isAwaitingNewId = true;
-  expect(await ballots.answer(promise(2))).toMatchObject({ granted: false });
+  expect(await ballots.respond(promise(2))).toMatchObject({ granted: false });
   expect(pledged).toEqual([]);
   directory.isAwaitingNewId = false;
-  expect(await ballots.answer(promise(3))).toMatchObject({ granted: true });
+  expect(await ballots.respond(promise(3))).toMatchObject({ granted: true });
   expect(pledged).toHaveLength(1);
 });

@@ -50,7 +50,7 @@ function cutOffOnceChanged(cluster: VirtualCluster, node: VirtualNode): VirtualC
   const { fate } = cluster;
   const first = cluster.node(1);
   cluster.fate = (message) =>
-    message.to === node.id && first.document.buckets.has(CARTS) ? [] : fate(message);
+    message.to === node.id && first.clusterConfig.buckets.has(CARTS) ? [] : fate(message);
   return fate;
 }
 
@@ -61,7 +61,7 @@ async function calm(cluster: VirtualCluster): Promise<void> {
 }
 
 function clusterConfigOf(node: VirtualNode): string {
-  return JSON.stringify(clusterConfigJson(node.document));
+  return JSON.stringify(clusterConfigJson(node.clusterConfig));
 }
 
 describe("a change of the buckets (3 nodes)", () => {
@@ -75,10 +75,10 @@ describe("a change of the buckets (3 nodes)", () => {
 
   test.each([1, 2, 3])("asked of n%i is on every node when it is answered", async (asked) => {
     const cluster = await open();
-    const document = await cluster.run(cluster.node(asked).change(CREATE));
-    expect(document.buckets.get(CARTS)).toMatchObject({ mode: "siblings", n: 3, r: 2, w: 2 });
+    const clusterConfig = await cluster.run(cluster.node(asked).change(CREATE));
+    expect(clusterConfig.buckets.get(CARTS)).toMatchObject({ mode: "siblings", n: 3, r: 2, w: 2 });
     for (const node of cluster.nodes) {
-      expect(node.document.version).toBe(document.version);
+      expect(node.clusterConfig.version).toBe(clusterConfig.version);
       await cluster.run(node.put("k", node.id, { bucket: CARTS }));
     }
     for (const node of cluster.nodes) {
@@ -92,7 +92,7 @@ describe("a change of the buckets (3 nodes)", () => {
     if (first === undefined) throw new Error("four nodes");
     for (const { clock, disk } of others) disk.pause = () => sleep(clock, 50);
     const change = first.change(CREATE);
-    await cluster.time.runUntil(() => first.document.buckets.has(CARTS));
+    await cluster.time.runUntil(() => first.clusterConfig.buckets.has(CARTS));
     const puts = Array.from({ length: 16 }, (_, i) =>
       first.put(`k${i}`, "v", { bucket: CARTS }).then(
         () => "ok",
@@ -109,7 +109,7 @@ describe("a change of the buckets (3 nodes)", () => {
     const { version } = await cluster.run(cluster.node(2).change(CREATE));
     for (const node of cluster.nodes) node.losePower();
     for (const node of cluster.nodes) await cluster.run(node.start());
-    expect(cluster.nodes.map(({ document }) => document.version)).toEqual(
+    expect(cluster.nodes.map(({ clusterConfig }) => clusterConfig.version)).toEqual(
       cluster.nodes.map(() => version),
     );
   });
@@ -125,7 +125,7 @@ describe("a change of the buckets (3 nodes)", () => {
       await cluster.run(node.change({ ...CREATE, name }));
       // Until the right of the dead node to act by the former document has ended.
       expect(cluster.time.now() - begun).toBeLessThan(LEASE_EXPIRY_MS + 1_000);
-      for (const { document } of up) expect(document.buckets.has(name)).toBe(true);
+      for (const { clusterConfig } of up) expect(clusterConfig.buckets.has(name)).toBe(true);
     }
     await cluster.run(gone.start());
     await calm(cluster);
@@ -151,7 +151,7 @@ describe("a change of the buckets (3 nodes)", () => {
     expect(failure.message).toContain(
       "1 of the 2 votes that it needs (n2 cannot be reached, n3 cannot",
     );
-    expect(n1.document.buckets.has(CARTS)).toBe(false);
+    expect(n1.clusterConfig.buckets.has(CARTS)).toBe(false);
   });
 
   test("counts only when whoever has not heard of it no longer acts by the former document", async () => {
@@ -160,7 +160,7 @@ describe("a change of the buckets (3 nodes)", () => {
     await cluster.run(n1.change(CREATE));
     cluster.cut([n3], [n1, n2]);
     const changed = n1.change(toW(3));
-    await cluster.time.runUntil(() => n2.document.buckets.get(CARTS)?.w === 3);
+    await cluster.time.runUntil(() => n2.clusterConfig.buckets.get(CARTS)?.w === 3);
     await cluster.run(changed);
     const error = await cluster.errorOf(n3.put("k", "v", { bucket: CARTS }));
     expect(error).toMatchObject({ code: "starting-or-draining", outcome: "not-applied" });
@@ -205,7 +205,7 @@ describe("a change of the buckets (3 nodes)", () => {
       moveDisk = resolve;
     });
     n3.disk.pause = (work) =>
-      work === "batch" && n1.document.buckets.has(CARTS) ? diskMoves : Promise.resolve();
+      work === "batch" && n1.clusterConfig.buckets.has(CARTS) ? diskMoves : Promise.resolve();
     void n1.change(CREATE).catch(() => {});
     await cluster.time.advance(50);
     n1.kill();
@@ -230,9 +230,9 @@ describe("a change of the buckets (3 nodes)", () => {
         cluster.node(3).change({ kind: "put", name: CARTS, given: { r: 3 }, expect: "any" }),
       ]),
     );
-    for (const { document } of cluster.nodes) {
-      expect(document.version).toBe(version + 2);
-      expect(document.buckets.get(CARTS)).toMatchObject({ r: 3, w: 3 });
+    for (const { clusterConfig } of cluster.nodes) {
+      expect(clusterConfig.version).toBe(version + 2);
+      expect(clusterConfig.buckets.get(CARTS)).toMatchObject({ r: 3, w: 3 });
     }
   });
 
@@ -262,7 +262,7 @@ describe("a node without the newest document", () => {
     const written = await cluster.run(node.put("k", "v", { bucket: CARTS }));
     expect(written).toMatchObject({ quorum: { needed: 3 } });
     await cluster.connected();
-    expect(node.document.buckets.get(CARTS)).toMatchObject({ w: 3 });
+    expect(node.clusterConfig.buckets.get(CARTS)).toMatchObject({ w: 3 });
   });
 
   test("coordinates nothing while no member tells it", async () => {
@@ -301,7 +301,7 @@ describe("a node without the newest document", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n2.change(CREATE));
-    expect(n3.document.buckets.has(CARTS)).toBe(false);
+    expect(n3.clusterConfig.buckets.has(CARTS)).toBe(false);
     cluster.heal([n3], [n1, n2]);
     await calm(cluster);
     expect(clusterConfigOf(n3)).toBe(clusterConfigOf(n1));
@@ -322,7 +322,7 @@ describe("a stored document", () => {
   test("is found with its buckets", async () => {
     const storage = await (await stored()).open();
     const found = await findClusterConfig(parseNodeId("n1"), THREE, storage);
-    expect([found.isStored, found.document.buckets.has(CARTS)]).toEqual([true, true]);
+    expect([found.isStored, found.clusterConfig.buckets.has(CARTS)]).toEqual([true, true]);
   });
 
   test("is found after a salvage, and after another, but is not taken for the newest", async () => {
@@ -331,7 +331,7 @@ describe("a stored document", () => {
       const to = await new MemoryDisk().open();
       await salvageDatabase({ from, to });
       const found = await findClusterConfig(parseNodeId("n1"), THREE, to);
-      expect([found.isStored, found.document.buckets.has(CARTS)]).toEqual([false, true]);
+      expect([found.isStored, found.clusterConfig.buckets.has(CARTS)]).toEqual([false, true]);
       from = to;
     }
   });
@@ -374,7 +374,7 @@ test("whoever is killed, wiped or cut off between changes, no version has two do
       const note = (): void => {
         for (const node of cluster.nodes) {
           const text = clusterConfigOf(node);
-          const { version } = node.document;
+          const { version } = node.clusterConfig;
           expect(seen.get(version) ?? text).toBe(text);
           seen.set(version, text);
         }
@@ -416,7 +416,7 @@ test("whoever is killed, wiped or cut off between changes, no version has two do
       await calm(cluster);
       note();
       for (const node of cluster.nodes) {
-        expect(node.document.version).toBeGreaterThanOrEqual(acknowledged);
+        expect(node.clusterConfig.version).toBeGreaterThanOrEqual(acknowledged);
         expect(clusterConfigOf(node)).toBe(clusterConfigOf(cluster.node(1)));
       }
     }),

@@ -18,12 +18,12 @@ test("a member that dies before the others have its change holds up nobody (N=3 
     return isLost ? [] : [LATENCY_MS];
   };
   void n1.change({ kind: "put", name: CARTS, given: {}, expect: "any" }).catch(() => {});
-  await cluster.time.runUntil(() => n1.document.buckets.has(CARTS));
+  await cluster.time.runUntil(() => n1.clusterConfig.buckets.has(CARTS));
   await cluster.time.advance(500);
   n1.kill();
   cluster.fate = () => [LATENCY_MS];
-  expect([n2, n3].map((node) => node.document.buckets.has(CARTS))).toEqual([false, false]);
+  expect([n2, n3].map((node) => node.clusterConfig.buckets.has(CARTS))).toEqual([false, false]);
   await cluster.time.advance(5_000);
-  expect([n2, n3].map((node) => node.document.buckets.has(CARTS))).toEqual([true, true]);
+  expect([n2, n3].map((node) => node.clusterConfig.buckets.has(CARTS))).toEqual([true, true]);
   expect(valueOf(await cluster.run(n2.get("k")))).toBe("v");
 });

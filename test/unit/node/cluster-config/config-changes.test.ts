@@ -33,8 +33,8 @@ async function changedBy(
     configManager: {
       checkMembers: () => undefined,
       current: n1,
-      adopt: (document) => {
-        held.set("n1", document);
+      adopt: (clusterConfig) => {
+        held.set("n1", clusterConfig);
         return Promise.resolve();
       },
     },
@@ -42,7 +42,7 @@ async function changedBy(
     majority: { change: () => Promise.reject(new Error("no majority decides")) },
     isResponding: () => true,
     client: {
-      ask: (member, question) => {
+      send: (member, question) => {
         if (question.ask === "adopt") {
           const sent = readClusterConfig(question.document, FIRST.layout);
           const own = held.get(member);
@@ -87,7 +87,7 @@ test("a member that knows none of the present ones changes nothing", async () =>
     programs: () => [],
     majority: { change: () => Promise.reject(new Error("no majority decides")) },
     isResponding: () => true,
-    client: { ask: () => Promise.reject(new Error("nobody is asked")) },
+    client: { send: () => Promise.reject(new Error("nobody is asked")) },
   });
   await expect(changes.change(create("a"))).rejects.toThrow("it has nobody to ask");
 });

@@ -29,7 +29,7 @@ function askedAndTold(told: ClusterConfig): Promise<ReplicaResponse<ClusterConfi
   encodeConfigResponse(writer, { kind: "document", document: clusterConfigJson(told) });
   const client = new ConfigClient({
     clock: new VirtualTime({ drain }).clock(),
-    document: () => current,
+    clusterConfig: () => current,
     transport: {
       send: (_, request) => {
         current = OF_FOUR;
@@ -37,7 +37,7 @@ function askedAndTold(told: ClusterConfig): Promise<ReplicaResponse<ClusterConfi
       },
     },
   });
-  return client.ask(parseNodeId("n2"), { ask: "tell" }, 1_000);
+  return client.send(parseNodeId("n2"), { ask: "tell" }, 1_000);
 }
 
 test("an answer with the first layout keeps it, though the members have changed meanwhile", async () => {

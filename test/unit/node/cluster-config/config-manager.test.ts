@@ -18,7 +18,7 @@ import { drain } from "../../../support/virtual/virtual-cluster.ts";
 /** Of a node that asks nobody, and whose disk takes everything. */
 function documentsOf(
   self: string,
-  { document, isStored }: FoundConfig,
+  { clusterConfig, isStored }: FoundConfig,
   put: (write: StorageWrite) => Promise<void> = () => Promise.resolve(),
 ): ConfigManager {
   return new ConfigManager({
@@ -26,36 +26,41 @@ function documentsOf(
     hasPart: (by) => isMember(by, parseNodeId(self)),
     clock: new VirtualTime({ drain }).clock(),
     telemetry: new RecordingTelemetry(),
-    client: { ask: () => Promise.reject(new Error("nobody is asked")) },
-    current: new CurrentConfig(document),
+    client: { send: () => Promise.reject(new Error("nobody is asked")) },
+    current: new CurrentConfig(clusterConfig),
     membership: { follow: () => [], introductionOf: () => undefined, isRemoved: false },
-    store: { hadConfig: isStored, putDocument: put },
+    store: { hadConfig: isStored, putClusterConfig: put },
   });
 }
 
 test("a document that is on its way to the disk is not overwritten by the one before", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const storage = await new MemoryDisk().open();
-  const configManager = documentsOf("n1", { document: first, isStored: false }, (write) =>
+  const configManager = documentsOf("n1", { clusterConfig: first, isStored: false }, (write) =>
     storage.batch([write], { sync: true }),
   );
   const adopted = configManager.adopt({ ...first, version: 2 });
   await Promise.resolve();
   // The last word that was awaited: n2 knows of no change yet.
-  configManager.onHeard(parseNodeId("n2"), 0);
+  configManager.onHeartbeatResponse(parseNodeId("n2"), 0);
   await adopted;
   await drain();
   expect(configManager.current.version).toBe(2);
-  expect((await findClusterConfig(parseNodeId("n1"), first, storage)).document.version).toBe(2);
+  expect((await findClusterConfig(parseNodeId("n1"), first, storage)).clusterConfig.version).toBe(
+    2,
+  );
 });
 
 test("a stranger with a later layout stops no node that another member agrees with", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
-  const configManager = documentsOf("n2", { document: { ...first, version: 5 }, isStored: true });
+  const configManager = documentsOf("n2", {
+    clusterConfig: { ...first, version: 5 },
+    isStored: true,
+  });
   configManager.onLaterEpoch();
   expect(configManager.isBehind).toBe(true);
   const served = configManager.caughtUp("not-applied", 1_000);
-  configManager.onHeard(parseNodeId("n3"), 5);
+  configManager.onHeartbeatResponse(parseNodeId("n3"), 5);
   await served;
   configManager.onLaterEpoch();
   expect(configManager.isBehind).toBe(false);
@@ -63,41 +68,44 @@ test("a stranger with a later layout stops no node that another member agrees wi
 
 test("a change that only a lost disk had holds no node up once its owner is back without it", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
-  const configManager = documentsOf("n2", { document: { ...first, version: 5 }, isStored: true });
+  const configManager = documentsOf("n2", {
+    clusterConfig: { ...first, version: 5 },
+    isStored: true,
+  });
   const [n1, n3] = [parseNodeId("n1"), parseNodeId("n3")];
-  configManager.onHeard(n1, 6);
-  configManager.onHeard(n3, 5);
+  configManager.onHeartbeatResponse(n1, 6);
+  configManager.onHeartbeatResponse(n3, 5);
   expect(configManager.isBehind).toBe(true);
   const served = configManager.caughtUp("not-applied", 1_000);
-  configManager.onHeard(n1, 0);
+  configManager.onHeartbeatResponse(n1, 0);
   await served;
   expect(configManager.isBehind).toBe(false);
 });
 
 test("a node that knows none of the present members does not become a cluster of its own by a change", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1"));
-  const configManager = documentsOf("n1", { document: first, isStored: true });
+  const configManager = documentsOf("n1", { clusterConfig: first, isStored: true });
   configManager.checkMembers();
   configManager.onLaterEpoch();
   expect(() => configManager.checkMembers()).toThrow("lists none of the current members");
   // A change that was under way at that moment.
   await configManager.adopt({ ...first, version: 2 });
-  expect(configManager.isInformed).toBe(false);
+  expect(configManager.hasClusterConfig).toBe(false);
 });
 
 test("a final document is followed by those of its own cluster alone, and by none that is final at an earlier release", async () => {
   const finality = { release: FINAL_RELEASE, identity: "0123456789abcdef" };
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
-  const document = { ...first, version: 2, finality };
-  const configManager = documentsOf("n1", { document, isStored: true });
+  const clusterConfig = { ...first, version: 2, finality };
+  const configManager = documentsOf("n1", { clusterConfig, isStored: true });
   const other = { ...finality, identity: "fedcba9876543210" };
   const former = { ...finality, release: FIRST_FINAL_RELEASE };
   for (const foreign of [undefined, other, former]) {
     const adopted = configManager.adopt({ ...first, version: 9, finality: foreign });
     await expect(adopted).rejects.toThrow("a different cluster");
   }
-  expect(configManager.current).toBe(document);
-  await configManager.adopt({ ...document, version: 3 });
+  expect(configManager.current).toBe(clusterConfig);
+  await configManager.adopt({ ...clusterConfig, version: 3 });
   expect(configManager.current).toMatchObject({ version: 3, finality });
 });
 
@@ -107,13 +115,13 @@ test("a salvage in parts keeps the final document, though another part has a lat
   const [former, final, to] = await Promise.all([0, 1, 2].map(() => new MemoryDisk().open()));
   if (former === undefined || final === undefined || to === undefined)
     throw new Error("three disks");
-  const adopting = async (storage: typeof to, document: typeof first): Promise<void> => {
+  const adopting = async (storage: typeof to, clusterConfig: typeof first): Promise<void> => {
     const put = (write: StorageWrite) => storage.batch([write], { sync: true });
-    await documentsOf("n1", { document: first, isStored: true }, put).adopt(document);
+    await documentsOf("n1", { clusterConfig: first, isStored: true }, put).adopt(clusterConfig);
   };
   await adopting(former, { ...first, version: 9 });
   await adopting(final, { ...first, version: 2, finality });
   for (const from of [former, final, former]) await salvageDatabase({ from, to, isPart: true });
-  const { document } = await findClusterConfig(parseNodeId("n1"), first, to);
-  expect(document).toMatchObject({ version: 2, finality });
+  const { clusterConfig } = await findClusterConfig(parseNodeId("n1"), first, to);
+  expect(clusterConfig).toMatchObject({ version: 2, finality });
 });

@@ -26,12 +26,12 @@ function joined(id: string): ClusterConfig {
     kind: "add-member",
     member: { id: parseNodeId(id), zone: undefined, address },
   };
-  let document = changedConfig(FIRST, add);
-  while (document.layout.transfer !== undefined) {
-    const epoch = document.layout.epoch.number;
-    document = changedConfig(document, { kind: "advance", epoch });
+  let clusterConfig = changedConfig(FIRST, add);
+  while (clusterConfig.layout.transfer !== undefined) {
+    const epoch = clusterConfig.layout.epoch.number;
+    clusterConfig = changedConfig(clusterConfig, { kind: "advance", epoch });
   }
-  return document;
+  return clusterConfig;
 }
 
 /** @param beforeAdopting called when a member has told what it has, and is about to be sent the next document */
@@ -47,8 +47,8 @@ function changesOfOne(
       get current() {
         return held.get("n1") ?? FIRST;
       },
-      adopt: (document) => {
-        held.set("n1", document);
+      adopt: (clusterConfig) => {
+        held.set("n1", clusterConfig);
         return Promise.resolve();
       },
     },
@@ -58,7 +58,7 @@ function changesOfOne(
     majority: { change: () => Promise.reject(new Error("no majority decides")) },
     isResponding: () => true,
     client: {
-      ask: (member, question) => {
+      send: (member, question) => {
         if (question.ask === "adopt") beforeAdopting(member);
         const own = held.get(member) ?? FIRST;
         if (question.ask === "adopt") {

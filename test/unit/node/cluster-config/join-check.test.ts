@@ -11,11 +11,11 @@ import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluste
 const A = parseZone("a");
 
 /** As if the node stood in zone a in its own list of members. */
-function inZoneA(document: ClusterConfig, own: string): ClusterConfig {
-  const members = document.layout.members.map((member) =>
+function inZoneA(clusterConfig: ClusterConfig, own: string): ClusterConfig {
+  const members = clusterConfig.layout.members.map((member) =>
     member.id === own ? { ...member, zone: A } : member,
   );
-  return { ...document, layout: new Layout({ number: 1, members }) };
+  return { ...clusterConfig, layout: new Layout({ number: 1, members }) };
 }
 
 test("a node that stands in another zone than the one it is added in is refused with both", async () => {
@@ -29,10 +29,10 @@ test("a node that stands in another zone than the one it is added in is refused 
     code: "members-refused",
     message: "n4 was started in zone a, but the change puts it in no zone",
   });
-  expect(n1.document.layout.transfer).toBeUndefined();
+  expect(n1.clusterConfig.layout.transfer).toBeUndefined();
   const member = { id: n4.id, zone: A, address: { host: "n4", port: 1 } };
   await cluster.run(n1.change({ kind: "add-member", member }));
-  await cluster.time.runUntil(() => n1.document.layout.isFullMember(n4.id));
+  await cluster.time.runUntil(() => n1.clusterConfig.layout.isFullMember(n4.id));
 });
 
 test("a node of another cluster is not added, and keeps serving its own keys", async () => {
@@ -41,12 +41,12 @@ test("a node of another cluster is not added, and keeps serving its own keys", a
   const [n1, n4] = [cluster.node(1), cluster.machine()];
   n4.toldDocument = clusterConfigOf([n4.id]);
   await cluster.run(n4.start());
-  await cluster.time.runUntil(() => n4.document.finality !== undefined);
+  await cluster.time.runUntil(() => n4.clusterConfig.finality !== undefined);
   await cluster.run(n4.put("k", "mine"));
   const error = await cluster.errorOf(n1.change(additionOf(n4)));
   expect(error.code).toBe("members-refused");
   expect(error.message).toContain("the node at n4:1 belongs to another cluster");
-  expect(n1.document.layout.transfer).toBeUndefined();
+  expect(n1.clusterConfig.layout.transfer).toBeUndefined();
   // The members go on dialling a node for a while after it has left.
   await cluster.time.advance(5_000);
   expect(valueOf(await cluster.run(n4.get("k")))).toBe("mine");
@@ -78,7 +78,7 @@ test.each([
   const n1 = cluster.node(1);
   const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "alias", port: 1 } };
   const plan = { ...NO_PLAN, join: [member], ...rest };
-  const planned = changedConfig(n1.document, plan);
+  const planned = changedConfig(n1.clusterConfig, plan);
   const state = { kind: "unreachable", reason: "refused: this is node 'n3', not 'n4'" } as const;
   const newcomers = new JoinCheck({
     changes: { change: async (change) => changedConfig(planned, change) },

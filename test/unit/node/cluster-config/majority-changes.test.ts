@@ -26,7 +26,7 @@ test("a change counts only after a while if the member that made it cannot store
   const full = new StorageError("no-space", "the disk is full");
   const changes = new MajorityChanges({
     self: N1,
-    ballots: { answer: () => Promise.reject(full) },
+    ballots: { respond: () => Promise.reject(full) },
     client: { vote: async (id, request) => ({ kind: "ok", value: voteOf(id, request) }) },
     clock: time.clock(),
     configManager: { current, adopt: () => Promise.reject(full) },

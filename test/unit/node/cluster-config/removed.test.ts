@@ -12,8 +12,8 @@ test("a dead member is removed; it serves nobody when it comes back, and joins a
   for (let i = 0; i < 20; i++) await cluster.run(n1.put(`k${i}`, `v${i}`));
   n4.kill();
   await cluster.run(n1.change({ ...NO_PLAN, dead: [n4.id] }));
-  await cluster.time.runUntil(() => n1.document.layout.transfer === undefined);
-  expect(n1.document.layout.members.map(({ id }) => id)).toEqual(["n1", "n2", "n3", "n5"]);
+  await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer === undefined);
+  expect(n1.clusterConfig.layout.members.map(({ id }) => id)).toEqual(["n1", "n2", "n3", "n5"]);
 
   await cluster.run(n4.start());
   await cluster.time.advance(5_000);
@@ -23,11 +23,11 @@ test("a dead member is removed; it serves nobody when it comes back, and joins a
 
   await cluster.run(n1.change(additionOf(n4)));
   await cluster.time.advance(60_000);
-  expect(n1.document.layout.transfer?.stage).toBe("planned");
+  expect(n1.clusterConfig.layout.transfer?.stage).toBe("planned");
   n4.kill();
   n4.disk = new MemoryDisk();
   await cluster.run(n4.start());
-  await cluster.time.runUntil(() => n1.document.layout.transfer === undefined);
+  await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer === undefined);
   for (let i = 0; i < 20; i++) {
     expect(valueOf(await cluster.run(n4.get(`k${i}`)))).toBe(`v${i}`);
   }

@@ -34,7 +34,7 @@ test("one of two voters that is cut off from a change it accepted acts no more (
   );
   await cluster.time.runUntil(() => isAccepted);
   await cluster.time.advance(15_000);
-  expect([n1, n2].map((node) => node.document.voters?.size)).toEqual([2, 3]);
+  expect([n1, n2].map((node) => node.clusterConfig.voters?.size)).toEqual([2, 3]);
   // The others may have gone on without it by now.
   expect(await cluster.errorOf(n1.get("k"))).toMatchObject({
     code: "starting-or-draining",

@@ -84,19 +84,19 @@ function bench() {
     clockOffsetMaxMs: 500,
     requestTimeoutMaxMs: 1_000,
   };
-  const document = () => firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
+  const clusterConfig = () => firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
   const membership = new Membership(options, {
     clock,
     telemetry: new RecordingTelemetry(),
     voter: () => ({ directory: undefined, claims: false }),
-    document,
+    clusterConfig,
     transport,
   });
   const heartbeats = new Heartbeats(options, {
     clock,
     rng: new SeededRng("membership"),
     telemetry: new RecordingTelemetry(),
-    document,
+    clusterConfig,
     membership,
     report: () => ({
       directory: DIRECTORY,
@@ -108,10 +108,10 @@ function bench() {
     }),
     remembered: (peer) => (peer === N2 ? REMEMBERED : undefined),
     onTold: () => undefined,
-    onHeard: (peer, answer) => {
+    onHeartbeatResponse: (peer, answer) => {
       heard.push([peer, answer, membership.isAtLeast(peer, "met")]);
     },
-    onAsked: (heartbeat) => asked.push(heartbeat),
+    onHeartbeatRequest: (heartbeat) => asked.push(heartbeat),
   });
   return {
     heartbeats,
@@ -130,12 +130,12 @@ function bench() {
       connected.add(peer);
       membership.connected(peer);
       heartbeats.beat(peer);
-      if (speaks) heartbeats.answer({ from: peer, directory: DIRECTORY, remembered: undefined });
+      if (speaks) heartbeats.respond({ from: peer, directory: DIRECTORY, remembered: undefined });
     },
     lose: (peer: NodeId) => connected.delete(peer),
     answersAfter,
     /** Answers what the peer was asked last. */
-    answer: (peer: NodeId, said: Partial<HeartbeatResponse> = {}): void => {
+    respond: (peer: NodeId, said: Partial<HeartbeatResponse> = {}): void => {
       reply(sent.findLast(({ to }) => to === peer)?.request, said);
     },
     refuse: (peer: NodeId): void => {
@@ -179,7 +179,7 @@ describe("heartbeats", () => {
     const { asked, heartbeats, time } = bench();
     await time.advance(4_711);
     const heartbeat = { from: N3, directory: REMEMBERED, remembered: DIRECTORY };
-    expect(heartbeats.answer(heartbeat)).toEqual({
+    expect(heartbeats.respond(heartbeat)).toEqual({
       directory: DIRECTORY,
       documentVersion: 7,
       wallMs: 4_711,
@@ -210,12 +210,12 @@ describe("heartbeats", () => {
 
 describe("a peer is relied on", () => {
   test("once it has answered a heartbeat on the present connection, not before and not on an old one", () => {
-    const { answer, connect, heard, lose, membership, start } = bench();
+    const { respond, connect, heard, lose, membership, start } = bench();
     start();
     connect(N2);
     expect(membership.isAtLeast(N2, "prompt")).toBe(false);
     expect(membership.view(N2).state).toMatchObject({ kind: "unreachable" });
-    answer(N2);
+    respond(N2);
     expect(heard).toEqual([[N2, SAID, false]]);
     expect(membership.isAtLeast(N2, "prompt")).toBe(true);
     expect(membership.view(N2).state).toEqual({ kind: "connected" });
@@ -236,28 +236,28 @@ describe("a peer is relied on", () => {
   });
 
   test("once it has said as well what it remembers of this node, also on an earlier connection", () => {
-    const { answer, connect, heartbeats, lose, membership, start } = bench();
+    const { respond, connect, heartbeats, lose, membership, start } = bench();
     start();
     connect(N2, { speaks: false });
-    answer(N2);
+    respond(N2);
     expect(membership.isAtLeast(N2, "met")).toBe(false);
     expect(membership.view(N2).state).toEqual({
       kind: "unreachable",
       reason: "connected, but it has not yet sent a heartbeat to this node's address, n1:1",
     });
-    heartbeats.answer({ from: N2, directory: DIRECTORY, remembered: REMEMBERED });
+    heartbeats.respond({ from: N2, directory: DIRECTORY, remembered: REMEMBERED });
     expect(membership.isAtLeast(N2, "met")).toBe(true);
     lose(N2);
     connect(N2, { speaks: false });
-    answer(N2);
+    respond(N2);
     expect(membership.isAtLeast(N2, "met")).toBe(true);
   });
 
   test("not while it leaves requests unanswered; an answer ends that", async () => {
-    const { answer, connect, membership, time, start } = bench();
+    const { respond, connect, membership, time, start } = bench();
     start();
     connect(N2);
-    answer(N2);
+    respond(N2);
     await time.advance(900);
     expect(membership.isAtLeast(N2, "prompt")).toBe(false);
     expect(membership.isAtLeast(N2, "met")).toBe(true);
@@ -269,15 +269,15 @@ describe("a peer is relied on", () => {
     expect(atFirst).toBeLessThan(900);
     await time.advance(60_000);
     expect(suspectMs()).toBe(atFirst + 60_000);
-    answer(N2);
+    respond(N2);
     expect(membership.view(N2).state).toEqual({ kind: "connected" });
   });
 
   test("also after a pause of this node's own, in which nothing was heard of anybody", async () => {
-    const { answer, clock, connect, membership, sent, time, start } = bench();
+    const { respond, clock, connect, membership, sent, time, start } = bench();
     start();
     connect(N2);
-    answer(N2);
+    respond(N2);
     await time.runUntil(() => sent.length === 2);
     clock.pause();
     await time.advance(60_000);
@@ -289,7 +289,7 @@ describe("a peer is relied on", () => {
 
 describe("a peer that is somebody new", () => {
   test("on a new connection is not judged by what it did on the old one", async () => {
-    const { answer, answersAfter, connect, lose, membership, time, start } = bench();
+    const { respond, answersAfter, connect, lose, membership, time, start } = bench();
     start();
     answersAfter.set(N2, 700);
     connect(N2);
@@ -298,21 +298,21 @@ describe("a peer that is somebody new", () => {
     lose(N2);
     answersAfter.delete(N2);
     connect(N2);
-    answer(N2);
+    respond(N2);
     expect(membership.view(N2).state).toEqual({ kind: "connected" });
   });
 
   test("after a restart its clock is read anew", async () => {
-    const { answer, connect, membership, time, start } = bench();
+    const { respond, connect, membership, time, start } = bench();
     start();
     connect(N2);
     for (let i = 0; i < 5; i++) {
-      answer(N2, { wallMs: time.now() + 60_000 });
+      respond(N2, { wallMs: time.now() + 60_000 });
       await time.advance(260);
     }
     expect(membership.view(N2).clockOffset?.offsetMs).toBeGreaterThan(59_000);
     connect(N2);
-    answer(N2, { wallMs: time.now(), directory: { ...DIRECTORY, startEpoch: 2 } });
+    respond(N2, { wallMs: time.now(), directory: { ...DIRECTORY, startEpoch: 2 } });
     expect(membership.view(N2).clockOffset?.offsetMs).toBe(0);
   });
 });
@@ -323,7 +323,7 @@ describe("the order in which peers are asked", () => {
     world.start();
     for (const peer of [N2, N3]) {
       world.connect(peer);
-      world.answer(peer);
+      world.respond(peer);
     }
     const isFirst = (peer: NodeId, other: NodeId, purpose: Purpose = "read"): boolean =>
       world.membership.cost(peer, purpose) < world.membership.cost(other, purpose);
@@ -336,15 +336,15 @@ describe("the order in which peers are asked", () => {
   });
 
   test("resynchronising ones come last, read-only ones where they are to mint", async () => {
-    const { answer, isFirst, membership, time } = both();
+    const { respond, isFirst, membership, time } = both();
     await time.advance(260);
-    answer(N3, { resynchronising: true });
-    answer(N2);
+    respond(N3, { resynchronising: true });
+    respond(N2);
     expect(isFirst(N2, N3)).toBe(true);
     expect(isFirst(N2, N3, "mint")).toBe(true);
     await time.advance(260);
-    answer(N3, { readOnly: true });
-    answer(N2);
+    respond(N3, { readOnly: true });
+    respond(N2);
     expect(isFirst(N2, N3, "mint")).toBe(true);
     expect(membership.cost(N2, "read")).toBe(membership.cost(N3, "read"));
   });

@@ -64,9 +64,9 @@ function bench(replica: Partial<PeerHandler & Sequencer> = {}) {
       asked.push(["digest", key, deadline]);
       replica.digest?.(key, deadline, onResponse);
     },
-    learn(question, deadline, onResponse) {
+    queryTimestamp(question, deadline, onResponse) {
       asked.push(["learn", question.key, deadline, question.idHash]);
-      replica.learn?.(question, deadline, onResponse);
+      replica.queryTimestamp?.(question, deadline, onResponse);
     },
     promise(request, deadline, onResponse) {
       asked.push(["promise", request.key, deadline, request.ballot]);
@@ -94,13 +94,13 @@ function bench(replica: Partial<PeerHandler & Sequencer> = {}) {
   const server = new PeerServer({
     clock: time.clock(),
     sequencer: {
-      mint(request, deadline, onResponse) {
+      sequence(request, deadline, onResponse) {
         asked.push(["mint", request.key, deadline, request.identity.writeId]);
-        replica.mint?.(request, deadline, onResponse);
+        replica.sequence?.(request, deadline, onResponse);
       },
     },
     replica: noted,
-    document: () => DOCUMENT,
+    clusterConfig: () => DOCUMENT,
     onScan: async () => ({ kind: "ok", value: { entries: [], ended: true } }),
     onConfig: (question) => {
       asked.push(["document", question]);
@@ -241,7 +241,7 @@ describe("a request that is whole", () => {
     const later: (() => void)[] = [];
     const { handle, answers } = bench({
       read: (_key, _deadline, onResponse) => onResponse({ kind: "ok", value: READ }),
-      learn: (_key, _deadline, onResponse) => {
+      queryTimestamp: (_key, _deadline, onResponse) => {
         later.push(() => onResponse({ kind: "ok", value: LEARNED }));
       },
       write: (_write, _deadline, onResponse) => onResponse({ kind: "ok", value: "applied" }),
@@ -270,9 +270,9 @@ describe("a request that is whole", () => {
     const { handle, answers } = bench({
       read: fail,
       digest: fail,
-      learn: fail,
+      queryTimestamp: fail,
       write: fail,
-      mint: fail,
+      sequence: fail,
       list: fail,
     });
     for (const request of REQUESTS) handle(encoded(request));

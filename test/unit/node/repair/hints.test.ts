@@ -65,7 +65,7 @@ describe("hints of a peer", () => {
       { antiEntropyKeysPerSecond: 1_000 },
       {
         clock: cluster.time.clock(),
-        document: () => cluster.node(1).document,
+        clusterConfig: () => cluster.node(1).clusterConfig,
         isServing,
         replicas: replicas as unknown as Replicas,
         repair,

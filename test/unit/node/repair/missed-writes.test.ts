@@ -12,11 +12,11 @@ import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 test("a node that ends while it tells of missed writes leaves no timer behind", async () => {
   const time = new VirtualTime({ drain });
-  const document = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
+  const clusterConfig = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
   const sent: OutgoingRequest[] = [];
   const teller = new MissedWritesReporter({
     clock: time.clock(),
-    document: () => document,
+    clusterConfig: () => clusterConfig,
     membership: { isAtLeast: () => true },
     transport: { send: (_peer, request) => void sent.push(request) },
   });

@@ -34,7 +34,7 @@ test("a wiped node that does not know the newest buckets counts in no read of th
   const given = { n: 5, r: 3, w: 3 };
   await cluster.run(n1.change({ kind: "put", name: WIDE, given, expect: "absent" }));
   // Of the bucket `default` three nodes hold each key, and n1 not this one.
-  const usual = new Set(partitionsOf(cluster.document, n1.id));
+  const usual = new Set(partitionsOf(cluster.clusterConfig, n1.id));
   const isWanted = (key: string): boolean =>
     !usual.has(partitionOfRecordKey(recordKey(WIDE, parseKey(utf8(key)))));
   const key = Array.from({ length: 1_000 }, (_, i) => `k${i}`).find(isWanted) ?? "";

@@ -24,7 +24,7 @@ describe("reads", () => {
   test("50 reads and learns of one tick are one getMany", async () => {
     const bench = await holding({ a: "1", b: "2" });
     const reads = Array.from({ length: 25 }, (_, i) => bench.read(i % 2 === 0 ? "a" : "b"));
-    const learns = Array.from({ length: 25 }, () => bench.learn("a"));
+    const learns = Array.from({ length: 25 }, () => bench.queryTimestamp("a"));
     expect([...reads, ...learns].flat()).toEqual([]);
     await bench.settle();
     expect(reads.map(valuesOf)).toEqual(reads.map((_, i) => [i % 2 === 0 ? "1" : "2"]));
@@ -35,7 +35,7 @@ describe("reads", () => {
 
   test("a key that is not there is undefined, its newest stamp 0", async () => {
     const bench = await holding({});
-    const [read, learn] = [bench.read("none"), bench.learn("none")];
+    const [read, learn] = [bench.read("none"), bench.queryTimestamp("none")];
     await bench.settle();
     expect(read).toEqual([{ kind: "ok", value: undefined }]);
     expect(learn).toEqual([{ kind: "ok", value: 0 }]);
@@ -65,7 +65,7 @@ describe("reads", () => {
     await bench.settle();
     expect(valuesOf(warm)).toEqual(["1"]);
     await bench.time.advance(100);
-    const late = [bench.read("a", -1), bench.learn("a", -1), bench.read("b", -1)];
+    const late = [bench.read("a", -1), bench.queryTimestamp("a", -1), bench.read("b", -1)];
     await bench.settle();
     expect(late).toEqual([refused("expired"), refused("expired"), refused("expired")]);
     const justInTime = bench.read("a", 0);
@@ -79,7 +79,7 @@ describe("reads", () => {
     const taken = [bench.read("a"), bench.read("a")];
     await bench.settle();
     taken.push(bench.read("a"), bench.read("a"));
-    const over = [bench.read("a"), bench.learn("a")];
+    const over = [bench.read("a"), bench.queryTimestamp("a")];
     expect(over).toEqual([refused("overloaded"), refused("overloaded")]);
     expect(bench.telemetry.count("refused", "readQueueMax")).toBe(2);
     release();
@@ -93,7 +93,7 @@ describe("reads", () => {
   test("a damaged record is refused, by learn as well, and counted once; others are served", async () => {
     const bench = await holding({ a: "1", b: "2" });
     bench.rot("a");
-    const answers = [bench.read("a"), bench.learn("a")];
+    const answers = [bench.read("a"), bench.queryTimestamp("a")];
     const good = bench.read("b");
     await bench.settle();
     expect(answers).toEqual([refused("damaged-record"), refused("damaged-record")]);
@@ -118,7 +118,7 @@ describe("reads", () => {
   test("keys that cannot be read for another reason are in doubt; room is made, later reads go on", async () => {
     const bench = await holding({ a: "1" }, { readQueueMax: 2 });
     bench.disk.fail("getMany", { times: 3 });
-    const failed = [bench.read("a"), bench.learn("none")];
+    const failed = [bench.read("a"), bench.queryTimestamp("none")];
     await bench.settle();
     expect(failed).toEqual([unknown("storage-error"), unknown("storage-error")]);
     expect(bench.calls().getMany).toBe(3);

@@ -27,7 +27,7 @@ const KEY = recordKey(DEFAULT_BUCKET, parseKey(utf8("k")));
 async function copy(resyncBytesPerSecond: number) {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
-  const document = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const clusterConfig = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const running = { fetches: 0, ends: 0 };
   const most = { ...running };
   const step = async (kind: keyof typeof running): Promise<void> => {
@@ -51,7 +51,7 @@ async function copy(resyncBytesPerSecond: number) {
   const modules: Partial<CopierModules> = {
     clock,
     commits: { copy: () => sleep(clock, STEP_MS).then(() => true) } as never,
-    document: () => document,
+    clusterConfig: () => clusterConfig,
     isResponding: () => true,
     floorOf: () => NO_TIMESTAMP,
     beforeInSync: () => Promise.resolve(),

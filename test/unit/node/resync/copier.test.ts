@@ -24,7 +24,7 @@ const NOTHING = pageOf({ entries: [], ended: true }, "nothing");
 test("when there is more to copy, what began before it is waited for anew, also amid a pass", async () => {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
-  const document = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const clusterConfig = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const copied: { partition: number; generation: number; at: number }[] = [];
   const missingPartitions = {
     toCopy: [1, 2, 3] as readonly number[],
@@ -50,7 +50,7 @@ test("when there is more to copy, what began before it is waited for anew, also 
     },
     {
       clock,
-      document: () => document,
+      clusterConfig: () => clusterConfig,
       isResponding: () => true,
       floorOf: () => NO_TIMESTAMP,
       beforeInSync: () => Promise.resolve(),
@@ -77,7 +77,7 @@ async function copying(
   time: VirtualTime,
   given: {
     readonly id: NodeId;
-    readonly document: ClusterConfig;
+    readonly clusterConfig: ClusterConfig;
     readonly partition: number;
     readonly areInbound: boolean;
   },
@@ -103,7 +103,7 @@ async function copying(
     },
     {
       clock: time.clock(),
-      document: () => given.document,
+      clusterConfig: () => given.clusterConfig,
       isResponding: (peer) => peer !== N2,
       floorOf: () => NO_TIMESTAMP,
       beforeInSync: () => Promise.resolve(),
@@ -130,13 +130,13 @@ test.each([
   const voters = new Map(first.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
   const planned = changedConfig({ ...first, ...(isDecided && { voters }) }, additionOf({ id: N4 }));
   const { epoch } = planned.layout;
-  const document = changedConfig(planned, { kind: "advance", epoch: epoch.number });
+  const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
   const partition = Array.from({ length: 256 }, (_, i) => i).find((it) =>
-    document.layout.gaining(it, { n: 3 }).includes(N4),
+    clusterConfig.layout.gaining(it, { n: 3 }).includes(N4),
   );
   const { asked, copier, missingPartitions } = await copying(time, {
     id: N4,
-    document,
+    clusterConfig,
     partition: partition ?? -1,
     areInbound: true,
   });
@@ -153,8 +153,8 @@ test("a lost directory that nobody but the dead could complete says so", async (
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const voters = new Map(first.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
   const plan = { ...NO_PLAN, dead: [N2], sizes: new Map([[DEFAULT_BUCKET, { n: 2 }]]) };
-  const document = changedConfig({ ...first, voters }, plan);
-  const lost = { id: N1, document, partition: 0, areInbound: false };
+  const clusterConfig = changedConfig({ ...first, voters }, plan);
+  const lost = { id: N1, clusterConfig, partition: 0, areInbound: false };
   const { copier, missingPartitions } = await copying(time, lost);
   await time.advance(60_000);
   expect([...copier.obstacles]).toEqual([[N2, "declared dead"]]);

@@ -38,14 +38,14 @@ test("a directory that waits to be replaced stores what was found to be missing 
     await Directory.open(owner, { clock, storage, rng, layout: first.layout })
   ).close(NO_TIMESTAMP);
   const directory = await Directory.open(owner, { clock, storage, rng, layout: first.layout });
-  let document = first;
+  let clusterConfig = first;
   const put = (...writes: readonly StorageWrite[]): Promise<void> =>
     storage.batch(writes, { sync: true });
   const resyncState = await ResyncState.open(
     { id: N1, acceptDataLoss: false },
     {
       directory,
-      document: () => document,
+      clusterConfig: () => clusterConfig,
       isBehind: () => false,
       put,
       storage,
@@ -61,8 +61,12 @@ test("a directory that waits to be replaced stores what was found to be missing 
     await put(...writes);
   });
   const remembered = { ...directory.state, startEpoch: 1_000_000, position: 99 };
-  resyncState.onAsked({ from: parseNodeId("n2"), directory: directory.state, remembered });
-  document = changed;
+  resyncState.onHeartbeatRequest({
+    from: parseNodeId("n2"),
+    directory: directory.state,
+    remembered,
+  });
+  clusterConfig = changed;
   resyncState.onConfig();
   release();
   await renewed;
@@ -75,7 +79,7 @@ test("a directory that waits to be replaced stores what was found to be missing 
 });
 
 test("a first directory that is whole is so after a restart, though the buckets changed meanwhile", async () => {
-  const document = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const clusterConfig = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const storage = await new MemoryDisk().open();
   const directory = await Directory.open(
     { clusterId: parseClusterId("c1"), nodeId: N1 },
@@ -83,15 +87,15 @@ test("a first directory that is whole is so after a restart, though the buckets 
       clock,
       storage,
       rng: new SeededRng(1),
-      layout: document.layout,
-      firstEntries: firstEntries(document),
+      layout: clusterConfig.layout,
+      firstEntries: firstEntries(clusterConfig),
     },
   );
   const resyncState = await ResyncState.open(
     { id: N1, acceptDataLoss: false },
     {
       directory,
-      document: () => document,
+      clusterConfig: () => clusterConfig,
       isBehind: () => false,
       put: (...writes: readonly StorageWrite[]) => storage.batch(writes, { sync: true }),
       storage,
@@ -99,8 +103,8 @@ test("a first directory that is whole is so after a restart, though the buckets 
     },
   );
   const own = directory.state;
-  resyncState.onAsked({ from: parseNodeId("n2"), directory: own, remembered: own });
-  resyncState.onAsked({ from: parseNodeId("n3"), directory: own, remembered: own });
+  resyncState.onHeartbeatRequest({ from: parseNodeId("n2"), directory: own, remembered: own });
+  resyncState.onHeartbeatRequest({ from: parseNodeId("n3"), directory: own, remembered: own });
   // That it is whole is on its way to the disk.
   resyncState.onConfig();
   await drain();
@@ -113,7 +117,7 @@ const DIRECTORY = "d".repeat(16);
 
 /** A new directory of the node, whose cluster is changed by a majority. */
 async function opened(id: NodeId, first: ClusterConfig) {
-  let document = first;
+  let clusterConfig = first;
   const storage = await new MemoryDisk().open();
   const directory = await Directory.open(
     { clusterId: parseClusterId("c1"), nodeId: id },
@@ -121,15 +125,15 @@ async function opened(id: NodeId, first: ClusterConfig) {
       clock,
       storage,
       rng: new SeededRng(1),
-      layout: document.layout,
-      firstEntries: firstEntries(document),
+      layout: clusterConfig.layout,
+      firstEntries: firstEntries(clusterConfig),
     },
   );
   const resyncState = await ResyncState.open(
     { id, acceptDataLoss: false },
     {
       directory,
-      document: () => document,
+      clusterConfig: () => clusterConfig,
       isBehind: () => false,
       put: (...writes: readonly StorageWrite[]) => storage.batch(writes, { sync: true }),
       storage,
@@ -137,11 +141,15 @@ async function opened(id: NodeId, first: ClusterConfig) {
     },
   );
   const told = async (from: string, remembered = directory.state): Promise<void> => {
-    resyncState.onAsked({ from: parseNodeId(from), directory: directory.state, remembered });
+    resyncState.onHeartbeatRequest({
+      from: parseNodeId(from),
+      directory: directory.state,
+      remembered,
+    });
     await drain();
   };
   const follow = async (next: ClusterConfig): Promise<void> => {
-    document = next;
+    clusterConfig = next;
     resyncState.onConfig();
     await drain();
   };
@@ -149,8 +157,11 @@ async function opened(id: NodeId, first: ClusterConfig) {
 }
 
 function decidedOf(...ids: readonly string[]): ClusterConfig {
-  const document = clusterConfigOf(ids.map(parseNodeId));
-  return { ...document, voters: new Map(ids.map((id, i) => [parseNodeId(id), `${i}`.repeat(16)])) };
+  const clusterConfig = clusterConfigOf(ids.map(parseNodeId));
+  return {
+    ...clusterConfig,
+    voters: new Map(ids.map((id, i) => [parseNodeId(id), `${i}`.repeat(16)])),
+  };
 }
 
 const N4 = parseNodeId("n4");
@@ -195,26 +206,26 @@ describe("a node that joins while a member is away", () => {
 
 test("nobody waits for the word of a member that was taken for dead", async () => {
   const [n1, n3] = [parseNodeId("n1"), parseNodeId("n3")];
-  const document = decidedOf("n1", "n2", "n3", "n4");
+  const clusterConfig = decidedOf("n1", "n2", "n3", "n4");
   const { told, resyncState } = await opened(
     n1,
-    changedConfig(document, { ...NO_PLAN, dead: [n3] }),
+    changedConfig(clusterConfig, { ...NO_PLAN, dead: [n3] }),
   );
   await told("n2");
   expect(resyncState.isFullyInSync).toBe(false);
   await told("n4");
-  expect([resyncState.isFullyInSync, resyncState.hasHeardAll]).toEqual([true, true]);
+  expect([resyncState.isFullyInSync, resyncState.hasAllPeerReports]).toEqual([true, true]);
 });
 
 test("a directory that is being copied begins anew only where a change concerns who holds what", async () => {
-  const document = decidedOf("n1", "n2", "n3", "n4", "n5");
-  const { directory, follow, told, resyncState } = await opened(N1, document);
+  const clusterConfig = decidedOf("n1", "n2", "n3", "n4", "n5");
+  const { directory, follow, told, resyncState } = await opened(N1, clusterConfig);
   await told("n2", { ...directory.state, directoryId: DIRECTORY });
   for (let partition = 0; partition < 200; partition++) {
     await resyncState.copied(partition, resyncState.generation);
   }
   const { generation } = resyncState;
-  let newest = document;
+  let newest = clusterConfig;
   const change = async (next: ConfigChange): Promise<number> => {
     newest = changedConfig(newest, next);
     await follow(newest);

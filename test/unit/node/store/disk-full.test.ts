@@ -48,10 +48,10 @@ describe("a disk that fills (N=3 R=2 W=2)", () => {
     const created = { kind: "put", name: CARTS, given: {}, expect: "any" } as const;
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("v");
     await cluster.run(n1.change(created));
-    expect(n3.document.buckets.has(CARTS)).toBe(false);
+    expect(n3.clusterConfig.buckets.has(CARTS)).toBe(false);
     empty(n3);
     await cluster.time.advance(3_000);
-    expect(n3.document.buckets.has(CARTS)).toBe(true);
+    expect(n3.clusterConfig.buckets.has(CARTS)).toBe(true);
   });
 
   test("a write of a siblings bucket is not handed to the one that cannot mint it", async () => {

@@ -16,7 +16,7 @@ describe("a write of a client", () => {
   test("is refused up to the fence, which is what a learn round is told", async () => {
     const bench = await raised();
     const answers = [bench.write(writeOf("k", "v", 20)), bench.write(writeOf("l", "v", 21))];
-    const learned = bench.learn("k");
+    const learned = bench.queryTimestamp("k");
     await bench.settle();
     expect(answers).toEqual([refused("expired"), APPLIED]);
     expect(learned).toEqual([{ kind: "ok", value: timestampOfMs(20) }]);

@@ -28,7 +28,7 @@ test.each([{}, CACHED])(
     const bench = await holding(opts);
     breakValue(bench);
     for (let time = 0; time < 2; time++) {
-      const [digests, timestamps] = [bench.digest("k"), bench.learn("k")];
+      const [digests, timestamps] = [bench.digest("k"), bench.queryTimestamp("k")];
       await bench.settle();
       const { record } = writeOf("k", LARGE, 5, "first");
       expect(digests).toEqual([{ kind: "ok", value: record.digest }]);
@@ -42,7 +42,7 @@ test("its outline is read once, and a read then still brings the value", async (
   bench.digest("k");
   await bench.settle();
   bench.digest("k");
-  bench.learn("k");
+  bench.queryTimestamp("k");
   await bench.settle();
   expect(bench.calls().getMany).toBe(1);
   for (const reads of [2, 0]) {
@@ -66,7 +66,7 @@ test.each([{}, CACHED])(
   async (opts) => {
     const bench = await holding(opts);
     breakValue(bench);
-    bench.learn("k");
+    bench.queryTimestamp("k");
     await bench.settle();
     const answers = bench.write(writeOf("k", "newer", 6, "second"));
     await bench.settle();
@@ -88,7 +88,7 @@ test.each([
 ])("a write that is %s is merged with the value itself", async (_name, at, expected) => {
   for (const opts of [{}, CACHED]) {
     const bench = await holding(opts);
-    bench.learn("k");
+    bench.queryTimestamp("k");
     await bench.settle();
     const answers = bench.write(writeOf("k", `${LARGE}.`, at, "other"));
     await bench.settle();

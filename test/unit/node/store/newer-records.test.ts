@@ -25,7 +25,7 @@ test("a record that a newer version wrote is refused to readers and writers, and
   const bench = await returned();
   const answers = [
     bench.read("k"),
-    bench.learn("k"),
+    bench.queryTimestamp("k"),
     bench.write(writeOf("k", "newest", 99)),
     bench.prove("k", writeOf("k", "proven", 98).record),
     bench.prove("k", undefined),

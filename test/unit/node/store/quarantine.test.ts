@@ -37,7 +37,7 @@ describe("a damaged record", () => {
     const answers = [bench.write(writeOf("bad", "new", 3)), bench.write(writeOf("good", "v"))];
     await bench.settle();
     expect(answers).toEqual([APPLIED, APPLIED]);
-    const [read, learn] = [bench.read("bad"), bench.learn("bad")];
+    const [read, learn] = [bench.read("bad"), bench.queryTimestamp("bad")];
     await bench.settle();
     expect([read, learn]).toEqual([DAMAGED, DAMAGED]);
     expect(await valueOf(bench, "good")).toBe("v");

@@ -64,8 +64,8 @@ class Bench {
     this.clock.stop();
   }
 
-  async mint(): Promise<HlcTimestamp> {
-    const stamp = await this.time.settled(Promise.resolve(this.timestamps.mint()));
+  async assign(): Promise<HlcTimestamp> {
+    const stamp = await this.time.settled(Promise.resolve(this.timestamps.assign()));
     this.minted.push(stamp);
     return stamp;
   }
@@ -86,27 +86,27 @@ describe("one run", () => {
   test("stamps follow the wall clock", async () => {
     const bench = await open();
     for (let i = 0; i < 5; i++) {
-      expect(await bench.mint()).toBe(timestampOfMs(bench.clock.wallMs()));
+      expect(await bench.assign()).toBe(timestampOfMs(bench.clock.wallMs()));
       await bench.time.advance(7);
     }
   });
 
   test("within one millisecond they count on, past its end too", async () => {
     const bench = await open();
-    const first = await bench.mint();
-    for (let i = 1; i <= 3 * TIMESTAMPS_PER_MS; i++) expect(await bench.mint()).toBe(first + i);
+    const first = await bench.assign();
+    for (let i = 1; i <= 3 * TIMESTAMPS_PER_MS; i++) expect(await bench.assign()).toBe(first + i);
   });
 
   test("one persist serves many mints, those at once as well as those of its 200 ms", async () => {
     const bench = await open();
     bench.persistMs = 5;
-    const burst = Array.from({ length: 500 }, async () => bench.timestamps.mint());
+    const burst = Array.from({ length: 500 }, async () => bench.timestamps.assign());
     const timestamps = await bench.time.settled(Promise.all(burst));
     expect(new Set(timestamps).size).toBe(500);
     expect(bench.persisted).toHaveLength(1);
     for (let i = 0; i < 19; i++) {
       await bench.time.advance(10);
-      expect(typeof bench.timestamps.mint()).toBe("number");
+      expect(typeof bench.timestamps.assign()).toBe("number");
     }
     expect(bench.persisted).toHaveLength(1);
   });
@@ -114,11 +114,11 @@ describe("one run", () => {
   test("prepare renews in the background, before the lease runs out: nobody ever waits", async () => {
     const bench = await open();
     bench.persistMs = 20;
-    await bench.mint();
+    await bench.assign();
     for (let i = 0; i < 100; i++) {
       await bench.time.advance(10);
       bench.timestamps.prepare();
-      expect(typeof bench.timestamps.mint()).toBe("number");
+      expect(typeof bench.timestamps.assign()).toBe("number");
     }
     // Once in about 100 ms, not once a stamp.
     expect(bench.persisted.length).toBeLessThan(15);
@@ -129,7 +129,7 @@ describe("one run", () => {
     async (persistMs) => {
       const bench = await open();
       bench.persistMs = persistMs;
-      const stamp = bench.time.settled(Promise.resolve(bench.timestamps.mint()), {
+      const stamp = bench.time.settled(Promise.resolve(bench.timestamps.assign()), {
         withinMs: 10 * persistMs + 1,
       });
       expect(await stamp).toBeGreaterThan(NO_TIMESTAMP);
@@ -150,7 +150,7 @@ describe("one run", () => {
             await bench.time.advance(waitMs);
             bench.clock.wallOffsetMs += jumpMs;
             if (waitMs % 2 === 0) bench.timestamps.prepare();
-            expect(await bench.mint()).toBeLessThan(bench.persisted.at(-1) ?? NO_TIMESTAMP);
+            expect(await bench.assign()).toBeLessThan(bench.persisted.at(-1) ?? NO_TIMESTAMP);
           }
         },
       ),
@@ -160,7 +160,7 @@ describe("one run", () => {
 
   test("nor is one whose process stood still while it was minted", async () => {
     const bench = await open();
-    await bench.mint();
+    await bench.assign();
     const { clock } = bench;
     const readWall = clock.wallMs.bind(clock);
     // Between any two readings.
@@ -170,19 +170,19 @@ describe("one run", () => {
       return wallMs;
     };
     for (let i = 0; i < 20; i++) {
-      expect(await bench.mint()).toBeLessThan(bench.persisted.at(-1) ?? NO_TIMESTAMP);
+      expect(await bench.assign()).toBeLessThan(bench.persisted.at(-1) ?? NO_TIMESTAMP);
     }
   });
 
   test("while a disk hangs only so many wait for it, and all of these get their stamps in the end", async () => {
     const bench = await open();
     bench.persistMs = 60_000;
-    const waiting = Array.from({ length: 65_536 }, async () => bench.timestamps.mint());
-    await expect(bench.timestamps.mint()).rejects.toThrow(StorageError);
+    const waiting = Array.from({ length: 65_536 }, async () => bench.timestamps.assign());
+    await expect(bench.timestamps.assign()).rejects.toThrow(StorageError);
     const timestamps = await bench.time.settled(Promise.all(waiting));
     expect(new Set(timestamps).size).toBe(waiting.length);
     bench.persistMs = 0;
-    expect(await bench.mint()).toBeGreaterThan(timestamps.at(-1) ?? NO_TIMESTAMP);
+    expect(await bench.assign()).toBeGreaterThan(timestamps.at(-1) ?? NO_TIMESTAMP);
   });
 
   test("a lease that cannot be stored fails the mint, and the next one tries again", async () => {
@@ -199,9 +199,9 @@ describe("one run", () => {
       },
     );
     timestamps.prepare();
-    await expect(timestamps.mint()).rejects.toThrow("disk full");
+    await expect(timestamps.assign()).rejects.toThrow("disk full");
     broken = false;
-    expect(await timestamps.mint()).toBeGreaterThan(NO_TIMESTAMP);
+    expect(await timestamps.assign()).toBeGreaterThan(NO_TIMESTAMP);
   });
 });
 
@@ -334,7 +334,7 @@ describe("across runs", () => {
           for (const each of steps) {
             switch (each.kind) {
               case "mint":
-                for (let i = 0; i < each.count; i++) await bench.mint();
+                for (let i = 0; i < each.count; i++) await bench.assign();
                 break;
               case "wait":
                 await bench.time.advance(each.ms);
@@ -351,7 +351,7 @@ describe("across runs", () => {
                 await bench.start();
             }
           }
-          await bench.mint();
+          await bench.assign();
           expect(bench.disorder).toEqual([]);
           expect(bench.reach).toBeLessThanOrEqual(LEASE_MS * TIMESTAMPS_PER_MS);
         },

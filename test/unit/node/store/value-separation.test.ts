@@ -66,12 +66,12 @@ describe("a large record", () => {
   test("is compared and listed without being read", async () => {
     await store("k", LARGE);
     disk.breakBlock(valueKeyOf("k"));
-    const [outline] = await storage.getMetadata([addressOf("k")]);
+    const [metadata] = await storage.getMetadata([addressOf("k")]);
     const { entries } = await storage.scanMetadata(ALL, PAGE);
-    for (const bytes of [outline, entries[0]?.value]) {
-      const outlined = bytes && decodeMetadataRecord(addressOf("k"), bytes);
-      expect(outlined).toMatchObject({
-        kind: "outlined",
+    for (const bytes of [metadata, entries[0]?.value]) {
+      const metadataRecord = bytes && decodeMetadataRecord(addressOf("k"), bytes);
+      expect(metadataRecord).toMatchObject({
+        kind: "metadata",
         digest: writeOf("k", LARGE).record.digest,
       });
     }

@@ -154,7 +154,7 @@ describe("a deleted key does not come back", () => {
     const given = { n: 2, r: 2, w: 2 };
     await cluster.run(b.change({ kind: "put", name: FEW, given, expect: "absent" }));
     const list = (key: string): string =>
-      cluster.document.layout
+      cluster.clusterConfig.layout
         .preferenceList(partitionOfRecordKey(recordKey(FEW, parseKey(utf8(key)))), 3)
         .join();
     const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`);

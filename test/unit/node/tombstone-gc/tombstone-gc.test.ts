@@ -109,7 +109,7 @@ describe("the name of a removed bucket", () => {
     const node = cluster.node(2);
     const early = await cluster.errorOf(node.change(create));
     expect(early.code).toBe("bucket-removed");
-    await cluster.time.runUntil(() => node.document.removed.size === 0);
+    await cluster.time.runUntil(() => node.clusterConfig.removed.size === 0);
     await cluster.run(node.change({ ...create, given: { mode: "strong" } }));
     expect((await cluster.run(node.get("k", { bucket: name }))).version).toBeUndefined();
     await cluster.run(node.put("k", "new", { bucket: name }));
@@ -119,7 +119,7 @@ describe("the name of a removed bucket", () => {
   test("is free for a strong bucket whose proposers remember nothing of the old one", async () => {
     const cluster = await removed({ mode: "strong" });
     const node = cluster.node(2);
-    await cluster.time.runUntil(() => node.document.removed.size === 0);
+    await cluster.time.runUntil(() => node.clusterConfig.removed.size === 0);
     await cluster.run(node.change({ ...create, given: { mode: "strong" } }));
     const absent = { bucket: name, condition: { ifNoneMatch: ["*"] } };
     await cluster.run(node.put("k", "new", absent));
@@ -134,7 +134,7 @@ describe("the name of a removed bucket", () => {
       await cluster.run(node.put("k", "v", { bucket: name }));
       await cluster.run(node.change({ kind: "remove", name }));
       await cluster.time.advance(5_000);
-      expect(node.document.removed.size).toBe(0);
+      expect(node.clusterConfig.removed.size).toBe(0);
     }
   });
 
@@ -143,12 +143,12 @@ describe("the name of a removed bucket", () => {
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     n3.kill();
     await cluster.time.advance(20_000);
-    expect(n1.document.removed.size).toBe(1);
+    expect(n1.clusterConfig.removed.size).toBe(1);
     const address = recordKey(name, parseKey(utf8("k")));
     n3.disk.fail("batch", { key: address, times: 1_000, kind: "no-space" });
     await cluster.run(n3.start());
     await cluster.time.advance(5_000);
-    expect([n1.document.removed.size, n3.disk.get(address) === undefined]).toEqual([1, false]);
+    expect([n1.clusterConfig.removed.size, n3.disk.get(address) === undefined]).toEqual([1, false]);
   });
 });
 

@@ -12,21 +12,21 @@ test("a node that is stopped while it drops what has moved away mints as somebod
   });
   const three = cluster.node(3);
   const four = await cluster.join();
-  await cluster.time.runUntil(() => three.document.layout.transfer?.stage === "moving");
-  const { epoch, transfer } = three.document.layout;
+  await cluster.time.runUntil(() => three.clusterConfig.layout.transfer?.stage === "moving");
+  const { epoch, transfer } = three.clusterConfig.layout;
   const next = new Layout({ number: epoch.number + 1, members: transfer?.to ?? [] });
   const key = Array.from({ length: 1_000 }, (_, i) => `key-${i}`).find(
     (it) => !next.preferenceList(partitionOfRecordKey(addressOf(it)), 3).includes(three.id),
   );
   if (key === undefined) throw new Error("n3 gives some key away");
   await cluster.run(three.put(key, "old"));
-  await cluster.time.runUntil(() => three.document.layout.transfer === undefined);
+  await cluster.time.runUntil(() => three.clusterConfig.layout.transfer === undefined);
   await cluster.time.runUntil(() => three.siblings(key) === undefined);
   await cluster.run(three.stop());
   await cluster.run(three.start());
   await cluster.steady();
   await cluster.run(cluster.node(1).change({ kind: "remove-member", id: four.id }));
-  await cluster.time.runUntil(() => three.document.layout.transfer?.stage === "moving");
+  await cluster.time.runUntil(() => three.clusterConfig.layout.transfer?.stage === "moving");
   const { context } = await cluster.run(three.put(key, "new"));
   await cluster.run(three.put(key, "newer", { context }));
   const { siblings } = await cluster.run(cluster.node(1).get(key));

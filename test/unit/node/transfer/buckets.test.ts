@@ -27,13 +27,13 @@ test("buckets of all sizes move together, w=1 writes and late buckets among them
     { kind: "remove-member", id: five.id },
   ] as const) {
     await cluster.run(two.change(change));
-    await cluster.time.runUntil(() => two.document.layout.transfer?.stage === "moving");
+    await cluster.time.runUntil(() => two.clusterConfig.layout.transfer?.stage === "moving");
     const late = { n: 2, name: parseBucketName(`late-${buckets.length}`) };
     await cluster.run(two.change({ kind: "put", name: late.name, given: { n: 2 }, expect: "any" }));
     await cluster.run(Promise.all(KEYS.map((key) => two.put(key, "v", { bucket: late.name }))));
     buckets.push(late);
     await cluster.steady();
-    const { layout } = two.document;
+    const { layout } = two.clusterConfig;
     for (const { n, name } of buckets) {
       const found = await cluster.run(
         Promise.all(KEYS.map((key) => two.get(key, { bucket: name }))),

@@ -7,7 +7,7 @@ const KEYS = Array.from({ length: 60 }, (_, i) => `key-${i}`);
 
 async function isSteadyAfter(minutes: number, cluster: VirtualCluster): Promise<boolean> {
   for (let i = 0; i < minutes * 6; i++) {
-    if (cluster.node(1).document.layout.transfer === undefined) return true;
+    if (cluster.node(1).clusterConfig.layout.transfer === undefined) return true;
     await cluster.time.advance(10_000);
   }
   return false;
@@ -25,8 +25,8 @@ test.each([
   });
   for (const key of KEYS) await cluster.run(cluster.node(1).put(key, "v"));
   const four = await cluster.join();
-  await cluster.time.runUntil(() => four.document.layout.transfer?.stage === "moving");
-  const { layout } = four.document;
+  await cluster.time.runUntil(() => four.clusterConfig.layout.transfer?.stage === "moving");
+  const { layout } = four.clusterConfig;
   const key = KEYS.find(
     (it) => layout.gaining(partitionOfRecordKey(addressOf(it)), { n }).length > 0,
   );
@@ -47,7 +47,7 @@ test("those that are to be dropped hold nothing up, and cost each node one actor
   await cluster.join();
   await cluster.time.runUntil(() =>
     cluster.nodes.every(
-      (it) => it.document.layout.transfer === undefined && it.document.version > 1,
+      (it) => it.clusterConfig.layout.transfer === undefined && it.clusterConfig.version > 1,
     ),
   );
   for (const key of KEYS) {

@@ -82,7 +82,7 @@ test("a dead member is replaced, and N rises and falls, while clients go on", as
   const six = cluster.machine();
   await cluster.run(six.start());
   await move(cluster, { join: [memberOf(six)], ...n(5) });
-  expect(cluster.node(1).document.layout.members.map(({ id }) => id)).toEqual([
+  expect(cluster.node(1).clusterConfig.layout.members.map(({ id }) => id)).toEqual([
     "n1",
     "n2",
     "n3",
@@ -97,7 +97,7 @@ test("three members go on as two when one is dead, and N falls with it", async (
   cluster.node(3).kill();
   await cluster.time.advance(2_000);
   await move(cluster, { dead: [cluster.node(3).id], ...n(2) });
-  expect(cluster.node(2).document.layout.members).toHaveLength(2);
+  expect(cluster.node(2).clusterConfig.layout.members).toHaveLength(2);
 });
 
 test("a member that is being removed as dead comes back, and the other two go on", async () => {
@@ -107,10 +107,10 @@ test("a member that is being removed as dead comes back, and the other two go on
   await cluster.time.advance(2_000);
   const client = new Client(one);
   await cluster.run(one.change({ ...NO_PLAN, dead: [three.id], ...n(2) }));
-  expect(one.document.layout.transfer).toBeDefined();
+  expect(one.clusterConfig.layout.transfer).toBeDefined();
   void three.start();
   await cluster.time.runUntil(() =>
-    [one, two].every(({ document }) => document.layout.members.length === 2),
+    [one, two].every(({ clusterConfig }) => clusterConfig.layout.members.length === 2),
   );
   const values = await cluster.run(client.stop());
   expect(client.errors).toEqual([]);
@@ -130,7 +130,7 @@ test.each([3, 4])(
     await cluster.run(Promise.all(joining.map((node) => node.start())));
     await cluster.run(one.change({ ...NO_PLAN, join: joining.map(memberOf) }));
     await cluster.steady();
-    expect(one.document.layout.members).toHaveLength(nodes + 2);
+    expect(one.clusterConfig.layout.members).toHaveLength(nodes + 2);
     await expectAll(cluster, new Map(KEYS.map((key) => [key, "new"])));
 
     await cluster.run(three.start());

@@ -31,7 +31,7 @@ test("what moved away of a bucket with fewer replicas does not bring back what w
     node.disk.get(addressIn(key)) !== undefined;
   const isReplica = (layout: Layout, node: VirtualNode, key: string): boolean =>
     layout.preferenceList(partitionOfRecordKey(addressIn(key)), 2).includes(node.id);
-  const { layout } = one.document;
+  const { layout } = one.clusterConfig;
   const left = keys.filter((key) =>
     cluster.nodes.some((node) => holds(node, key) && !isReplica(layout, node, key)),
   );
@@ -39,7 +39,7 @@ test("what moved away of a bucket with fewer replicas does not bring back what w
   for (const key of keys) await cluster.run(one.delete(key, { bucket: PAIRS }));
   await cluster.time.advance(20_000);
   await cluster.run(one.change({ kind: "remove-member", id: four.id }));
-  await cluster.time.runUntil(() => one.document.layout.transfer?.stage === "moving");
+  await cluster.time.runUntil(() => one.clusterConfig.layout.transfer?.stage === "moving");
   const found = await cluster.run(
     Promise.all(keys.map(async (key) => valueOf(await one.get(key, { bucket: PAIRS })))),
   );

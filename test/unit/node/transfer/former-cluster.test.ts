@@ -18,7 +18,7 @@ async function tryOut(node: VirtualNode, cluster: VirtualCluster): Promise<void>
     await cluster.run(node.change(created));
   }
   await cluster.run(node.stop());
-  node.toldDocument = cluster.document;
+  node.toldDocument = cluster.clusterConfig;
 }
 
 describe("a node that was tried out alone before", () => {
@@ -36,10 +36,10 @@ describe("a node that was tried out alone before", () => {
     await cluster.run(n1.change(additionOf(n4)));
     await cluster.steady();
     for (const node of cluster.nodes) {
-      expect([...node.document.buckets.keys()]).toEqual(["default", "orders"]);
+      expect([...node.clusterConfig.buckets.keys()]).toEqual(["default", "orders"]);
       expect(valueOf(await cluster.run(node.get("o", { bucket: ORDERS })))).toBe("paid");
     }
-    expect(n2.document.buckets.get(parseBucketName("default"))?.n).toBe(3);
+    expect(n2.clusterConfig.buckets.get(parseBucketName("default"))?.n).toBe(3);
     const copies = KEYS.map((key) => cluster.nodes.filter((node) => node.record(key)).length);
     expect(Math.min(...copies)).toBe(3);
   });
@@ -52,7 +52,7 @@ describe("a node that was tried out alone before", () => {
     await cluster.whole();
     await cluster.time.advance(3_000);
     const sizes = cluster.nodes.map(
-      ({ document }) => document.buckets.get(parseBucketName("default"))?.n,
+      ({ clusterConfig }) => clusterConfig.buckets.get(parseBucketName("default"))?.n,
     );
     expect(sizes).toEqual([3, 3, 3]);
   });

@@ -29,8 +29,8 @@ interface Given {
 /** @returns when the node drops the first key that is not its own; undefined: within a minute it drops none. */
 async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | undefined> {
   const time = new VirtualTime({ drain });
-  const document = { ...firstClusterConfig(FOUR), layout };
-  const [bucket] = document.buckets.values();
+  const clusterConfig = { ...firstClusterConfig(FOUR), layout };
+  const [bucket] = clusterConfig.buckets.values();
   const isForeign = (key: ReturnType<typeof recordKey>): boolean =>
     bucket !== undefined && !layout.replicaSet(partitionOfRecordKey(key), bucket).list.includes(id);
   const stored = Array.from({ length: 50 }, (_, i) =>
@@ -54,7 +54,7 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
           return Promise.resolve({ kind: "ok", value: "applied" });
         },
       },
-      document: () => document,
+      clusterConfig: () => clusterConfig,
       checkInEffect: () => true,
       put: () => Promise.resolve(),
       renewActor: () => Promise.resolve(),

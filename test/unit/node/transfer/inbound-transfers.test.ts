@@ -10,20 +10,20 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 const id = parseNodeId("n4");
 
 test("a copy that began before the node was taken back and added again counts for nothing", async () => {
-  let document = clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId));
+  let clusterConfig = clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId));
   const change = (next: ConfigChange): void => {
-    document = changedConfig(document, next);
+    clusterConfig = changedConfig(clusterConfig, next);
   };
   const move = (): void => {
     change(additionOf({ id }));
-    change({ kind: "advance", epoch: document.layout.epoch.number });
+    change({ kind: "advance", epoch: clusterConfig.layout.epoch.number });
   };
   move();
   const storage = await new MemoryDisk().open();
   let now = 0;
   const inboundTransfers = await InboundTransfers.open(id, {
     clock: { now: () => now },
-    document: () => document,
+    clusterConfig: () => clusterConfig,
     checkInEffect: () => true,
     put: (write) => storage.batch([write], { sync: true }),
     storage,

@@ -21,7 +21,7 @@ async function filled(nodes = 3): Promise<VirtualCluster> {
 }
 
 const isMoving = (cluster: VirtualCluster): Promise<void> =>
-  cluster.time.runUntil(() => cluster.node(2).document.layout.transfer?.stage === "moving");
+  cluster.time.runUntil(() => cluster.node(2).clusterConfig.layout.transfer?.stage === "moving");
 
 /** Each key is on the disks of its replicas, and on no other. */
 function expectPlaced(cluster: VirtualCluster): void {
@@ -40,7 +40,7 @@ test("a fourth node takes its share of the keys, and gives them back when it lea
   const cluster = await filled();
   const four = await cluster.join();
   await cluster.steady();
-  expect(cluster.node(3).document.layout.members).toHaveLength(4);
+  expect(cluster.node(3).clusterConfig.layout.members).toHaveLength(4);
   expect(KEYS.some((key) => four.record(key) !== undefined)).toBe(true);
   expectPlaced(cluster);
   await expectReadable(cluster, four);
@@ -68,11 +68,13 @@ describe("a node whose peer list names one that is to join later", () => {
     await cluster.run(Promise.all([four.start(), five.start()]));
     for (const node of [four, five]) {
       await cluster.run(cluster.node(1).change(additionOf(node)));
-      await cluster.time.runUntil(() => cluster.node(1).document.layout.transfer === undefined);
+      await cluster.time.runUntil(
+        () => cluster.node(1).clusterConfig.layout.transfer === undefined,
+      );
       await cluster.time.advance(5 * options.requestTimeoutMaxMs);
     }
     await cluster.steady();
-    expect(five.document.layout.members).toHaveLength(5);
+    expect(five.clusterConfig.layout.members).toHaveLength(5);
     expectPlaced(cluster);
     await expectReadable(cluster, five);
   });
@@ -124,7 +126,7 @@ describe("while partitions move", () => {
     await cluster.time.advance(1_000);
     await expectReadable(cluster, cluster.node(1));
     for (const key of KEYS) await cluster.run(cluster.node(2).put(key, `of ${key}`));
-    expect(cluster.node(1).document.layout.transfer?.stage).toBe("moving");
+    expect(cluster.node(1).clusterConfig.layout.transfer?.stage).toBe("moving");
     await cluster.run(cluster.node(3).start());
     await cluster.steady();
     expectPlaced(cluster);
@@ -148,7 +150,7 @@ describe("while partitions move", () => {
     await cluster.time.advance(1_500);
     await cluster.run(cluster.node(2).change(additionOf(four)));
     await cluster.steady();
-    expect(cluster.node(1).document.layout.members).toHaveLength(4);
+    expect(cluster.node(1).clusterConfig.layout.members).toHaveLength(4);
     expectPlaced(cluster);
     await expectReadable(cluster, four);
   });
@@ -180,11 +182,11 @@ test("a node that cannot be reached joins nothing, moves nothing, and can be tak
   const four = cluster.machine();
   await cluster.run(cluster.node(3).change(additionOf(four)));
   await cluster.time.advance(20_000);
-  const { transfer } = cluster.node(1).document.layout;
+  const { transfer } = cluster.node(1).clusterConfig.layout;
   expect(transfer?.stage).toBe("planned");
   await expectReadable(cluster, cluster.node(1));
   await cluster.run(cluster.node(3).change(remove(four)));
-  expect(cluster.node(1).document.layout.transfer).toBeUndefined();
+  expect(cluster.node(1).clusterConfig.layout.transfer).toBeUndefined();
 });
 
 test("a member is started with a list that names the next one, once that one was added", async () => {
@@ -197,7 +199,7 @@ test("a member is started with a list that names the next one, once that one was
     await cluster.run(three.start());
   };
   await expect(restart(four.toldDocument)).rejects.toThrow("placed on the members n1,n2,n3, not");
-  await restart(cluster.document);
+  await restart(cluster.clusterConfig);
   await cluster.time.runUntil(() => cluster.node(1).sees(three));
   await cluster.run(cluster.node(1).change(additionOf(four)));
   await restart(four.toldDocument);

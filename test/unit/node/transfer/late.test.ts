@@ -17,8 +17,8 @@ test("what arrives late at a former replica does not bring back what was deleted
   });
   const [one, three] = [cluster.node(1), cluster.node(3)];
   const four = await cluster.join();
-  await cluster.time.runUntil(() => one.document.layout.transfer?.stage === "moving");
-  const { layout } = one.document;
+  await cluster.time.runUntil(() => one.clusterConfig.layout.transfer?.stage === "moving");
+  const { layout } = one.clusterConfig;
   const key = Array.from({ length: 1_000 }, (_, i) => `key-${i}`).find((it) => {
     const list = layout.preferenceList(partitionOfRecordKey(addressOf(it)), 3);
     // n3 is the last of the former replicas, and gives way to n4.
@@ -46,6 +46,6 @@ test("what arrives late at a former replica does not bring back what was deleted
   await cluster.run(one.delete(key));
   await cluster.time.advance(60_000);
   await cluster.run(one.change({ kind: "remove-member", id: four.id }));
-  await cluster.time.runUntil(() => three.document.layout.transfer?.stage === "moving");
+  await cluster.time.runUntil(() => three.clusterConfig.layout.transfer?.stage === "moving");
   expect(valueOf(await cluster.run(three.get(key)))).toBeUndefined();
 });

@@ -20,7 +20,7 @@ function falling({ buckets, layout, ...others }: ClusterConfig): ClusterConfig {
 
 test("a read repairs its replicas while N falls (N=3 to 2, W=3 to 2)", async () => {
   const cluster = VirtualCluster.stopped({ bucket: { n: 3, r: 1, w: 3 } });
-  for (const node of cluster.nodes) node.toldDocument = falling(cluster.document);
+  for (const node of cluster.nodes) node.toldDocument = falling(cluster.clusterConfig);
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.connected();
   await cluster.whole();

@@ -18,7 +18,7 @@ test("where N of one bucket changes, the keys of the others are not copied", asy
   for (const n of [5, 3]) {
     await cluster.run(one.change({ kind: "put", name: SMALL, given: { n }, expect: "present" }));
     await cluster.steady();
-    expect(one.document.buckets.get(SMALL)?.n).toBe(n);
+    expect(one.clusterConfig.buckets.get(SMALL)?.n).toBe(n);
   }
   expect(scans()).toBeGreaterThan(0);
   const copied = cluster.nodes.map(({ telemetry }) => telemetry.count("resyncRecords"));

@@ -17,7 +17,7 @@ test.each([false, true])(
       const four = await cluster.join();
       through = four;
       await cluster.time.runUntil(() =>
-        cluster.nodes.every((it) => it.document.layout.transfer?.stage === "moving"),
+        cluster.nodes.every((it) => it.clusterConfig.layout.transfer?.stage === "moving"),
       );
     }
     cluster.node(3).kill();

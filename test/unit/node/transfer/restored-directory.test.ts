@@ -27,7 +27,7 @@ test.each([false, true])(
     await cluster.time.advance(1_000);
     if (isMoving) {
       await cluster.run(one.change({ kind: "remove-member", id: four.id }));
-      await cluster.time.runUntil(() => four.document.layout.transfer?.stage === "moving");
+      await cluster.time.runUntil(() => four.clusterConfig.layout.transfer?.stage === "moving");
     }
     four.kill();
     four.disk = older;

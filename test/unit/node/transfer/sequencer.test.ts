@@ -19,7 +19,7 @@ test("who is no replica any more mints nothing: who knows its second version wou
   );
   if (key === undefined) throw new Error("some key is in each partition");
   await cluster.run(cluster.node(1).change({ kind: "remove-member", id: five.id }));
-  await cluster.time.runUntil(() => five.document.layout.transfer?.stage === "moving");
+  await cluster.time.runUntil(() => five.clusterConfig.layout.transfer?.stage === "moving");
   // What tells n5 that it has left takes a little longer than the rest.
   cluster.fate = ({ from, to, leg, request }) => {
     if (leg !== "request" && leg !== "answer") return [LATENCY_MS];
@@ -27,11 +27,11 @@ test("who is no replica any more mints nothing: who knows its second version wou
     const isLate = [from, to].includes(five.id) && (kind === "document" || kind === "heartbeat");
     return [isLate ? 100 : LATENCY_MS];
   };
-  await cluster.time.runUntil(() => four.document.layout.transfer === undefined);
-  expect(five.document.layout.transfer?.stage).toBe("moving");
+  await cluster.time.runUntil(() => four.clusterConfig.layout.transfer === undefined);
+  expect(five.clusterConfig.layout.transfer?.stage).toBe("moving");
   await cluster.run(five.put(key, "one"));
   const { context } = await cluster.run(five.put(key, "two"));
-  expect(five.document.layout.transfer?.stage).toBe("moving");
+  expect(five.clusterConfig.layout.transfer?.stage).toBe("moving");
   await cluster.steady();
   // Of a client that has seen "two" and nothing else.
   await cluster.run(cluster.node(1).put(key, "three", { context }));

@@ -28,7 +28,7 @@ describe("one slow disk under load", () => {
     const cluster = await withSlowDisk();
     const n4 = await cluster.join();
     await cluster.time.advance(ENOUGH_MS);
-    expect([n4.document.layout.transfer, n4.isTransferring]).toEqual([undefined, false]);
+    expect([n4.clusterConfig.layout.transfer, n4.isTransferring]).toEqual([undefined, false]);
   });
 
   test("does not keep a node from copying what its own disk has lost", async () => {

@@ -24,7 +24,7 @@ const directoryOf = (id: NodeId): string => id.slice(1).repeat(16);
 /** What n1 sees, among members that a majority's document names. Who is not in `up` does not answer. */
 class Seen {
   readonly time = new VirtualTime({ drain });
-  document = {
+  clusterConfig = {
     ...clusterConfigOf([N1, N2, N3]),
     voters: new Map([N1, N2, N3].map((id) => [id, directoryOf(id)])),
   };
@@ -37,7 +37,7 @@ class Seen {
 
   constructor() {
     const [documentNow, checkInEffect, isSequencer] = [
-      () => this.document,
+      () => this.clusterConfig,
       () => this.isInEffect,
       () => this.isSequencer,
     ];
@@ -82,20 +82,20 @@ class Seen {
   #responseOf(peer: NodeId): HeartbeatResponse | undefined {
     if (!this.up.has(peer)) return undefined;
     const said = {
-      documentVersion: this.document.version,
+      documentVersion: this.clusterConfig.version,
       resynchronising: false,
       transferring: this.busy.has(peer),
     };
     return said as Partial<HeartbeatResponse> as HeartbeatResponse;
   }
 
-  change(change: ConfigChange): Seen["document"] {
-    this.document = changedConfig(this.document, change) as Seen["document"];
-    return this.document;
+  change(change: ConfigChange): Seen["clusterConfig"] {
+    this.clusterConfig = changedConfig(this.clusterConfig, change) as Seen["clusterConfig"];
+    return this.clusterConfig;
   }
 
   get stageName(): string | undefined {
-    return this.document.layout.transfer?.stage;
+    return this.clusterConfig.layout.transfer?.stage;
   }
 }
 
@@ -105,8 +105,8 @@ describe("a member that is away", () => {
     seen.change(additionOf({ id: N4 }));
     expect(seen.stage.awaited).toEqual([]);
     await seen.time.advance(5_000);
-    expect(seen.document.layout.members).toHaveLength(4);
-    expect(seen.document.layout.transfer).toBeUndefined();
+    expect(seen.clusterConfig.layout.members).toHaveLength(4);
+    expect(seen.clusterConfig.layout.transfer).toBeUndefined();
     seen.transfers.stop();
   });
 
@@ -166,8 +166,8 @@ test("the directories of who has left never count again", async () => {
   seen.up.delete(N2);
   seen.up.add(N3);
   await seen.time.advance(5_000);
-  expect(seen.document.layout.fullMembers.map(({ id }) => id)).toEqual([N1, N3, N4]);
-  expect([...(seen.document.gone ?? [])].toSorted()).toEqual([directoryOf(N2), ELDER]);
+  expect(seen.clusterConfig.layout.fullMembers.map(({ id }) => id)).toEqual([N1, N3, N4]);
+  expect([...(seen.clusterConfig.gone ?? [])].toSorted()).toEqual([directoryOf(N2), ELDER]);
   seen.transfers.stop();
 });
 
@@ -180,9 +180,9 @@ test("a member that leaves votes until nothing else is left to do", async () => 
   await seen.time.runUntil(() => seen.stageName === "moving");
   seen.busy.add(N4);
   await seen.time.advance(5_000);
-  expect([...seen.document.voters.keys()]).toEqual([N1, N2, N3]);
+  expect([...seen.clusterConfig.voters.keys()]).toEqual([N1, N2, N3]);
   seen.busy.clear();
   await seen.time.advance(5_000);
-  expect([seen.stageName, [...seen.document.voters.keys()]]).toEqual([undefined, [N1, N3]]);
+  expect([seen.stageName, [...seen.clusterConfig.voters.keys()]]).toEqual([undefined, [N1, N3]]);
   seen.transfers.stop();
 });

@@ -15,7 +15,8 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const AFTER_MS = 60_000;
 const FINALISE = finaliseChange(new Uint8Array(8));
 
-const finalities = ({ nodes }: VirtualCluster) => nodes.map(({ document }) => document.finality);
+const finalities = ({ nodes }: VirtualCluster) =>
+  nodes.map(({ clusterConfig }) => clusterConfig.finality);
 
 function identityIn({ disk }: VirtualNode) {
   const found = disk.entries().find(([key]) => latin1Text(key) === "midentity");
@@ -79,7 +80,7 @@ describe("a new cluster", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(Promise.all([n1.start(), n2.start()]));
     await cluster.time.advance(10_000);
-    expect([n1.document.finality, n2.document.finality]).toEqual([undefined, undefined]);
+    expect([n1.clusterConfig.finality, n2.clusterConfig.finality]).toEqual([undefined, undefined]);
     await cluster.run(n3.start());
     await cluster.final();
   });
@@ -93,12 +94,12 @@ describe("while a member runs release 0.1.0", () => {
     for (const node of [cluster.node(1), cluster.node(2)]) {
       const refused = await failureOf(cluster.run(node.change(FINALISE)));
       expect(refused).toMatchObject({ code: "upgrade-incomplete", message: "n3 runs 0.1.0" });
-      expect(Object.keys(clusterConfigJson(node.document))).toEqual([
+      expect(Object.keys(clusterConfigJson(node.clusterConfig))).toEqual([
         "version",
         "buckets",
         "removed",
       ]);
-      expect(node.document.version).toBe(1);
+      expect(node.clusterConfig.version).toBe(1);
     }
   });
 });
@@ -110,11 +111,11 @@ test("names of removed buckets become free again only once the cluster is final"
   await cluster.run(n1.change({ kind: "put", name, given: {}, expect: "any" }));
   await cluster.run(n1.change({ kind: "remove", name }));
   await cluster.time.advance(20_000);
-  expect([...n1.document.removed]).toEqual([name]);
+  expect([...n1.clusterConfig.removed]).toEqual([name]);
   await upgradeLast(cluster);
   await cluster.run(n1.change(FINALISE));
   await cluster.time.advance(20_000);
-  expect([...n1.document.removed]).toEqual([]);
+  expect([...n1.clusterConfig.removed]).toEqual([]);
 });
 
 describe("an upgrade", () => {
@@ -128,13 +129,13 @@ describe("an upgrade", () => {
     ).toHaveLength(1);
     await cluster.time.advance(11_000);
     expect(new Set(finalities(cluster).map((it) => it?.identity)).size).toBe(1);
-    expect(cluster.node(3).document.finality).toBeDefined();
+    expect(cluster.node(3).clusterConfig.finality).toBeDefined();
   });
 
   test("waits as well in a cluster that is final at an earlier release, and keeps its identity", async () => {
     const finality = { release: "0.1.0", identity: "0123456789abcdef" };
     const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: AFTER_MS } });
-    for (const node of cluster.nodes) node.toldDocument = { ...cluster.document, finality };
+    for (const node of cluster.nodes) node.toldDocument = { ...cluster.clusterConfig, finality };
     await begin(cluster);
     await upgradeLast(cluster);
     await cluster.time.advance(AFTER_MS - 10_000);
@@ -155,9 +156,9 @@ describe("an upgrade", () => {
     endSilent(n3);
     await cluster.run(n3.start());
     await cluster.time.advance(AFTER_MS - 10_000);
-    expect(n3.document.finality).toBeUndefined();
+    expect(n3.clusterConfig.finality).toBeUndefined();
     await cluster.time.advance(20_000);
-    expect(n3.document.finality).toBeDefined();
+    expect(n3.clusterConfig.finality).toBeDefined();
   });
 
   test("becomes final only by command if the time is 0, through any member, once", async () => {
@@ -193,7 +194,7 @@ describe("an upgrade", () => {
         await cluster.connected();
         await cluster.run(cluster.node(3).change(FINALISE));
         for (const node of cluster.nodes) {
-          expect(node.document.finality?.identity).toBe(FINALISE.identity);
+          expect(node.clusterConfig.finality?.identity).toBe(FINALISE.identity);
         }
       }
     }
@@ -261,9 +262,9 @@ describe("in a final cluster", () => {
     await cluster.connected();
     const n4 = await cluster.join();
     await cluster.steady();
-    const { finality } = cluster.node(1).document;
+    const { finality } = cluster.node(1).clusterConfig;
     for (const node of [n2, n4]) {
-      expect(node.document.finality).toEqual(finality);
+      expect(node.clusterConfig.finality).toEqual(finality);
       expect(identityIn(node).fields["format"]).toBe(2);
     }
   });
@@ -278,7 +279,7 @@ describe("in a final cluster", () => {
     await to.close();
     n2.disk = salvaged;
     await cluster.run(n2.start());
-    expect(n2.document.finality).toBeDefined();
+    expect(n2.clusterConfig.finality).toBeDefined();
     expect(identityIn(n2).fields).toMatchObject({ format: 2, startEpoch: 1 });
   });
 

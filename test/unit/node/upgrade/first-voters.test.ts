@@ -15,13 +15,14 @@ test("nothing changes before every member has heard that a majority decides from
   await cluster.connected();
   await cluster.whole();
   const { fate } = cluster;
-  cluster.fate = (message) => (message.to === n3.id && n1.document.voters ? [] : fate(message));
+  cluster.fate = (message) =>
+    message.to === n3.id && n1.clusterConfig.voters ? [] : fate(message);
   await cluster.errorOf(n1.change(FINALISE));
-  await cluster.time.runUntil(() => n2.document.voters !== undefined);
-  expect(n3.document.voters).toBeUndefined();
+  await cluster.time.runUntil(() => n2.clusterConfig.voters !== undefined);
+  expect(n3.clusterConfig.voters).toBeUndefined();
   // It goes by the former way, and would act by its document for ever.
   expect((await cluster.errorOf(n1.change(CREATE))).code).toBe("members-missing");
   cluster.fate = fate;
-  await cluster.time.runUntil(() => n3.document.voters !== undefined);
+  await cluster.time.runUntil(() => n3.clusterConfig.voters !== undefined);
   await cluster.run(n1.change(CREATE));
 });

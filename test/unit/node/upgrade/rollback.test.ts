@@ -49,7 +49,7 @@ describe.skipIf(!needsFormer())("a member restarts with the former release", () 
       const starts = new Set<boolean>();
       for (let batches = 0; batches < 6; batches++) {
         const cluster = await upgraded();
-        const identity = cluster.node(1).document.finality?.identity;
+        const identity = cluster.node(1).clusterConfig.finality?.identity;
         const victim = cluster.node(number);
         const asker = cluster.node(number === 3 ? 2 : 3);
         const before = victim.disk.calls.batch;
@@ -70,7 +70,7 @@ describe.skipIf(!needsFormer())("a member restarts with the former release", () 
         await cluster.run(asker.change(FINALISE));
         await cluster.run(victim.change({ kind: "put", name, given: {}, expect: "any" }));
         await cluster.run(victim.put("k", "v", { w: 3 }));
-        const [first, ...others] = cluster.nodes.map(({ document }) => document);
+        const [first, ...others] = cluster.nodes.map(({ clusterConfig }) => clusterConfig);
         expect(first?.finality).toEqual({ release: FINAL_RELEASE, identity });
         for (const other of others) expect(other).toEqual(first);
       }

@@ -45,7 +45,7 @@ describe.skipIf(!needsFormer())("a cluster that the former release has made fina
     "has one text of its document on all disks while n%i is upgraded",
     async (number) => {
       const cluster = await finalFormerly();
-      const { finality } = cluster.node(1).document;
+      const { finality } = cluster.node(1).clusterConfig;
       expect(finality?.release).toBe(FORMER_VERSION);
       await restart(cluster, cluster.node(number), Node);
       for (const node of cluster.nodes) {
@@ -59,7 +59,8 @@ describe.skipIf(!needsFormer())("a cluster that the former release has made fina
         code: "upgrade-incomplete",
         message: expect.stringContaining(`runs ${FORMER_VERSION}`),
       });
-      for (const { document } of cluster.nodes) expect(document.finality).toEqual(finality);
+      for (const { clusterConfig } of cluster.nodes)
+        expect(clusterConfig.finality).toEqual(finality);
     },
   );
 
@@ -83,7 +84,7 @@ describe.skipIf(!needsFormer())("a cluster that the former release has made fina
       await cluster.run(asked.change({ ...NO_PLAN, join, adjust, dead: [n3.id] }));
       await cluster.steady();
       for (const node of [cluster.node(1), cluster.node(2), n4]) {
-        const { buckets, finality, layout } = node.document;
+        const { buckets, finality, layout } = node.clusterConfig;
         expect(layout.members.map(({ id }) => id)).toEqual(["n1", "n2", "n4"]);
         expect(layout.members.find(({ id }) => id === asked.id)?.weight).toBe(2);
         expect([buckets.has(name), finality?.release]).toEqual([true, FORMER_VERSION]);
@@ -142,11 +143,11 @@ describe.skipIf(!needsFormer())("a cluster that the former release has made fina
 
   test("keeps its identity when it is final again, and is closed to that release from then on", async () => {
     const cluster = await finalFormerly();
-    const identity = cluster.node(1).document.finality?.identity;
+    const identity = cluster.node(1).clusterConfig.finality?.identity;
     for (const node of cluster.nodes) await restart(cluster, node, Node);
     await cluster.run(cluster.node(2).change(FINALISE));
-    for (const { document } of cluster.nodes) {
-      expect(document.finality).toEqual({ release: FINAL_RELEASE, identity });
+    for (const { clusterConfig } of cluster.nodes) {
+      expect(clusterConfig.finality).toEqual({ release: FINAL_RELEASE, identity });
     }
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n3.stop());

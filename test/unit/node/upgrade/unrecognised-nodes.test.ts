@@ -44,12 +44,12 @@ test.each([
     const another = await unfinished({ buckets });
     const cluster = await VirtualCluster.open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
-    const { finality } = n2.document;
+    const { finality } = n2.clusterConfig;
     await cluster.run(n2.put("customer", "of this one"));
     await misled(cluster, n1, another.node(1));
-    expect(n1.document.finality).toBeUndefined();
-    expect(n1.document.buckets.size).toBe(1 + buckets);
-    expect(n2.document.finality).toEqual(finality);
+    expect(n1.clusterConfig.finality).toBeUndefined();
+    expect(n1.clusterConfig.buckets.size).toBe(1 + buckets);
+    expect(n2.clusterConfig.finality).toEqual(finality);
     expect(reasonAt(n1, n2)).toMatch(FOREIGN);
     expect(reasonAt(n2, n1)).toMatch(FOREIGN);
     expect(valueOf(await cluster.run(n2.get("customer")))).toBe("of this one");
@@ -66,11 +66,11 @@ test("a final cluster refuses a newer document that is not final, does not wait 
   }
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  const { finality } = n2.document;
+  const { finality } = n2.clusterConfig;
   const own = n1.disk;
   await misled(cluster, n1, stranger);
   for (const node of [n2, n3]) {
-    expect(node.document.finality).toEqual(finality);
+    expect(node.clusterConfig.finality).toEqual(finality);
     expect(reasonAt(node, n1)).toMatch(FOREIGN);
     expect(reasonAt(n1, node)).toMatch(FOREIGN);
   }
@@ -79,5 +79,5 @@ test("a final cluster refuses a newer document that is not final, does not wait 
   n1.disk = own;
   await cluster.run(n1.start());
   await cluster.connected();
-  expect(n1.document.finality).toEqual(finality);
+  expect(n1.clusterConfig.finality).toEqual(finality);
 });

@@ -4,7 +4,7 @@ import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
 import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
-import { standingsOf } from "../../../../src/health/effects.ts";
+import { availabilityOf } from "../../../../src/health/effects.ts";
 import {
   guaranteesOf,
   spanText,
@@ -43,8 +43,8 @@ function sparedOf(
       const down = new Set(layout.members.slice(0, index + 1).map(({ id }) => id));
       const absent = { down, unread: new Set<string>(), full: new Set<string>() };
       const situation = { status: status as ClusterStatus, layout, absent };
-      const standings = standingsOf({ mode: "lww", ...sizes }, situation);
-      return standings.every((standing) => standing[what]);
+      const availabilities = availabilityOf({ mode: "lww", ...sizes }, situation);
+      return availabilities.every((standing) => standing[what]);
     }).length;
   return { reads: count("isReadable"), writes: count("isWritable") };
 }

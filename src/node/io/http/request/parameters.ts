@@ -256,7 +256,7 @@ export function checkKvHeaders(request: RequestHead, kind: keyof typeof KV_HEADE
  * A client that resumes an upload sends only the rest of a value, which would replace the whole value.
  * @throws KvError `header-invalid`
  */
-export function checkWhole({ headers }: RequestHead): void {
+export function rejectPartialWrite({ headers }: RequestHead): void {
   if (headers["content-range"] !== undefined) {
     throw new KvError("header-invalid", "Content-Range is not supported: send the complete value");
   }

@@ -13,7 +13,7 @@ import type { NodeView } from "../../../../ports/node-view.ts";
 
 /** The body of `GET /v1/cluster`, without the buckets. */
 export function clusterJson(view: NodeView): object {
-  const { layout, version } = view.document;
+  const { layout, version } = view.clusterConfig;
   const since = new Map(view.upgrade.programs.map((member) => [member.id, member.since]));
   return {
     clusterId: view.clusterId,
@@ -66,14 +66,14 @@ export function bucketsJson({ buckets }: ClusterConfig, user: User): object {
 
 /** The progress of the upgrade to the release that this node runs. */
 export function upgradeJson({
-  document,
+  clusterConfig,
   upgrade,
-}: Pick<NodeView, "document" | "upgrade">): unknown {
-  const { finality } = document;
-  const awaited = isFinal(document)
+}: Pick<NodeView, "clusterConfig" | "upgrade">): unknown {
+  const { finality } = clusterConfig;
+  const awaited = isFinal(clusterConfig)
     ? undefined
-    : finalisationBlocker(FINAL_RELEASE, document, upgrade.programs);
-  const isWaiting = !isFinal(document) && awaited === undefined;
+    : finalisationBlocker(FINAL_RELEASE, clusterConfig, upgrade.programs);
+  const isWaiting = !isFinal(clusterConfig) && awaited === undefined;
   return {
     release: FINAL_RELEASE,
     final: finality?.release ?? null,
@@ -93,9 +93,12 @@ export function memberFacts({ id, zone, address, weight = 1 }: Member): object {
   return { id, zone: zone ?? null, weight, peerAddress: addressText(address) };
 }
 
-function transferJson({ awaited, document }: Pick<NodeView, "awaited" | "document">): unknown {
-  const { fullMembers, transfer } = document.layout;
-  const wanted = requestedBy(document);
+function transferJson({
+  awaited,
+  clusterConfig,
+}: Pick<NodeView, "awaited" | "clusterConfig">): unknown {
+  const { fullMembers, transfer } = clusterConfig.layout;
+  const wanted = requestedBy(clusterConfig);
   if (transfer === undefined || wanted === undefined) return null;
   const [from, to] = [fullMembers, transfer.to].map((members) => members.map(({ id }) => id));
   const { adjust, dead } = wanted;

@@ -22,7 +22,7 @@ export async function handleBuckets(
 ): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
   await operations.caughtUp("not-applied", timeoutMs);
-  respondJson(exchange, allJson(view.document, exchange.user));
+  respondJson(exchange, allJson(view.clusterConfig, exchange.user));
 }
 
 /** `GET | PUT | DELETE /v1/buckets/{bucket}` */
@@ -44,7 +44,7 @@ export async function handleBucket(exchange: Exchange, modules: ConfigRouteModul
   }
   checkAllowed(exchange.user, "reader", name);
   await modules.operations.caughtUp("not-applied", timeoutMs);
-  respondJson(exchange, oneJson(modules.view.document, name));
+  respondJson(exchange, oneJson(modules.view.clusterConfig, name));
 }
 
 /** `If-None-Match: *` creates, `If-Match: *` changes what exists; without them it may do either. */
@@ -61,19 +61,19 @@ function expectOf({ request }: Exchange): "any" | "absent" | "present" {
   return absent === undefined ? "any" : "absent";
 }
 
-function allJson(document: ClusterConfig, user: User): unknown {
-  const { version, buckets, removed } = document;
+function allJson(clusterConfig: ClusterConfig, user: User): unknown {
+  const { version, buckets, removed } = clusterConfig;
   const shown = (names: Iterable<BucketName>) =>
     [...names].filter((name) => mayUse(user, name)).toSorted();
   return {
     documentVersion: version,
-    buckets: shown(buckets.keys()).map((name) => bucketJson(document, name)),
+    buckets: shown(buckets.keys()).map((name) => bucketJson(clusterConfig, name)),
     removed: shown(removed),
   };
 }
 
-function oneJson(document: ClusterConfig, name: BucketName): unknown {
-  return { documentVersion: document.version, ...bucketJson(document, name) };
+function oneJson(clusterConfig: ClusterConfig, name: BucketName): unknown {
+  return { documentVersion: clusterConfig.version, ...bucketJson(clusterConfig, name) };
 }
 
 function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {

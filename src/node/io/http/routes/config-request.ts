@@ -21,7 +21,7 @@ const BODY_BYTES_MAX = 16 * 1024;
 /** What the bucket and member routes need to read and change the cluster configuration. */
 export interface ConfigRouteModules {
   readonly operations: Pick<Operations, "caughtUp">;
-  readonly view: Pick<NodeView, "document" | "id" | "member">;
+  readonly view: Pick<NodeView, "clusterConfig" | "id" | "member">;
   /** @throws KvError why the change was not made, or may not have been */
   readonly change: (change: ConfigChange, timeoutMs: number | undefined) => Promise<ClusterConfig>;
   readonly telemetry: Pick<Telemetry, "log">;
@@ -37,16 +37,16 @@ export async function changeConfig(
   }: { readonly requested: ConfigChange; readonly timeoutMs: number | undefined },
 ): Promise<ClusterConfig> {
   if (requested.kind === "plan") checkDead(requested, view);
-  const document = await change(requested, timeoutMs);
+  const clusterConfig = await change(requested, timeoutMs);
   const made = {
     user: user.name,
     requestId,
     traceparent,
     change: changeJson(requested),
-    version: document.version,
+    version: clusterConfig.version,
   };
   telemetry.log.info(made, "a user changed the cluster configuration");
-  return document;
+  return clusterConfig;
 }
 
 /**
@@ -58,7 +58,7 @@ export function checkDead(
   { dead }: Pick<PlanChange, "dead">,
   view: ConfigRouteModules["view"],
 ): void {
-  const { layout } = view.document;
+  const { layout } = view.clusterConfig;
   const alive = dead.filter((node) => {
     const isNewlyDead = layout.members.some(({ id }) => id === node) && !layout.isDead(node);
     return isNewlyDead && (node === view.id || view.member(node).state.kind === "connected");

@@ -19,7 +19,7 @@ import { keyNotFound } from "../response/key-not-found.ts";
 import {
   attemptOf,
   checkKvHeaders,
-  checkWhole,
+  rejectPartialWrite,
   contentHeaderOf,
   contextOf,
   parseQuery,
@@ -160,7 +160,7 @@ async function putKey(
   { operations }: KeyRouteModules,
 ): Promise<void> {
   const { request } = exchange;
-  checkWhole(request);
+  rejectPartialWrite(request);
   const requested = writeRequestOf(exchange, target, "put");
   // The body is read after all other checks, so that a client waiting for `100 Continue` does not upload a value that
   // would be rejected.

@@ -26,7 +26,7 @@ export async function handleMembers(
 ): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
   await operations.caughtUp("not-applied", timeoutMs);
-  respondJson(exchange, membersJson(view.document));
+  respondJson(exchange, membersJson(view.clusterConfig));
 }
 
 /** `PUT | DELETE /v1/members/{id}`: responds once the rebalance has started; it continues in the background. */

@@ -46,7 +46,10 @@ export async function metrics(exchange: Exchange, { telemetry }: NodeRouteModule
 export function showCluster(exchange: Exchange, { view }: NodeRouteModules): void {
   checkPlain(exchange);
   exchange.respondOverBudget();
-  respondJson(exchange, { ...clusterJson(view), ...bucketsJson(view.document, exchange.user) });
+  respondJson(exchange, {
+    ...clusterJson(view),
+    ...bucketsJson(view.clusterConfig, exchange.user),
+  });
 }
 
 /** `GET /v1/errors/{code}`: explains an error code. The `type` of every problem document links here. */

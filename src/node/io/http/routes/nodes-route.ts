@@ -24,8 +24,8 @@ export async function showNodes(
   const reports = await view.reports();
   const own = nodeReport(view, traffic.recent);
   // Only this node lists the buckets: the other lists would be identical, and there may be thousands.
-  const status = { ...own.status, ...bucketsJson(view.document, exchange.user) };
-  const ids = view.document.layout.members.map(({ id }) => id);
+  const status = { ...own.status, ...bucketsJson(view.clusterConfig, exchange.user) };
+  const ids = view.clusterConfig.layout.members.map(({ id }) => id);
   const nodes = [{ ...own, status }, ...reports.map(peerReport)].toSorted(
     (a, b) => placeOf(a.node, ids) - placeOf(b.node, ids),
   );

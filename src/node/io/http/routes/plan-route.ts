@@ -36,16 +36,16 @@ export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules
     }
     await modules.operations.caughtUp("not-applied", timeoutMs);
     checkDead(requested, modules.view);
-    return respondJson(exchange, planJson(changedConfig(modules.view.document, requested)));
+    return respondJson(exchange, planJson(changedConfig(modules.view.clusterConfig, requested)));
   }
   await modules.operations.caughtUp("not-applied", timeoutMs);
-  respondJson(exchange, planJson(modules.view.document));
+  respondJson(exchange, planJson(modules.view.clusterConfig));
 }
 
 /** The rebalance in progress in this cluster configuration. */
-function planJson(document: ClusterConfig): unknown {
-  const { layout, version } = document;
-  const wanted = requestedBy(document);
+function planJson(clusterConfig: ClusterConfig): unknown {
+  const { layout, version } = clusterConfig;
+  const wanted = requestedBy(clusterConfig);
   return {
     documentVersion: version,
     epoch: layout.epoch.number,
@@ -61,7 +61,7 @@ function planJson(document: ClusterConfig): unknown {
             sizes: Object.fromEntries(wanted.sizes),
             from: layout.fullMembers.map(memberFacts),
             to: layout.transfer?.to.map(memberFacts),
-            holdings: ownershipOf(document),
+            holdings: ownershipOf(clusterConfig),
           },
   };
 }

@@ -35,10 +35,10 @@ export async function handleUpgrade(
     const detail = `cannot finalise ${shown}: ${FIRST_FINAL_RELEASE} is the first release that supports finalisation`;
     throw new KvError("request-invalid", detail);
   }
-  const { document, upgrade } = modules.view;
+  const { clusterConfig, upgrade } = modules.view;
   const requested = finaliseChange(randomBytes(IDENTITY_BYTES), release);
-  const final = isFinal(document, release)
-    ? document
+  const final = isFinal(clusterConfig, release)
+    ? clusterConfig
     : await changeConfig(exchange, modules, { requested, timeoutMs });
-  respondJson(exchange, upgradeJson({ document: final, upgrade }));
+  respondJson(exchange, upgradeJson({ clusterConfig: final, upgrade }));
 }

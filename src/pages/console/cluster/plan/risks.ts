@@ -13,7 +13,7 @@ export function risksOf(
   layout: Layout,
   dead: readonly string[],
 ): readonly DataRisk[] {
-  const document = {
+  const clusterConfig = {
     version,
     layout,
     buckets: new Map(
@@ -24,7 +24,7 @@ export function risksOf(
     ),
     removed: new Set<never>(),
   };
-  return dataAtRisk(document, dead.map(parseNodeId)).toSorted(
+  return dataAtRisk(clusterConfig, dead.map(parseNodeId)).toSorted(
     (a, b) => b.partitions - a.partitions,
   );
 }

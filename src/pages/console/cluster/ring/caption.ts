@@ -1,4 +1,4 @@
-import type { Standing } from "../../../../health/effects.ts";
+import type { PartitionAvailability } from "../../../../health/effects.ts";
 import { percentOf } from "../../../../health/plans/uneven.ts";
 import type { Focus } from "./focus.ts";
 import { listed } from "../../../../health/names.ts";
@@ -8,7 +8,7 @@ import type { Ring } from "./model/owners.ts";
 export function captionOf(
   focus: Focus | undefined,
   { owners, slots }: Ring,
-  standings: readonly Standing[],
+  availabilities: readonly PartitionAvailability[],
 ): string {
   if (focus === undefined) {
     return `Keys are hashed into ${slots.length} partitions. The outermost colour of each partition is its first replica. Hover over a member or a partition for details.`;
@@ -17,7 +17,7 @@ export function captionOf(
     const { gaining = [], now = [] } = slots[focus.partition] ?? {};
     const what = focus.key === undefined ? "" : `'${focus.key}' is in `;
     const coming = gaining.length === 0 ? "" : ` The rebalance copies it to ${listed(gaining)}.`;
-    const text = `${what}partition ${focus.partition}, stored on ${listed(now)}${now.length === 1 ? "" : " (in preference order)"}.${coming}${troubleOf(standings[focus.partition])}`;
+    const text = `${what}partition ${focus.partition}, stored on ${listed(now)}${now.length === 1 ? "" : " (in preference order)"}.${coming}${troubleOf(availabilities[focus.partition])}`;
     return text.charAt(0).toUpperCase() + text.slice(1);
   }
   const owner = owners.find(({ id }) => id === focus.id);
@@ -31,8 +31,12 @@ export function captionOf(
     : `${id}${where} owns ${now} partitions, ${percentOf(now)} of the keys. It is the first replica of ${first} of them.${after}`;
 }
 
-function troubleOf(standing: Standing | undefined): string {
-  if (standing === undefined || (standing.isReadable && standing.isWritable)) return "";
-  const what = standing.isReadable ? "written" : standing.isWritable ? "read" : "read or written";
+function troubleOf(availability: PartitionAvailability | undefined): string {
+  if (availability === undefined || (availability.isReadable && availability.isWritable)) return "";
+  const what = availability.isReadable
+    ? "written"
+    : availability.isWritable
+      ? "read"
+      : "read or written";
   return ` It cannot be ${what}: too few replicas are available.`;
 }

@@ -4,7 +4,7 @@ import { Notice } from "../../../parts/notice.tsx";
 import { captionOf } from "./caption.ts";
 import { FindKey } from "./find-key.tsx";
 import { RingPicture } from "./ring.tsx";
-import { absent, ring, shownBucket, shownFocus, standings } from "./shown.ts";
+import { absent, ring, shownBucket, shownFocus, availabilities } from "./shown.ts";
 
 /** The partition map, with its key search and caption. */
 export function RingCard() {
@@ -30,11 +30,11 @@ export function RingCard() {
         ring={shown}
         shown={focus}
         unreachable={absent.value.down}
-        standings={standings.value}
+        availabilities={availabilities.value}
       />
       <Trouble />
       <p class="caption small soft" aria-live="polite">
-        {captionOf(focus, shown, standings.value)}{" "}
+        {captionOf(focus, shown, availabilities.value)}{" "}
         {focus?.kind === "partition" && focus.key !== undefined && (
           <a href={linkTo("keys", shownBucket.value?.name ?? "", focus.key)}>Open key</a>
         )}
@@ -46,8 +46,9 @@ export function RingCard() {
 /** The legend for the marks outside the ring. */
 function Trouble() {
   const count = (isReadable: boolean, isWritable: boolean): number =>
-    standings.value.filter(
-      (standing) => standing.isReadable === isReadable && standing.isWritable === isWritable,
+    availabilities.value.filter(
+      (availability) =>
+        availability.isReadable === isReadable && availability.isWritable === isWritable,
     ).length;
   const counts = [
     {

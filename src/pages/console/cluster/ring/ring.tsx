@@ -1,6 +1,6 @@
 import type { TargetedMouseEvent } from "preact";
 import { useMemo } from "preact/hooks";
-import type { Standing } from "../../../../health/effects.ts";
+import type { PartitionAvailability } from "../../../../health/effects.ts";
 import { Arc } from "./arc.tsx";
 import { pin, pinned, pointed } from "./focus.ts";
 import type { Focus } from "./focus.ts";
@@ -18,13 +18,13 @@ interface RingProps {
   readonly ring: Ring;
   readonly shown: Focus | undefined;
   /** One for each partition. */
-  readonly standings: readonly Standing[];
+  readonly availabilities: readonly PartitionAvailability[];
   /** The unreachable members. */
   readonly unreachable: ReadonlySet<string>;
 }
 
 /** The partition map as an SVG ring. Hovering over a member highlights its partitions, and vice versa. */
-export function RingPicture({ unreachable, ring, shown, standings }: RingProps) {
+export function RingPicture({ unreachable, ring, shown, availabilities }: RingProps) {
   const point = (event: PointerEvent & TargetedMouseEvent<SVGSVGElement>): void => {
     if (event.pointerType !== "touch") pointed.value = pointedAt(event, ring);
   };
@@ -55,7 +55,7 @@ export function RingPicture({ unreachable, ring, shown, standings }: RingProps) 
         unreachable={unreachable}
         lit={shown?.kind === "member" ? shown.id : undefined}
       />
-      <Marks standings={standings} />
+      <Marks availabilities={availabilities} />
       {shown === undefined && <BackgroundLinks ring={ring} />}
       {shown?.kind === "member" && <MemberLinks ring={ring} id={shown.id} />}
       {ring.owners.map((owner) => (
@@ -150,11 +150,11 @@ function valueText(shown: Focus | undefined, { slots }: Ring): string {
 const [INNER, OUTER] = RADIUS.marks;
 
 /** Marks outside the ring for partitions with too few available replicas. */
-function Marks({ standings }: { readonly standings: readonly Standing[] }) {
-  const pathOf = (holds: (standing: Standing) => boolean): string =>
-    standings
-      .map((standing, partition) =>
-        holds(standing)
+function Marks({ availabilities }: { readonly availabilities: readonly PartitionAvailability[] }) {
+  const pathOf = (holds: (availability: PartitionAvailability) => boolean): string =>
+    availabilities
+      .map((availability, partition) =>
+        holds(availability)
           ? sectorPath(partitionSector(partition, { inner: INNER, outer: OUTER }))
           : "",
       )

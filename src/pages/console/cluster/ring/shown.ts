@@ -1,6 +1,6 @@
 import { computed, signal } from "@preact/signals";
 import { DEFAULT_BUCKET } from "../../../../core/buckets/bucket.ts";
-import { absentOf, standingsOf } from "../../../../health/effects.ts";
+import { absentOf, availabilityOf } from "../../../../health/effects.ts";
 import { plannedLayout } from "../../../../health/placement.ts";
 import { layout, newest, statuses } from "../known.ts";
 import { previewed } from "../plan/previewed.ts";
@@ -46,8 +46,8 @@ export const shownFocus = computed(() => {
 export const absent = computed(() => absentOf(statuses.value));
 
 /** The read and write availability of each partition. */
-export const standings = computed(() => {
+export const availabilities = computed(() => {
   const [bucket, present, status] = [shownBucket.value, layout.value, newest.value];
   if (bucket === undefined || present === undefined || status === undefined) return [];
-  return standingsOf(bucket, { status, layout: present, absent: absent.value });
+  return availabilityOf(bucket, { status, layout: present, absent: absent.value });
 });

@@ -1,4 +1,4 @@
-import { heldIn } from "../../../../client/responses/value-fields.ts";
+import { contentsIn } from "../../../../client/responses/value-fields.ts";
 import { utf8Text } from "../../../../core/encoding/bytes.ts";
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
 import { byteTextOf } from "../names/byte-text.ts";
@@ -21,21 +21,21 @@ export interface Change {
 
 export function changeOf(item: NamedKey): Change {
   const fields = fieldsOf(item) ?? new Map<string, unknown>();
-  const held = heldIn(fields);
+  const contents = contentsIn(fields);
   const what = fields.has("deleted")
     ? "deleted"
     : fields.has("expired")
       ? "expired"
-      : held?.kind === "siblings"
+      : contents?.kind === "siblings"
         ? "siblings"
         : "written";
   const preview =
-    held === undefined
+    contents === undefined
       ? ""
-      : held.kind === "siblings"
-        ? `${held.siblings.length} siblings`
-        : previewOf(held.value);
-  const newest = held?.kind === "siblings" ? held.siblings[0]?.lastModified : undefined;
+      : contents.kind === "siblings"
+        ? `${contents.siblings.length} siblings`
+        : previewOf(contents.value);
+  const newest = contents?.kind === "siblings" ? contents.siblings[0]?.lastModified : undefined;
   const at = textIn(fields, "lastModified") ?? newest;
   return { key: byteTextOf(item), what, preview, at, state: `${what} ${textIn(fields, "etag")}` };
 }

@@ -3,7 +3,7 @@ import { utf8 } from "../../../../core/encoding/bytes.ts";
 import type { Condition } from "../../../../core/version/strong/condition.ts";
 import type { ReadResult, WriteResult } from "../../../../ports/operations.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { KEY, valuesOf } from "../cluster/held.ts";
+import { KEY, valuesOf } from "../cluster/stored-values.ts";
 import type { PlayingMachine } from "../cluster/playing-machine.ts";
 import { call, TIMEOUT_MS } from "./call.ts";
 

@@ -3,7 +3,7 @@ import { SIBLINGS_MAX } from "../../../../core/buckets/bucket.ts";
 import { dotText } from "../../../../core/version/dot.ts";
 import type { Version } from "../../../../core/version/version.ts";
 import type { ReadResult } from "../../../../ports/operations.ts";
-import { textOf } from "../cluster/held.ts";
+import { textOf } from "../cluster/stored-values.ts";
 import type { ClientOp } from "./history.ts";
 import { get, put, shown } from "./requests.ts";
 import { done } from "./work.ts";

@@ -1,6 +1,6 @@
 import { KvError } from "../../../../core/errors.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { held } from "../cluster/held.ts";
+import { storedValues } from "../cluster/stored-values.ts";
 import type { ClientOp, History } from "./history.ts";
 import type { Caller } from "./requests.ts";
 
@@ -49,7 +49,7 @@ export async function done<T>(
   work: () => Promise<T>,
 ): Promise<{ readonly ended: Ended<T>; readonly facts: Facts; readonly common: Common }> {
   const node = caller.machine.id;
-  const before = heldNow(caller.cluster);
+  const before = storedNow(caller.cluster);
   const call = history.instant();
   const ended = await work().then(
     (result): Ended<T> => ({ outcome: "ok", result, error: undefined }),
@@ -65,6 +65,6 @@ export async function done<T>(
 }
 
 /** What each replica stores for the key, including replicas that are down. */
-export function heldNow({ replicas }: Cluster): ReadonlyMap<string, readonly string[]> {
-  return new Map(replicas.map(({ disk, id }) => [id, held(disk)]));
+export function storedNow({ replicas }: Cluster): ReadonlyMap<string, readonly string[]> {
+  return new Map(replicas.map(({ disk, id }) => [id, storedValues(disk)]));
 }

@@ -8,7 +8,7 @@ import { InProcessNetwork } from "../../../../testing/in-process-network.ts";
 import type { Message } from "../../../../testing/in-process-network.ts";
 import { SeededRng } from "../../../../testing/seeded-rng.ts";
 import { VirtualTime } from "../../../../testing/virtual-clock.ts";
-import { ADDRESS, held } from "./held.ts";
+import { ADDRESS, storedValues } from "./stored-values.ts";
 import { PlayingMachine } from "./playing-machine.ts";
 import { summaryOf } from "./message-summary.ts";
 import type { Settings } from "./settings.ts";
@@ -48,13 +48,13 @@ export class Cluster {
     this.#network.fate = (message) => this.#carry(message);
     const ids = Array.from({ length: settings.nodes }, (_, i) => parseNodeId(`n${i + 1}`));
     const { mode, n, r, w } = settings;
-    const document = clusterConfigOf(ids, { mode, n, r, w, blindWrites: "sibling" });
+    const clusterConfig = clusterConfigOf(ids, { mode, n, r, w, blindWrites: "sibling" });
     this.machines = ids.map((id) => {
       const { rng, time } = this;
-      const modules = { document, network: this.#network, rng: rng.fork(id), time };
+      const modules = { clusterConfig, network: this.#network, rng: rng.fork(id), time };
       return new PlayingMachine(id, modules);
     });
-    this.replicas = replicasIn(document).flatMap(
+    this.replicas = replicasIn(clusterConfig).flatMap(
       (id) => this.machines.find((it) => it.id === id) ?? [],
     );
   }
@@ -122,7 +122,9 @@ export class Cluster {
   #carry(message: Message): readonly number[] {
     const { from, to } = message;
     const sender = this.machines.find(({ id }) => id === from);
-    const summary = summaryOf(message, () => (sender === undefined ? [] : held(sender.disk)));
+    const summary = summaryOf(message, () =>
+      sender === undefined ? [] : storedValues(sender.disk),
+    );
     if (summary === undefined) return [BACKGROUND_LATENCY_MS];
     const ms = this.latencyMs();
     const sentAt = this.nowMs;

@@ -12,7 +12,7 @@ import { decodeRequest } from "../../../../core/messages/request.ts";
 import type { PeerRequest } from "../../../../core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../../core/record-key.ts";
 import type { Message } from "../../../../testing/in-process-network.ts";
-import { ADDRESS, valuesOf } from "./held.ts";
+import { ADDRESS, valuesOf } from "./stored-values.ts";
 
 /** A summary of a message about the key. It is part of the checksum in shared links, so its strings must not change. */
 export type MessageSummary =
@@ -29,19 +29,19 @@ const PARTITION = partitionOfRecordKey(ADDRESS);
 /**
  * Summarises a message between nodes.
  *
- * @param heldBy returns the values that the sender of a response stores
+ * @param storedBy returns the values that the sender of a response stores
  * @returns undefined if the message is not about the key, such as a heartbeat
  */
 export function summaryOf(
   { leg, payload, request: encoded }: Pick<Message, "leg" | "payload" | "request">,
-  heldBy: () => readonly string[],
+  storedBy: () => readonly string[],
 ): MessageSummary | undefined {
   if (leg !== "request" && leg !== "answer") return undefined;
   const { request } = decodeRequest(encoded);
   const summary = requestSummaryOf(request);
   if (summary === undefined || leg === "request") return summary;
   if (!isGranted(request, payload)) return { kind: "refuses" };
-  return summary.kind === "asks" ? { kind: "tells", values: heldBy() } : { kind: "agrees" };
+  return summary.kind === "asks" ? { kind: "tells", values: storedBy() } : { kind: "agrees" };
 }
 
 function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {

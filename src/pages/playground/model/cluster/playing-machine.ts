@@ -17,25 +17,25 @@ const REQUEST_MS_MAX = 1_000;
 export type NodeState = "serving" | "starting" | "copying" | "paused" | "down";
 
 interface PlayingMachineModules extends MachineModules {
-  readonly document: ClusterConfig;
+  readonly clusterConfig: ClusterConfig;
 }
 
 /** A simulated machine that runs until the user injects a fault. */
 export class PlayingMachine extends Machine {
-  readonly #document: ClusterConfig;
+  readonly #clusterConfig: ClusterConfig;
   /** Callbacks of the requests that wait for the current process. They are called if it dies. */
   readonly #deathListeners = new Set<() => void>();
   #isPaused = false;
 
-  constructor(id: NodeId, { document, ...modules }: PlayingMachineModules) {
+  constructor(id: NodeId, { clusterConfig, ...modules }: PlayingMachineModules) {
     super({ id, requestTimeoutMaxMs: REQUEST_MS_MAX }, modules);
-    this.#document = document;
+    this.#clusterConfig = clusterConfig;
   }
 
   get state(): NodeState {
     if (!this.isUp) return "down";
     if (this.#isPaused) return "paused";
-    if (this.node === undefined || !this.node.isInformed) return "starting";
+    if (this.node === undefined || !this.node.hasClusterConfig) return "starting";
     return this.isInSync ? "serving" : "copying";
   }
 
@@ -50,11 +50,11 @@ export class PlayingMachine extends Machine {
     this.run(async (options, equipment) => {
       const node = await Node.open(options, {
         ...equipment,
-        document: this.#document,
+        clusterConfig: this.#clusterConfig,
         onStorageError: (error) => equipment.clock.soon(() => fail(error)),
       });
       // Like a real process, serve clients only after the peers have reported their history of this data directory.
-      await Promise.race([node.judged(), sleep(equipment.clock, PEER_REPORTS_MS_MAX)]);
+      await Promise.race([node.startupChecked(), sleep(equipment.clock, PEER_REPORTS_MS_MAX)]);
       return node;
     }).catch(fail);
   }

@@ -1,5 +1,5 @@
 import type { Cluster } from "../cluster/cluster.ts";
-import { held } from "../cluster/held.ts";
+import { storedValues } from "../cluster/stored-values.ts";
 import type { PlayingMachine } from "../cluster/playing-machine.ts";
 import type { LostDisk } from "../verdicts/scene.ts";
 import type { LinkAction, NodeAction } from "./step.ts";
@@ -29,7 +29,7 @@ export class Faults {
         machine.start();
         return `${id} starts`;
       case "break":
-        this.lostDisks.push({ node: id, values: held(machine.disk) });
+        this.lostDisks.push({ node: id, values: storedValues(machine.disk) });
         this.#cluster.kill(machine);
         machine.loseDisk();
         return `The disk of ${id} fails and is replaced with an empty one`;

@@ -1,5 +1,5 @@
 import type { NodeState } from "../cluster/playing-machine.ts";
-import { held } from "../cluster/held.ts";
+import { storedValues } from "../cluster/stored-values.ts";
 import type { Client } from "../clients/client.ts";
 import type { VerdictTone } from "../verdicts/verdict.ts";
 import type { Run } from "./run.ts";
@@ -49,7 +49,7 @@ export function pictureOf(run: Run): Picture {
   const nodes = clients.map((client, i): NodePicture => {
     const { disk, id, state, wallOffsetMs } = client.machine;
     const isReplica = replicas.includes(client.machine);
-    const values = held(disk);
+    const values = storedValues(disk);
     const drawn = clientPicture(client, run);
     return { number: i + 1, id, state, isReplica, aheadMs: wallOffsetMs, values, client: drawn };
   });

@@ -9,7 +9,7 @@ import { History } from "../clients/history.ts";
 import type { ClientOp } from "../clients/history.ts";
 import { Names } from "../clients/names.ts";
 import type { Sizes } from "../clients/requests.ts";
-import { heldNow } from "../clients/work.ts";
+import { storedNow } from "../clients/work.ts";
 import { assess } from "../verdicts/assess.ts";
 import type { Verdict } from "../verdicts/verdict.ts";
 import { named } from "../verdicts/format.ts";
@@ -154,7 +154,7 @@ export class Run {
     const aheadMs = new Map(cluster.machines.map((it) => [it.id as string, it.wallOffsetMs]));
     const { lostDisks } = this.#faults;
     const reported = new Set(this.log.entries.flatMap((entry) => entry.verdict?.missed ?? []));
-    const scene = { settings, held: heldNow(cluster), lostDisks, aheadMs, reported };
+    const scene = { settings, held: storedNow(cluster), lostDisks, aheadMs, reported };
     const { error, kind, node, values } = op;
     this.log.trace(this.nowMs, [node, kind, error?.code, ...values].join(" "));
     const verdict: Verdict = assess(op, this.ops, scene);

@@ -133,7 +133,7 @@ test("GET /v1/buckets lists them; HEAD has no body; what was removed is named", 
     }),
     { kind: "remove", name: parseBucketName("gone") },
   );
-  api = await openApi({ view: { document: removed } });
+  api = await openApi({ view: { clusterConfig: removed } });
   const list: unknown = await (await fetchFrom(api, "/v1/buckets")).json();
   expect(list).toMatchObject({
     documentVersion: 3,

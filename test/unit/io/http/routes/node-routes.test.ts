@@ -98,8 +98,10 @@ describe("/v1/cluster", () => {
     await api?.drain();
     const [n4] = parsePeers("n4=h4:4");
     if (n4 === undefined) throw new Error("there is one peer");
-    const document = changedConfig(FIRST, { kind: "add-member", member: n4 });
-    const moving = (await (await ask("/v1/cluster", { document, arriving: 57 })).json()) as object;
+    const clusterConfig = changedConfig(FIRST, { kind: "add-member", member: n4 });
+    const moving = (await (
+      await ask("/v1/cluster", { clusterConfig, arriving: 57 })
+    ).json()) as object;
     const [from, to] = [
       ["n1", "n2", "n3"],
       ["n1", "n2", "n3", "n4"],
@@ -130,8 +132,8 @@ describe("/v1/cluster", () => {
     const programs = [n1, { ...n2, release: "0.1.0", since: undefined }];
     const mixed = await tell({ upgrade: { programs, finalAtMs: undefined } });
     expect(mixed["upgrade"]).toEqual({ ...common, awaited: "n2 runs 0.1.0", finalAt: null });
-    const document = changedConfig(FIRST, finaliseChange(new Uint8Array(8)));
-    const final = await tell({ document, upgrade: { programs: PROGRAMS, finalAtMs } });
+    const clusterConfig = changedConfig(FIRST, finaliseChange(new Uint8Array(8)));
+    const final = await tell({ clusterConfig, upgrade: { programs: PROGRAMS, finalAtMs } });
     expect(final["upgrade"]).toEqual({
       release: FINAL_RELEASE,
       final: FINAL_RELEASE,

@@ -11,14 +11,14 @@ let api: HttpApi | undefined;
 afterEach(() => api?.drain());
 
 /** A node that makes each change of this document, and tells which ones it was asked for. */
-async function open(document: ClusterConfig = decidedDocument(FOUR)) {
+async function open(clusterConfig: ClusterConfig = decidedDocument(FOUR)) {
   const asked: ConfigChange[] = [];
   const opened = await openApi({
     change: async (change) => {
       asked.push(change);
-      return changedConfig(document, change);
+      return changedConfig(clusterConfig, change);
     },
-    view: { document },
+    view: { clusterConfig },
   });
   api = opened;
   const ask = (method: string, body?: unknown): Promise<Response> =>

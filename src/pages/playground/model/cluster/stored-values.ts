@@ -12,7 +12,7 @@ export const KEY: Key = parseKey(utf8("cart"));
 export const ADDRESS = recordKey(DEFAULT_BUCKET, KEY);
 
 /** The values that a disk stores for the key: none, one, or several siblings. */
-export function held(disk: MemoryDisk): readonly string[] {
+export function storedValues(disk: MemoryDisk): readonly string[] {
   const bytes = disk.get(ADDRESS);
   const record = bytes && decodeRecord(ADDRESS, bytes);
   return record?.kind === "record" ? valuesOf(record.versions) : [];
