@@ -36,7 +36,7 @@ const E2E_CI = [
   "test/e2e/{changes,console,coordinators,logs,metrics,released,tls}.test.ts",
   "test/e2e/backup/{durable-names,restore}.test.ts",
   "test/e2e/front/{front-routes,front-streams}.test.ts",
-  "test/e2e/install/{backup-scripts,install,readme-examples}.test.ts",
+  "test/e2e/install/{backup-scripts,install,readme-examples,tutorial}.test.ts",
   "test/e2e/kv/{kv-dev,kv-pipes,kv-serve,kv-signals,status}.test.ts",
   "test/e2e/pages/{health,keys,playground}.test.ts",
   "test/jepsen-like/quorum-reads.test.ts",

@@ -39,7 +39,7 @@ export function addTimeout(command: KvCommand): KvCommand {
   return command.option("--timeout <MS>", docOf("timeout"), wholeNumber);
 }
 
-export function addKey(command: KvCommand, argument = "<KEY>"): KvCommand {
+export function addKeyArgument(command: KvCommand, argument = "<KEY>"): KvCommand {
   return addBucketOptions(command.addArgument(new Argument(argument, "the key"))).addOption(
     new Option("--key-encoding <ENCODING>", "how KEY is written; base64url can name any bytes")
       .choices(["utf8", "base64url"])
@@ -63,7 +63,7 @@ export function addWriteOptions(command: KvCommand): KvCommand {
 }
 
 /** Options of a command that writes one key. */
-export function addOneWrite(command: KvCommand): KvCommand {
+export function addSingleWriteOptions(command: KvCommand): KvCommand {
   return addWriteOptions(command)
     .option(
       "--write-id <ID>",

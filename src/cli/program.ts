@@ -32,7 +32,7 @@ import { Output } from "./output/output.ts";
 import { applySettings } from "./settings/apply.ts";
 import { ineffectiveFlags } from "./settings/ineffective-flags.ts";
 import { SETTINGS, docOf, fileOf } from "./settings/table.ts";
-import type { Exits } from "./exits.ts";
+import type { ActionWrapper } from "./action-wrapper.ts";
 import type { Shell } from "./shell.ts";
 import { escapeControls } from "./output/terminal-text.ts";
 
@@ -77,12 +77,12 @@ function asFlag(argv: readonly string[], program: Command): readonly string[] {
 }
 
 /** Builds all commands. Whether their actions run is up to `exits`: tests and docs run none. */
-export function buildProgram(shell: Shell, exits: Exits): KvCommand {
+export function buildProgram(shell: Shell, wrapAction: ActionWrapper): KvCommand {
   const program = new KvCommand("kv");
   describeProgram(program, shell);
   for (const [title, commands] of GROUPS) {
     program.commandsGroup(title);
-    for (const add of commands) add(program, shell, exits);
+    for (const add of commands) add(program, shell, wrapAction);
   }
   // Added last, so that it appears in the last group.
   return program.helpCommand("help [command]", "explain a command");

@@ -128,11 +128,11 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
 
   get upgrade(): UpgradeView {
     const { membership } = this.#parts.cluster;
-    const programs = this.clusterConfig.layout.members.map(({ id }): MemberReleaseInfo => {
+    const releases = this.clusterConfig.layout.members.map(({ id }): MemberReleaseInfo => {
       const { directoryId, identity, release, since } = membership.introductionOf(id) ?? {};
       return { id, release, since, identity, directoryId };
     });
-    return { programs, finalAtMs: undefined };
+    return { releases, finalAtMs: undefined };
   }
 
   showState(): void {

@@ -41,7 +41,7 @@ interface MaintenanceModules {
   readonly configManager: ConfigManager;
   readonly ownership: Ownership;
   readonly membership: Membership;
-  readonly programs: () => readonly MemberReleaseInfo[];
+  readonly releases: () => readonly MemberReleaseInfo[];
   readonly replicas: MemberReplicas;
   readonly rng: Rng;
   readonly store: Store;
@@ -64,7 +64,7 @@ export class Maintenance {
 
   constructor(options: MaintenanceOptions, modules: MaintenanceModules) {
     const { changes, clock, coordinator, clusterConfig, configManager, ownership } = modules;
-    const { membership, programs, replicas, rng, store, telemetry } = modules;
+    const { membership, releases, replicas, rng, store, telemetry } = modules;
     const { commits, storage, stored } = store;
     const { tombstoneGc } = ownership;
     const self = options.id;
@@ -124,7 +124,7 @@ export class Maintenance {
       clock,
       configManager,
       isClockSafe: () => membership.clockGuard.isRight(),
-      programs,
+      releases,
       rng,
       telemetry,
     });

@@ -280,8 +280,8 @@ function createControlParts(
     store,
     zone,
   });
-  const programs = (): readonly MemberReleaseInfo[] => introductions.programs();
-  const changes = createConfigurationChanges(parts, programs);
+  const releases = (): readonly MemberReleaseInfo[] => introductions.releases();
+  const changes = createConfigurationChanges(parts, releases);
   const maintenance = new Maintenance(options, {
     changes,
     clock,
@@ -290,7 +290,7 @@ function createControlParts(
     configManager,
     ownership,
     membership,
-    programs,
+    releases,
     replicas,
     rng,
     store,
@@ -328,7 +328,7 @@ function createControlParts(
 
 function createConfigurationChanges(
   parts: Pick<NodeParts, "cluster" | "environment" | "persistent">,
-  programs: () => readonly MemberReleaseInfo[],
+  releases: () => readonly MemberReleaseInfo[],
 ): ConfigChanges {
   const { self, clock, rng } = parts.environment;
   const { client, configManager, membership } = parts.cluster;
@@ -351,7 +351,7 @@ function createConfigurationChanges(
     configManager,
     isResponding,
     majority,
-    programs,
+    releases,
   });
 }
 

@@ -41,7 +41,7 @@ export interface AccessView {
 
 /** The progress of the cluster's upgrade to this node's release. */
 export interface UpgradeView {
-  readonly programs: readonly MemberReleaseInfo[];
+  readonly releases: readonly MemberReleaseInfo[];
   /** When it will be finalised automatically, in milliseconds since 1970; undefined if that is not scheduled. */
   readonly finalAtMs: number | undefined;
 }

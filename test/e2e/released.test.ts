@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
 import type { Reading } from "../../src/client/client.ts";
-import { FINAL_RELEASE } from "../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../src/core/releases/features.ts";
 import { kvMain } from "../support/build-of.ts";
 import { formerRelease, needsFormer } from "../support/former/release.ts";
 import { needs } from "../support/needs.ts";
@@ -117,8 +117,8 @@ test.each([
 
     // Once none of them can go back, what the released version cannot read may be written.
     const status = await client.cluster(`${cluster.urls[0]}`);
-    expect(status.upgrade).toMatchObject({ release: FINAL_RELEASE, final, awaited: null });
-    await client.finaliseUpgrade(FINAL_RELEASE);
+    expect(status.upgrade).toMatchObject({ release: FORMAT_RELEASE, final, awaited: null });
+    await client.finaliseUpgrade(FORMAT_RELEASE);
     await client.put("large", "f".repeat(20_000));
     expect(await held(client, wanted)).toEqual(wanted);
     await Promise.all(Object.values(cluster.nodes).map((node) => node.restart()));
@@ -195,7 +195,7 @@ test.skipIf(!needsFormer())(
       await cluster.mend();
       expect(await held(client, CLUSTER_HELD)).toEqual(CLUSTER_HELD);
     }
-    await client.finaliseUpgrade(FINAL_RELEASE);
+    await client.finaliseUpgrade(FORMAT_RELEASE);
 
     const n1 = cluster.node("n1");
     upgraded.delete("n1");
@@ -203,7 +203,7 @@ test.skipIf(!needsFormer())(
     n1.start();
     n1.expectEnd();
     expect((await n1.ended()).code).not.toBe(0);
-    expect(n1.log()).toContain(`the cluster's upgrade to ${FINAL_RELEASE} is final`);
+    expect(n1.log()).toContain(`the cluster's upgrade to ${FORMAT_RELEASE} is final`);
     upgraded.add("n1");
     await cluster.mend();
     expect(await held(client, CLUSTER_HELD)).toEqual(CLUSTER_HELD);

@@ -1,4 +1,4 @@
-import { countersOf, meets } from "../indexed/collection-history.ts";
+import { countersOf, quorumsOverlap } from "../indexed/collection-history.ts";
 import type { CompletedRead } from "../indexed/collection-history.ts";
 import type { Addition } from "../collection-operation.ts";
 import { Evidence } from "../evidence.ts";
@@ -49,7 +49,7 @@ function checkRead(
     const counts =
       addition.outcome === "ok" &&
       (addition.end ?? Infinity) < operation.call &&
-      meets(operation, addition) !== false;
+      quorumsOverlap(operation, addition) !== false;
     if (counts) certain += addition.value;
     else pending.push(addition.value);
   }

@@ -1,4 +1,4 @@
-import { meets } from "../indexed/collection-history.ts";
+import { quorumsOverlap } from "../indexed/collection-history.ts";
 import type { CompletedRead, CollectionHistory } from "../indexed/collection-history.ts";
 import type { Addition, CollectionOperation, CollectionRead } from "../collection-operation.ts";
 
@@ -47,7 +47,7 @@ export class SetElement {
    */
   observedBefore(read: CollectionRead, must: boolean): CollectionOperation | undefined {
     const counts = (observed: CollectionOperation): boolean => {
-      const met = (observed.end ?? Infinity) < read.call ? meets(read, observed) : false;
+      const met = (observed.end ?? Infinity) < read.call ? quorumsOverlap(read, observed) : false;
       return must ? met === true : met !== false;
     };
     return this.#acknowledgements.find(counts) ?? this.shownBy.find(counts);

@@ -35,8 +35,8 @@ function isNumber(it: unknown): it is number {
 
 function collections<A extends Addition["value"], T extends CollectionRead["value"]>(
   operations: readonly CollectionOperation[],
-  isAdded: (value: Addition["value"]) => value is A,
-  isRead: (value: CollectionRead["value"]) => value is T,
+  isAddedValue: (value: Addition["value"]) => value is A,
+  isReadValue: (value: CollectionRead["value"]) => value is T,
 ): readonly CollectionHistory<A, T>[] {
   const byKey = new Map<
     string,
@@ -44,27 +44,31 @@ function collections<A extends Addition["value"], T extends CollectionRead["valu
   >();
   for (const operation of operations.toSorted((a, b) => a.call - b.call)) {
     const { key } = operation;
-    const of = byKey.get(key) ?? { key, additions: [], reads: [] };
+    const history = byKey.get(key) ?? { key, additions: [], reads: [] };
+    // A failed addition may still take effect, so it is kept. A failed read observed nothing.
     if (operation.kind === "add") {
-      if (!isAdded(operation.value)) continue;
-      of.additions.push({ ...operation, value: operation.value });
+      if (!isAddedValue(operation.value)) continue;
+      history.additions.push({ ...operation, value: operation.value });
     } else {
-      if (operation.outcome !== "ok" || !isRead(operation.value)) continue;
-      of.reads.push({ operation, value: operation.value });
+      if (operation.outcome !== "ok" || !isReadValue(operation.value)) continue;
+      history.reads.push({ operation, value: operation.value });
     }
-    byKey.set(key, of);
+    byKey.set(key, history);
   }
   return [...byKey.values()];
 }
 
 /**
  * Whether a read's quorum must overlap that of an earlier operation. When that operation has ended, W replicas store
- * an addition, and R replicas store what a read returned. undefined if the history lacks the quorum sizes of either.
+ * an addition, and after read repair R replicas store what a read returned.
+ *
+ * @returns undefined if the history lacks the quorum sizes of either operation
  */
-export function meets(
-  { sizes: read }: CollectionOperation,
-  { kind, sizes: observed }: CollectionOperation,
+export function quorumsOverlap(
+  read: CollectionOperation,
+  earlier: CollectionOperation,
 ): boolean | undefined {
-  if (read === undefined || observed === undefined) return undefined;
-  return read.r + (kind === "add" ? observed.w : observed.r) > read.n;
+  if (read.sizes === undefined || earlier.sizes === undefined) return undefined;
+  const stored = earlier.kind === "add" ? earlier.sizes.w : earlier.sizes.r;
+  return read.sizes.r + stored > read.sizes.n;
 }

@@ -11,7 +11,7 @@ import type { GlobalFlags } from "../settings/global-flags.ts";
 import { readHistory } from "../check/history-file.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Output } from "../output/output.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 interface CheckFlags extends GlobalFlags {
@@ -20,7 +20,7 @@ interface CheckFlags extends GlobalFlags {
   readonly asIfStrict?: boolean;
 }
 
-export function addCheck(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addCheck(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("check")
     .argument("<FILE>", "the history, one JSON object per line, - for stdin")
@@ -36,7 +36,7 @@ export function addCheck(program: KvCommand, shell: Shell, exits: Exits): void {
       "kv check history.jsonl --as-if-strict -o json",
     );
   command.action(
-    exits(async (output, file: string, _flags: unknown, self: Command) => {
+    wrapAction(async (output, file: string, _flags: unknown, self: Command) => {
       const { replicas, checkers, ...flags } = self.optsWithGlobals<CheckFlags>();
       if (file === "-" && replicas === "-") {
         throw new CliError(EXIT.usage, "the history and the replicas cannot both come from stdin");

@@ -5,13 +5,13 @@ import { specOf } from "../completion/spec.ts";
 import { zshScript } from "../completion/zsh.ts";
 import { EXIT } from "../exit-code.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 const SCRIPTS = { bash: bashScript, zsh: zshScript, fish: fishScript } as const;
 type ShellName = keyof typeof SCRIPTS;
 
-export function addCompletion(program: KvCommand, _shell: Shell, exits: Exits): void {
+export function addCompletion(program: KvCommand, _shell: Shell, wrapAction: ActionWrapper): void {
   program
     .command("completion")
     .addArgument(new Argument("<SHELL>", "your shell").choices(Object.keys(SCRIPTS)))
@@ -26,7 +26,7 @@ export function addCompletion(program: KvCommand, _shell: Shell, exits: Exits): 
       "kv completion fish > ~/.config/fish/completions/kv.fish",
     )
     .action(
-      exits(async (output, shell: ShellName) => {
+      wrapAction(async (output, shell: ShellName) => {
         await output.data(SCRIPTS[shell](specOf(program)));
         return EXIT.ok;
       }),

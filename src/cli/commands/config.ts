@@ -7,10 +7,14 @@ import type { Effective, Profile } from "../settings/effective.ts";
 import { SETTINGS } from "../settings/table.ts";
 import type { SettingSpec } from "../settings/table.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
-export function addConfigCommands(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addConfigCommands(
+  program: KvCommand,
+  shell: Shell,
+  wrapAction: ActionWrapper,
+): void {
   const group = program
     .command("config")
     .summary("see which settings apply, and why")
@@ -32,7 +36,7 @@ export function addConfigCommands(program: KvCommand, shell: Shell, exits: Exits
     "kv config show --profile staging -o json",
   );
   command.action(
-    exits(async (output, _flags: unknown, self: Command) => {
+    wrapAction(async (output, _flags: unknown, self: Command) => {
       const { origin } = self.opts<{ origin?: boolean }>();
       const { profile, settings } = await settingsOf(self, shell.env);
       await print(output, { profile, settings, withOrigin: origin === true });

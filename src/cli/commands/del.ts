@@ -2,14 +2,14 @@ import type { Command } from "commander";
 import { EXIT } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { keyName } from "../output/json-bytes.ts";
-import { addKey, addOneWrite, keyOf } from "../key-options.ts";
+import { addKeyArgument, addSingleWriteOptions, keyOf } from "../key-options.ts";
 import type { WriteFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { reportWritten, withWriteId } from "../output/written.ts";
 
-export function addDel(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addDel(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("del")
     .summary("delete a key")
@@ -17,21 +17,21 @@ export function addDel(program: KvCommand, shell: Shell, exits: Exits): void {
       "Deletes a key. Deleting a key that has no value succeeds. " +
         "Exit code 4: the condition of --if-match was not met, and nothing was deleted.",
     );
-  addOneWrite(addKey(command)).examples(
+  addSingleWriteOptions(addKeyArgument(command)).examples(
     "kv del greeting",
     "kv del greeting -w all",
-    "kv del job-7 -b locks --if-match 107tdfeu0hs-170rg8p   # the ETag that put -o json printed: never deletes another client's lock",
+    "kv del job-7 -b locks --if-match 107tdfeu0hs-170rg8p   # only if the key still has the ETag from `kv put -o json`",
   );
   command.action(
-    exits(async (output, text: string, _flags: unknown, self: Command) => {
+    wrapAction(async (output, text: string, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<WriteFlags>();
       const key = keyOf(text, flags.keyEncoding);
       const { bucket, w, durability, causalContext: context, ifMatch, timeout } = flags;
       await using client = await openClient(flags);
       const limits = { timeoutMs: timeout, signal: shell.signal };
       const options = { bucket, w, durability, context, ifMatch, ...limits };
-      const written = await withWriteId(flags, (identity) =>
-        client.delete(key, { ...options, ...identity }),
+      const written = await withWriteId(flags, (idempotency) =>
+        client.delete(key, { ...options, ...idempotency }),
       );
       await reportWritten(output, { bucket, key, written, note: `deleted ${keyName(key)}` });
       return EXIT.ok;

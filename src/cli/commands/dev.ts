@@ -10,7 +10,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { wholeNumber } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 /** Fewer than the distance between the two port ranges, and about as many as one machine can run. */
@@ -25,7 +25,7 @@ interface DevFlags {
   readonly verbose?: boolean;
 }
 
-export function addDev(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addDev(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   program
     .command("dev")
     .summary("run a cluster on this machine")
@@ -56,7 +56,7 @@ export function addDev(program: KvCommand, shell: Shell, exits: Exits): void {
       "KV_LOG_LEVEL=debug kv dev --verbose",
       "kv dev -o jsonl                            # prints one line for scripts when all nodes are ready",
     )
-    .action(exits((output, flags: DevFlags) => runCluster(flags, { output, shell })));
+    .action(wrapAction((output, flags: DevFlags) => runCluster(flags, { output, shell })));
 }
 
 async function runCluster(

@@ -7,7 +7,7 @@ import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import { givenTimeout, isBucketTyped } from "../settings/apply.ts";
 import { exportRows } from "../rows/export-rows.ts";
 import type { ExportTally } from "../rows/export-rows.ts";
@@ -28,7 +28,7 @@ interface ExportFlags extends KeyFlags, Choice {
   readonly concurrency: number;
 }
 
-export function addExport(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addExport(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("export")
     .argument("<FILE>", "file to write, - for stdout")
@@ -43,7 +43,7 @@ export function addExport(program: KvCommand, shell: Shell, exits: Exits): void 
       'printf \'{"key":"greeting"}\' | kv export - --keys -',
     );
   command.action(
-    exits((output, file: string, _flags: unknown, self: Command) =>
+    wrapAction((output, file: string, _flags: unknown, self: Command) =>
       exportTo(file, self, { output, shell }),
     ),
   );

@@ -7,13 +7,13 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { hasSiblings } from "../output/has-siblings.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
-import { addKey, addReadQuorum, keyOf, wholeNumber } from "../key-options.ts";
+import { addKeyArgument, addReadQuorum, keyOf, wholeNumber } from "../key-options.ts";
 import type { KeyFlags } from "../key-options.ts";
 import { getMany } from "../listing/get-many.ts";
 import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { readingJson } from "../output/reading-json.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { escapeControls } from "../output/terminal-text.ts";
 
@@ -26,7 +26,7 @@ interface GetFlags extends KeyFlags {
   readonly limit?: number;
 }
 
-export function addGet(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addGet(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("get")
     .summary("print the value of a key, or of many")
@@ -38,7 +38,7 @@ export function addGet(program: KvCommand, shell: Shell, exits: Exits): void {
         "value, in byte order. -o jsonl has the same fields for each as for a single key. Keys that are " +
         "written or deleted meanwhile may be missing. To copy keys, use kv export.",
     );
-  addReadQuorum(addKey(command, "[KEY]"))
+  addReadQuorum(addKeyArgument(command, "[KEY]"))
     .option("--prefix <TEXT>", "print all keys that begin with this text, with their values")
     .option("--limit <COUNT>", "with --prefix: print at most this many keys", wholeNumber)
     .option("--sibling <VERSION>", "print only the sibling with this version, as listed by -o json")
@@ -51,7 +51,7 @@ export function addGet(program: KvCommand, shell: Shell, exits: Exits): void {
       "kv get --prefix user/ -o jsonl",
     );
   command.action(
-    exits(async (output, text: string | undefined, _flags: unknown, self: Command) => {
+    wrapAction(async (output, text: string | undefined, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<GetFlags>();
       checkChoice(text, flags);
       if (text === undefined) {

@@ -6,7 +6,7 @@ import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import { givenTimeout, isBucketTyped } from "../settings/apply.ts";
 import { DryWriter } from "../rows/dry-writer.ts";
 import { exitCodeAfter, importRows } from "../rows/import-rows.ts";
@@ -26,7 +26,7 @@ interface ImportFlags extends WriteFlags, Choice {
   readonly dryRun?: boolean;
 }
 
-export function addImport(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addImport(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("import")
     .argument("<FILE>", "file of rows, - for stdin")
@@ -48,7 +48,7 @@ export function addImport(program: KvCommand, shell: Shell, exits: Exits): void 
       "etcdctl get --prefix '' -w json | kv import -",
     );
   command.action(
-    exits((output, file: string, _flags: unknown, self: Command) =>
+    wrapAction((output, file: string, _flags: unknown, self: Command) =>
       importFrom(file, self, { output, shell }),
     ),
   );

@@ -10,7 +10,7 @@ import type { KeyFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { ListPrinter } from "../listing/list-printer.ts";
 import { PlainNames } from "../listing/plain-names.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 interface LsFlags extends KeyFlags {
@@ -19,7 +19,7 @@ interface LsFlags extends KeyFlags {
   readonly r?: QuorumChoice;
 }
 
-export function addLs(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addLs(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("ls")
     .argument("[PREFIX]", "same as --prefix")
@@ -44,7 +44,7 @@ or deleted meanwhile, nothing is guaranteed. After an error, the list is incompl
       "kv ls -o jsonl > keys.jsonl && kv export copy.jsonl --keys keys.jsonl",
     );
   command.action(
-    exits(async (output, argument: string | undefined, _flags: unknown, self: Command) => {
+    wrapAction(async (output, argument: string | undefined, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<LsFlags>();
       if (argument !== undefined && flags.prefix !== undefined) {
         throw new CliError(EXIT.usage, "give the prefix once, as PREFIX or as --prefix");

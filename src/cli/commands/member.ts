@@ -8,7 +8,7 @@ import { nodeId, nodeIds, peer, weight, zone } from "../member/arguments.ts";
 import { changeMembers } from "../member/change.ts";
 import type { ChangeFlags } from "../member/change.ts";
 import { showMembers } from "../member/show.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import { givenTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
 import { makePlan } from "../plan/make.ts";
@@ -25,7 +25,11 @@ interface SetFlags extends PlanFlags {
   readonly weight?: number;
 }
 
-export function addMemberCommands(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addMemberCommands(
+  program: KvCommand,
+  shell: Shell,
+  wrapAction: ActionWrapper,
+): void {
   const group = program
     .command("member")
     .summary("list, add, move and remove the nodes of the cluster")
@@ -34,13 +38,13 @@ export function addMemberCommands(program: KvCommand, shell: Shell, exits: Exits
         "several changes in one rebalance.",
     )
     .examples("kv member ls", "kv member add n4=10.0.0.4:7180 --wait");
-  addList(group, shell, exits);
-  addAdd(group, shell, exits);
-  addSet(group, shell, exits);
-  addRemove(group, shell, exits);
+  addList(group, shell, wrapAction);
+  addAdd(group, shell, wrapAction);
+  addSet(group, shell, wrapAction);
+  addRemove(group, shell, wrapAction);
 }
 
-function addList(group: KvCommand, shell: Shell, exits: Exits): void {
+function addList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("ls")
     .summary("list all members")
@@ -48,7 +52,7 @@ function addList(group: KvCommand, shell: Shell, exits: Exits): void {
     .examples("kv member ls", "kv member ls -o jsonl              # one line of JSON per member");
   addTimeout(command);
   command.action(
-    exits(async (output, _flags: unknown, self: Command) => {
+    wrapAction(async (output, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<ChangeFlags>();
       await using client = await openClient(flags);
       const list = await client.members({ timeoutMs: flags.timeout, signal: shell.signal });
@@ -58,7 +62,7 @@ function addList(group: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-function addAdd(group: KvCommand, shell: Shell, exits: Exits): void {
+function addAdd(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("add")
     .argument("<ID[@ZONE]=HOST:PORT>", "the node and its peer port, as in --peers", peer)
@@ -79,7 +83,7 @@ function addAdd(group: KvCommand, shell: Shell, exits: Exits): void {
     );
   addChangeOptions(command);
   command.action(
-    exits((output, given: Member, _flags: unknown, self: Command) => {
+    wrapAction((output, given: Member, _flags: unknown, self: Command) => {
       const flags = changeFlags<ChangeFlags & { readonly weight?: number }>(self);
       const member = { ...given, weight: flags.weight };
       return changeMembers({ kind: "add-member", member }, { flags, output, shell });
@@ -87,7 +91,7 @@ function addAdd(group: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-function addSet(group: KvCommand, shell: Shell, exits: Exits): void {
+function addSet(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("set")
     .argument("<ID>", "the node", nodeId)
@@ -101,7 +105,7 @@ function addSet(group: KvCommand, shell: Shell, exits: Exits): void {
     .examples("kv member set n3 --zone b --weight 2 --dry-run", "kv member set n3 --zone none");
   addChangeOptions(command);
   command.action(
-    exits((output, id: Member["id"], _flags: unknown, self: Command) => {
+    wrapAction((output, id: Member["id"], _flags: unknown, self: Command) => {
       const flags = planFlags<SetFlags>(self);
       if (flags.zone === undefined && flags.weight === undefined) {
         throw new CliError(EXIT.usage, "nothing to change", "Give --zone, --weight or both.");
@@ -112,7 +116,7 @@ function addSet(group: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
+function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("rm")
     .argument("<ID...>", "the node, or several", nodeIds)
@@ -133,7 +137,7 @@ function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
     );
   addPlanOptions(command);
   command.action(
-    exits((output, ids: readonly Member["id"][], _flags: unknown, self: Command) => {
+    wrapAction((output, ids: readonly Member["id"][], _flags: unknown, self: Command) => {
       const flags = planFlags<RemoveFlags>(self);
       const { acceptDataLoss, dead = false } = flags;
       if (acceptDataLoss === true && !dead) {

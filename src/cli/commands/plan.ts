@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { PlanGiven } from "../../client/client.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { nodeIds, peers, replicaCounts, weights, zones } from "../member/arguments.ts";
@@ -28,7 +28,7 @@ interface MakeFlags extends PlanFlags {
   readonly acceptDataLoss?: boolean;
 }
 
-export function addPlanCommands(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addPlanCommands(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const group = program
     .command("plan")
     .summary("rebalance: change several nodes and N in one step")
@@ -37,12 +37,12 @@ export function addPlanCommands(program: KvCommand, shell: Shell, exits: Exits):
         "copied once. The cluster keeps serving requests meanwhile.",
     )
     .examples("kv plan make --add n4=10.0.0.4:7180 --rm n1 --dry-run", "kv plan show");
-  addMake(group, shell, exits);
-  addShow(group, shell, exits);
-  addCancel(group, shell, exits);
+  addMake(group, shell, wrapAction);
+  addShow(group, shell, wrapAction);
+  addCancel(group, shell, wrapAction);
 }
 
-function addMake(group: KvCommand, shell: Shell, exits: Exits): void {
+function addMake(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("make")
     .summary("start a rebalance that combines several changes")
@@ -67,7 +67,7 @@ function addMake(group: KvCommand, shell: Shell, exits: Exits): void {
     );
   addPlanOptions(command);
   command.action(
-    exits((output, _flags: unknown, self: Command) => {
+    wrapAction((output, _flags: unknown, self: Command) => {
       const flags = planFlags<MakeFlags>(self);
       return makePlan(givenBy(flags), { flags, output, shell });
     }),
@@ -99,7 +99,7 @@ function givenBy(flags: MakeFlags): PlanGiven {
   return acceptDataLoss === true ? { ...given, acceptDataLoss } : given;
 }
 
-function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
+function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("show")
     .summary("show the rebalance in progress")
@@ -110,7 +110,7 @@ function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
     .examples("kv plan show", "kv plan show -o json");
   addTimeout(command);
   command.action(
-    exits(async (output, _flags: unknown, self: Command) => {
+    wrapAction(async (output, _flags: unknown, self: Command) => {
       const flags = planFlags<PlanFlags>(self);
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout, signal: shell.signal };
@@ -127,7 +127,7 @@ function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-function addCancel(group: KvCommand, shell: Shell, exits: Exits): void {
+function addCancel(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("cancel")
     .summary("cancel the rebalance in progress")
@@ -138,7 +138,7 @@ function addCancel(group: KvCommand, shell: Shell, exits: Exits): void {
     .examples("kv plan cancel");
   addTimeout(command);
   command.action(
-    exits(async (output, _flags: unknown, self: Command) => {
+    wrapAction(async (output, _flags: unknown, self: Command) => {
       const flags = planFlags<PlanFlags>(self);
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };

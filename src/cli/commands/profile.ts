@@ -9,10 +9,14 @@ import { NO_PROFILE, ProfileFile, profileOf } from "../settings/profile-file.ts"
 import { isProfileName } from "../settings/profiles.ts";
 import { SETTING_NAMES, SETTINGS } from "../settings/table.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
-export function addProfileCommands(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addProfileCommands(
+  program: KvCommand,
+  shell: Shell,
+  wrapAction: ActionWrapper,
+): void {
   const group = program
     .command("profile")
     .summary("save settings under a name")
@@ -25,13 +29,13 @@ export function addProfileCommands(program: KvCommand, shell: Shell, exits: Exit
       "kv profile use staging",
       "kv profile ls",
     );
-  addSave(group, shell, exits);
-  addUse(group, shell, exits);
-  addList(group, shell, exits);
-  addRemove(group, shell, exits);
+  addSave(group, shell, wrapAction);
+  addUse(group, shell, wrapAction);
+  addList(group, shell, wrapAction);
+  addRemove(group, shell, wrapAction);
 }
 
-function addSave(group: KvCommand, { env }: Shell, exits: Exits): void {
+function addSave(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("save <NAME>")
     .summary("save the given flags under a name")
@@ -43,7 +47,7 @@ function addSave(group: KvCommand, { env }: Shell, exits: Exits): void {
     "kv profile save carts -b carts -o json",
   );
   command.action(
-    exits(async (output, name: string, _flags: unknown, self: Command) => {
+    wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
       if (!isProfileName(name) || name === NO_PROFILE) {
         throw new CliError(
           EXIT.usage,
@@ -73,7 +77,7 @@ function addSave(group: KvCommand, { env }: Shell, exits: Exits): void {
   );
 }
 
-function addUse(group: KvCommand, { env }: Shell, exits: Exits): void {
+function addUse(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
   group
     .command("use <NAME>")
     .summary("make a profile the default")
@@ -82,7 +86,7 @@ function addUse(group: KvCommand, { env }: Shell, exits: Exits): void {
     )
     .examples("kv profile use staging", "kv profile use none         # no default any more")
     .action(
-      exits(async (output, name: string) => {
+      wrapAction(async (output, name: string) => {
         await fileOf(env).change(({ profiles }) => {
           if (name === NO_PROFILE) return { current: undefined, profiles };
           profileOf(profiles, name);
@@ -98,14 +102,14 @@ function addUse(group: KvCommand, { env }: Shell, exits: Exits): void {
     );
 }
 
-function addList(group: KvCommand, { env }: Shell, exits: Exits): void {
+function addList(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
   group
     .command("ls")
     .summary("list the profiles")
     .description("Lists the profiles and what each sets; * marks the default.")
     .examples("kv profile ls", "kv profile ls -o jsonl")
     .action(
-      exits(async (output) => {
+      wrapAction(async (output) => {
         const { current, profiles } = await fileOf(env).read();
         const list = [...profiles].map(([name, texts]) => ({
           name,
@@ -126,14 +130,14 @@ function addList(group: KvCommand, { env }: Shell, exits: Exits): void {
     );
 }
 
-function addRemove(group: KvCommand, { env }: Shell, exits: Exits): void {
+function addRemove(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
   group
     .command("rm <NAME>")
     .summary("remove a profile")
     .description("Removes a profile. If it was the default, there is no default afterwards.")
     .examples("kv profile rm staging")
     .action(
-      exits(async (output, name: string) => {
+      wrapAction(async (output, name: string) => {
         await fileOf(env).change(({ current, profiles }) => {
           profileOf(profiles, name);
           const left = new Map([...profiles].filter(([other]) => other !== name));

@@ -9,10 +9,16 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import { openClient } from "../open-client.ts";
 import { keyName } from "../output/json-bytes.ts";
-import { addKey, addOneWrite, keyOf, wholeNumber, wordBytes } from "../key-options.ts";
+import {
+  addKeyArgument,
+  addSingleWriteOptions,
+  keyOf,
+  wholeNumber,
+  wordBytes,
+} from "../key-options.ts";
 import type { WriteFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { reportWritten, withWriteId } from "../output/written.ts";
 
@@ -22,7 +28,7 @@ interface PutFlags extends WriteFlags {
   readonly ifAbsent?: boolean;
 }
 
-export function addPut(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("put")
     .summary("store a value under a key")
@@ -33,8 +39,10 @@ export function addPut(program: KvCommand, shell: Shell, exits: Exits): void {
         "Exit code 5: the write was certainly not applied. Exit codes 6 and 130: it may or may not have been applied, " +
         "and --write-id repeats the same write.",
     );
-  addOneWrite(
-    addKey(command).addArgument(new Argument("[VALUE]", "the value, @FILE, or - for stdin")),
+  addSingleWriteOptions(
+    addKeyArgument(command).addArgument(
+      new Argument("[VALUE]", "the value, @FILE, or - for stdin"),
+    ),
   )
     .addOption(
       new Option(
@@ -55,7 +63,7 @@ export function addPut(program: KvCommand, shell: Shell, exits: Exits): void {
       "kv put job-7 $HOSTNAME -b locks --if-absent --ttl 60 && echo it is mine   # a lock, for a minute",
     );
   command.action(
-    exits(
+    wrapAction(
       async (output, text: string, given: string | undefined, _flags: unknown, self: Command) => {
         const flags = self.optsWithGlobals<PutFlags>();
         const key = keyOf(text, flags.keyEncoding);

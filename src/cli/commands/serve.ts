@@ -6,11 +6,11 @@ import { DevParent } from "../dev/parent.ts";
 import { EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import { addOptionTable, parseConfigFile, parseServeOptions } from "../serve-options.ts";
 import type { Shell } from "../shell.ts";
 
-export function addServe(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addServe(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("serve")
     .summary("run one node")
@@ -26,7 +26,7 @@ export function addServe(program: KvCommand, shell: Shell, exits: Exits): void {
     .examples(`kv serve --id n1 --listen 127.0.0.1:7080 --peer-listen 127.0.0.1:7180 --data data/n1 \\
   --peers n1=127.0.0.1:7180,n2=127.0.0.1:7181,n3=127.0.0.1:7182`)
     .action(
-      exits(async (_output, flags: Record<string, unknown>) => {
+      wrapAction(async (_output, flags: Record<string, unknown>) => {
         const given = new Map(Object.entries(flags));
         const configFile = given.get("config") ?? shell.env["KV_CONFIG"];
         const file = typeof configFile === "string" ? await readConfigFile(configFile) : new Map();

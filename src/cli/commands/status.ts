@@ -7,7 +7,7 @@ import { wholeNumber } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
 import { printProblems } from "../output/problems.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
 import { examine } from "../status/examine.ts";
@@ -18,7 +18,7 @@ interface StatusFlags extends GlobalFlags {
   readonly timeout: number;
 }
 
-export function addStatus(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   program
     .command("status")
     .summary("check the health of the cluster")
@@ -36,7 +36,7 @@ export function addStatus(program: KvCommand, shell: Shell, exits: Exits): void 
       "kv status -o json",
     )
     .action(
-      exits(async (output, _flags: unknown, self: Command) => {
+      wrapAction(async (output, _flags: unknown, self: Command) => {
         const flags = self.optsWithGlobals<StatusFlags>();
         const endpoints = endpointsOf(flags);
         await using client = await openClient(flags);

@@ -10,7 +10,7 @@ import { addTimeout } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { queryStatuses } from "../status/wait-for-rebalance.ts";
 import type { Output } from "../output/output.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import { givenTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
 import { rollbackTargetOf, timeText, upgradeOf, rollbackAdvice } from "../../health/upgrade.ts";
@@ -20,7 +20,11 @@ interface FinaliseFlags extends GlobalFlags {
   readonly yes?: boolean;
 }
 
-export function addUpgradeCommands(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addUpgradeCommands(
+  program: KvCommand,
+  shell: Shell,
+  wrapAction: ActionWrapper,
+): void {
   const group = program
     .command("upgrade")
     .summary("monitor and finalise a rolling upgrade")
@@ -29,11 +33,11 @@ export function addUpgradeCommands(program: KvCommand, shell: Shell, exits: Exit
         "Until the upgrade is final, any node can roll back.",
     )
     .examples("kv upgrade status", "kv upgrade finalise --yes");
-  addStatus(group, shell, exits);
-  addFinalise(group, shell, exits);
+  addStatus(group, shell, wrapAction);
+  addFinalise(group, shell, wrapAction);
 }
 
-function addStatus(group: KvCommand, shell: Shell, exits: Exits): void {
+function addStatus(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   group
     .command("status")
     .summary("show which release each node runs")
@@ -43,7 +47,7 @@ function addStatus(group: KvCommand, shell: Shell, exits: Exits): void {
     )
     .examples("kv upgrade status", "kv upgrade status -o json")
     .action(
-      exits(async (output, _flags: unknown, self: Command) => {
+      wrapAction(async (output, _flags: unknown, self: Command) => {
         const upgrade = await find(self.optsWithGlobals<GlobalFlags>(), shell);
         await show(output, upgrade);
         return EXIT.ok;
@@ -51,7 +55,7 @@ function addStatus(group: KvCommand, shell: Shell, exits: Exits): void {
     );
 }
 
-function addFinalise(group: KvCommand, shell: Shell, exits: Exits): void {
+function addFinalise(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("finalise")
     .summary("finalise the upgrade, which rules out a rollback")
@@ -63,7 +67,7 @@ function addFinalise(group: KvCommand, shell: Shell, exits: Exits): void {
     .examples("kv upgrade finalise --yes");
   addTimeout(command);
   command.action(
-    exits(async (output, _flags: unknown, self: Command) => {
+    wrapAction(async (output, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<FinaliseFlags>();
       const { status, endpoint } = await find(flags, shell);
       if (status === undefined || endpoint === undefined) {

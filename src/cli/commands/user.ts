@@ -14,7 +14,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Output } from "../output/output.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import { listOf } from "../settings/table.ts";
 import type { Shell } from "../shell.ts";
 
@@ -37,7 +37,11 @@ interface AddFlags extends FileFlags {
   readonly token: boolean;
 }
 
-export function addUserCommands(program: KvCommand, { env }: Shell, exits: Exits): void {
+export function addUserCommands(
+  program: KvCommand,
+  { env }: Shell,
+  wrapAction: ActionWrapper,
+): void {
   const group = program
     .command("user")
     .summary("manage who may send requests to nodes")
@@ -50,12 +54,12 @@ export function addUserCommands(program: KvCommand, { env }: Shell, exits: Exits
       "kv user ls --users users.json",
       "kv user rm shop --users users.json",
     );
-  addAdd(group, env, exits);
-  addList(group, env, exits);
-  addRemove(group, env, exits);
+  addAdd(group, env, wrapAction);
+  addList(group, env, wrapAction);
+  addRemove(group, env, wrapAction);
 }
 
-function addAdd(group: KvCommand, env: Shell["env"], exits: Exits): void {
+function addAdd(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper): void {
   const command = group
     .command("add")
     .argument("<NAME>", "the user", userName)
@@ -86,7 +90,7 @@ function addAdd(group: KvCommand, env: Shell["env"], exits: Exits): void {
     "kv user add prometheus --role reader --buckets '' --users users.json > prometheus.token   # /metrics alone",
   );
   command.action(
-    exits((output, name: string, flags: AddFlags) => addUser(name, flags, { output, env })),
+    wrapAction((output, name: string, flags: AddFlags) => addUser(name, flags, { output, env })),
   );
 }
 
@@ -126,11 +130,11 @@ async function addUser(
   return EXIT.ok;
 }
 
-function addList(group: KvCommand, env: Shell["env"], exits: Exits): void {
+function addList(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper): void {
   const command = group.command("ls").summary("list the users").description("Lists the users.");
   addFile(command).examples("kv user ls --users users.json");
   command.action(
-    exits(async (output, flags: FileFlags) => {
+    wrapAction(async (output, flags: FileFlags) => {
       const users = await readUsers(fileOf(flags, env));
       const list = [...users.values()].map(({ name, role, buckets: bound, tokenSha256 }) => ({
         name,
@@ -152,7 +156,7 @@ function addList(group: KvCommand, env: Shell["env"], exits: Exits): void {
   );
 }
 
-function addRemove(group: KvCommand, env: Shell["env"], exits: Exits): void {
+function addRemove(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper): void {
   const command = group
     .command("rm")
     .argument("<NAME>", "the user")
@@ -162,7 +166,7 @@ function addRemove(group: KvCommand, env: Shell["env"], exits: Exits): void {
     );
   addFile(command).examples("kv user rm shop --users users.json");
   command.action(
-    exits(async (output, name: string, flags: FileFlags) => {
+    wrapAction(async (output, name: string, flags: FileFlags) => {
       const file = fileOf(flags, env);
       await changeUsers(file, (users) => {
         if (users.has(name)) return new Map([...users].filter(([other]) => other !== name));

@@ -6,14 +6,14 @@ import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { hasSiblings } from "../output/has-siblings.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
-import { addKey, addReadQuorum, keyOf } from "../key-options.ts";
+import { addKeyArgument, addReadQuorum, keyOf } from "../key-options.ts";
 import { watchChanges } from "../listing/watch-changes.ts";
 import type { WatchChangesFlags, WatchChangesModules } from "../listing/watch-changes.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
 import { readingJson } from "../output/reading-json.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 const LINE_FEED = 10;
@@ -23,7 +23,7 @@ interface WatchFlags extends WatchChangesFlags {
   readonly r?: QuorumChoice;
 }
 
-export function addWatch(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addWatch(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("watch")
     .summary("print the value of a key, or of many, whenever it changes")
@@ -35,7 +35,7 @@ export function addWatch(program: KvCommand, shell: Shell, exits: Exits): void {
         "change, including deletes and expiries. The bucket needs the property 'changes'. Each line of -o jsonl has a " +
         "cursor, from which --since resumes without missing a change.",
     );
-  addReadQuorum(addKey(command, "[KEY]"))
+  addReadQuorum(addKeyArgument(command, "[KEY]"))
     .option("--prefix <TEXT>", "without KEY: only keys that begin with this text")
     .option(
       "--since <CURSOR>",
@@ -48,7 +48,7 @@ export function addWatch(program: KvCommand, shell: Shell, exits: Exits): void {
       "kv watch --prefix user/ -o jsonl     # after kv bucket set default --changes on",
     );
   command.action(
-    exits(async (output, text: string | undefined, _flags: unknown, self: Command) => {
+    wrapAction(async (output, text: string | undefined, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<WatchFlags>();
       checkChoice(text, flags);
       using readEnd = shell.openReadEnd();

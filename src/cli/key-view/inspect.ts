@@ -3,13 +3,13 @@ import type { KvClient } from "../../client/client.ts";
 import type { CallOptions } from "../../client/calls/call-options.ts";
 import { openClient } from "../open-client.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
-import { addKey, keyOf } from "../key-options.ts";
+import { addKeyArgument, keyOf } from "../key-options.ts";
 import type { KeyFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Output } from "../output/output.ts";
 import { shellWord } from "../output/quoting.ts";
 import type { SettingName } from "../settings/table.ts";
-import type { Exits } from "../exits.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 /** The default timeout of an inspection. If a replica hangs, the inspection takes this long. */
@@ -31,11 +31,11 @@ export interface Inspection {
 /** The shared part of the `kv key` commands: adds the key options, and opens a client for the action. */
 export function inspectKey(
   command: KvCommand,
-  { shell, exits }: { readonly shell: Shell; readonly exits: Exits },
+  { shell, wrapAction }: { readonly shell: Shell; readonly wrapAction: ActionWrapper },
   inspect: (output: Output, inspect: Inspection) => Promise<number>,
 ): void {
-  addKey(command).action(
-    exits(async (output, text: string, _flags: unknown, self: Command) => {
+  addKeyArgument(command).action(
+    wrapAction(async (output, text: string, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<KeyFlags>();
       const { bucket, keyEncoding, timeout: timeoutMs = INSPECT_TIMEOUT_MS } = flags;
       const key = keyOf(text, keyEncoding);

@@ -1,7 +1,7 @@
 import type { TokenIdentity } from "../access/seal.ts";
 import { hex } from "../encoding/bytes.ts";
 import { KvError } from "../errors.ts";
-import { FEATURES, FINAL_RELEASE } from "../releases/features.ts";
+import { FEATURES, FORMAT_RELEASE } from "../releases/features.ts";
 import type { Feature } from "../releases/features.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { isEarlier, isRelease, withoutPatch } from "../releases/release.ts";
@@ -19,14 +19,14 @@ export interface FinaliseChange extends Finalisation {
 export const FIRST_FINAL_RELEASE = "0.2.0";
 
 /** @param random `IDENTITY_BYTES` random bytes */
-export function finaliseChange(random: Uint8Array, release = FINAL_RELEASE): FinaliseChange {
+export function finaliseChange(random: Uint8Array, release = FORMAT_RELEASE): FinaliseChange {
   return { kind: "finalise", release: withoutPatch(release), identity: hex(random) };
 }
 
 /** Whether the upgrade to this release is finalised, which permanently excludes earlier releases. */
 export function isFinal(
   { finality }: Pick<ClusterConfig, "finality">,
-  release = FINAL_RELEASE,
+  release = FORMAT_RELEASE,
 ): boolean {
   return finality !== undefined && !isEarlier(finality.release, withoutPatch(release));
 }
@@ -80,7 +80,7 @@ export function parseFinalisation(json: unknown): Finalisation | undefined {
   const [release, identity] = [fields?.get("release"), fields?.get("identity")];
   if (!isRelease(release) || typeof identity !== "string") return undefined;
   if (!/^[0-9a-f]{16}$/.test(identity)) return undefined;
-  if (!isEarlier(FINAL_RELEASE, release)) return { release, identity };
-  const detail = `the cluster's upgrade to ${release} is final, and this is ${FINAL_RELEASE}: start the node with ${release} or a later release`;
+  if (!isEarlier(FORMAT_RELEASE, release)) return { release, identity };
+  const detail = `the cluster's upgrade to ${release} is final, and this is ${FORMAT_RELEASE}: start the node with ${release} or a later release`;
   throw new KvError("directory-refused", detail);
 }

@@ -80,4 +80,4 @@ export function isKnownTo(peer: Introduction | undefined, feature: KnownFeature)
 }
 
 /** The release whose formats this build writes after finalisation. Patch releases add no formats. */
-export const FINAL_RELEASE = withoutPatch(VERSION);
+export const FORMAT_RELEASE = withoutPatch(VERSION);

@@ -42,7 +42,7 @@ interface ConfigChangesModules {
   /** Whether the member is up and can therefore drive a change. */
   readonly isResponding: (member: NodeId) => boolean;
   /** The release that each member runs, including this one. */
-  readonly programs: () => readonly MemberReleaseInfo[];
+  readonly releases: () => readonly MemberReleaseInfo[];
 }
 
 /**
@@ -88,10 +88,10 @@ export class ConfigChanges {
    * No earlier release has used this cluster, so it is finalised automatically as soon as all members are connected.
    */
   get #isNew(): boolean {
-    const { configManager, programs } = this.#modules;
+    const { configManager, releases } = this.#modules;
     const mayBeNew = ({ release, since }: MemberReleaseInfo): boolean =>
       release === undefined || since === 0;
-    return configManager.current.finality === undefined && programs().every(mayBeNew);
+    return configManager.current.finality === undefined && releases().every(mayBeNew);
   }
 
   async #change(change: ConfigChange, timeoutMs: number): Promise<ClusterConfig> {
@@ -200,15 +200,15 @@ export class ConfigChanges {
       change.kind === "finalise" && !isEarlier(change.release, FEATURES["majority-decides"].since);
     if (!isDecided) return change;
     const directories = this.#modules
-      .programs()
+      .releases()
       .flatMap(({ id, directoryId }) => (directoryId === undefined ? [] : [[id, directoryId]]));
     return { ...change, voters: Object.fromEntries(directories) };
   }
 
   #checkPrograms(change: ConfigChange, code: FailureCode): void {
     if (change.kind !== "finalise") return;
-    const { configManager, programs } = this.#modules;
-    const blocker = finalisationBlocker(change.release, configManager.current, programs());
+    const { configManager, releases } = this.#modules;
+    const blocker = finalisationBlocker(change.release, configManager.current, releases());
     if (blocker !== undefined) throw new KvError(code, blocker);
   }
 

@@ -1,6 +1,6 @@
 import { messageOf } from "../../core/errors.ts";
 import { IDENTITY_BYTES } from "../../core/ids.ts";
-import { FINAL_RELEASE } from "../../core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../core/releases/features.ts";
 import { finaliseChange, isFinal } from "../../core/layout/finalisation.ts";
 import { finalAtMs, finalisationBlocker } from "../../core/layout/member-releases.ts";
 import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
@@ -26,14 +26,15 @@ interface FinaliserModules {
   readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   /** Whether this node's clock agrees with the other members' clocks. */
   readonly isClockSafe: () => boolean;
-  readonly programs: () => readonly MemberReleaseInfo[];
+  readonly releases: () => readonly MemberReleaseInfo[];
   readonly rng: Rng;
   readonly telemetry: Telemetry;
 }
 
 /**
- * Finalises an upgrade automatically, `finaliseAfterMs` after the last member started running the new release. A
- * cluster that no earlier release has used is finalised, and gets its identity, as soon as all members are connected.
+ * Finalises an upgrade automatically, `finaliseAfterMs` after the last member started running the new release.
+ * Finalisation enables the new storage formats, and so ends the rollback window. A new cluster is finalised as soon as
+ * all members are connected; that also generates its cluster identity, a random id.
  */
 export class Finaliser {
   readonly #options: FinaliserOptions;
@@ -58,8 +59,8 @@ export class Finaliser {
   }
 
   get view(): UpgradeView {
-    const programs = this.#modules.programs();
-    return { programs, finalAtMs: finalAtMs(programs, this.#options) };
+    const releases = this.#modules.releases();
+    return { releases, finalAtMs: finalAtMs(releases, this.#options) };
   }
 
   async #run(): Promise<void> {
@@ -72,27 +73,30 @@ export class Finaliser {
 
   /** The release at which to finalise the cluster now; undefined if finalisation is not due. */
   #due(): string | undefined {
-    const { changes, clock, configManager, isClockSafe, programs } = this.#modules;
+    const { changes, clock, configManager, isClockSafe, releases } = this.#modules;
     const { current, isBehind } = configManager;
     if (isBehind) return undefined;
-    const members = programs();
+    const memberReleases = releases();
+    // Only the member that sequences configuration changes proposes this one.
     if (!changes.isSequencer) return undefined;
-    if (finalisationBlocker(FINAL_RELEASE, current, members) !== undefined) return undefined;
-    const atMs = finalAtMs(members, this.#options);
+    if (finalisationBlocker(FORMAT_RELEASE, current, memberReleases) !== undefined)
+      return undefined;
+    const atMs = finalAtMs(memberReleases, this.#options);
     if (atMs === undefined) return undefined;
-    if (atMs === 0) return FINAL_RELEASE;
+    // Time 0 means a new cluster, which has no earlier release to roll back to.
+    if (atMs === 0) return FORMAT_RELEASE;
     // A clock that is a day ahead would end the rollback window for the whole cluster immediately.
     if (!isClockSafe()) return undefined;
     const inMs = atMs - clock.wallMs();
     if (inMs > 0) this.#announce(atMs, inMs);
-    return inMs > 0 ? undefined : FINAL_RELEASE;
+    return inMs > 0 ? undefined : FORMAT_RELEASE;
   }
 
   #announce(atMs: number, inMs: number): void {
     if (this.#announcedMs === atMs) return;
     this.#announcedMs = atMs;
     this.#modules.telemetry.log.info(
-      { release: FINAL_RELEASE, inMs },
+      { release: FORMAT_RELEASE, inMs },
       "the upgrade will be finalised automatically",
     );
   }

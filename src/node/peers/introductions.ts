@@ -75,7 +75,7 @@ export class Introductions {
   }
 
   /** The release that each member runs, as far as this node is connected to it. */
-  programs(): readonly MemberReleaseInfo[] {
+  releases(): readonly MemberReleaseInfo[] {
     const { clusterConfig, membership, self } = this.#modules;
     return clusterConfig().layout.members.map(({ id }) => {
       const introduction = id === self ? this.to(id) : membership.introductionOf(id);

@@ -1,6 +1,6 @@
 import { equalBytes, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { FINAL_RELEASE } from "../../core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../core/releases/features.ts";
 import { isTimestamp, NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { parseActorId } from "../../core/ids.ts";
@@ -149,7 +149,7 @@ export class Directory {
       clean: false,
       placement,
       claims: before?.claims,
-      release: FINAL_RELEASE,
+      release: FORMAT_RELEASE,
       // A salvaged data directory has no identity, but has records that another release may have written.
       since: isEmpty ? 0 : sinceOf(found, nowMs),
     };
@@ -322,7 +322,7 @@ function epochsAfter(before: Identity, position: number, rng: Rng): Epochs {
 }
 
 function sinceOf(found: Identity | undefined, nowMs: number): number {
-  const isSame = found?.release === FINAL_RELEASE;
+  const isSame = found?.release === FORMAT_RELEASE;
   // A time in the future means that the clock was wrong when it was stored.
   return Math.min(isSame ? (found.since ?? nowMs) : nowMs, nowMs);
 }

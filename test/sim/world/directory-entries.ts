@@ -1,6 +1,6 @@
 import type { NodeId } from "../../../src/core/ids.ts";
 import { fieldsOf } from "../../../src/core/encoding/json-fields.ts";
-import { FINAL_RELEASE } from "../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../src/core/releases/features.ts";
 import { metaKey, decodeMeta } from "../../../src/node/store/meta.ts";
 import { isDirectoryState } from "../../../src/node/resync/directory-state.ts";
 import { peerKey } from "../../../src/node/resync/peer-directories.ts";
@@ -26,7 +26,7 @@ export function remembersMore(disk: MemoryDisk, peer: NodeId, copy: MemoryDisk):
  * earlier release opens it.
  */
 export function isFinalOn(disk: MemoryDisk): boolean {
-  return fieldsOf(fieldOn(disk, DOCUMENT_KEY, "finality"))?.get("release") === FINAL_RELEASE;
+  return fieldsOf(fieldOn(disk, DOCUMENT_KEY, "finality"))?.get("release") === FORMAT_RELEASE;
 }
 
 export function directoryIdOn(disk: MemoryDisk): unknown {

@@ -4,7 +4,7 @@ import type { Durability } from "../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../../src/core/hlc.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
-import { FINAL_RELEASE } from "../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../src/core/releases/features.ts";
 import { firstClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
@@ -40,7 +40,7 @@ import { drain } from "../../support/virtual/virtual-cluster.ts";
 export const ACTOR = parseActorId("00112233445566778899aabb");
 const FINAL: ClusterConfig = {
   ...firstClusterConfig(parsePeers("n1=h:1")),
-  finality: { release: FINAL_RELEASE, identity: "0123456789abcdef" },
+  finality: { release: FORMAT_RELEASE, identity: "0123456789abcdef" },
 };
 const LONG_MS = 60_000;
 

@@ -9,7 +9,7 @@ import { sizeText } from "../../backup/texts.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
@@ -34,7 +34,7 @@ interface CreateFlags extends GlobalFlags {
   readonly since?: string;
 }
 
-export function addBackupCreate(group: KvCommand, shell: Shell, exits: Exits): void {
+export function addBackupCreate(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("create")
     .argument("<FILE>", "file to write, or a directory in which to create it")
@@ -49,7 +49,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell, exits: Exits): v
       "kv backup create /backups --since /backups     # only what has changed since the last one",
     );
   command.action(
-    exits((output, path: string, _flags: unknown, self: Command) =>
+    wrapAction((output, path: string, _flags: unknown, self: Command) =>
       create(path, self.optsWithGlobals<CreateFlags>(), { output, shell }),
     ),
   );

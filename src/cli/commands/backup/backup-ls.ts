@@ -5,12 +5,12 @@ import type { Listed } from "../../backup/folder.ts";
 import { sizeText } from "../../backup/texts.ts";
 import { verifyChain } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { basename } from "node:path";
 
-export function addBackupList(group: KvCommand, shell: Shell, exits: Exits): void {
+export function addBackupList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("ls")
     .argument("[DIR]", "directory of the backups", ".")
@@ -22,7 +22,7 @@ export function addBackupList(group: KvCommand, shell: Shell, exits: Exits): voi
     .option("--no-verify", "read only the manifests: fast, but damaged rows are not noticed")
     .examples("kv backup ls /backups");
   command.action(
-    exits(async (output, folder: string, { verify }: { verify: boolean }, _self: Command) => {
+    wrapAction(async (output, folder: string, { verify }: { verify: boolean }, _self: Command) => {
       const check = (file: BackupFile): Promise<void> =>
         verifyChain({ files: [file] }, { signal: shell.signal, onRead: () => undefined });
       const found = await backupsIn(folder, verify ? check : undefined);

@@ -13,7 +13,7 @@ import type { KeysFlags } from "../../backup/restore/restore-keys.ts";
 import type { BucketCopy } from "../../backup/manifest.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import { parseConcurrency, wholeNumber } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
@@ -25,7 +25,7 @@ interface RestoreFlags extends KeysFlags {
   readonly dryRun?: boolean;
 }
 
-export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): void {
+export function addBackupRestore(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("restore")
     .argument("<FILE>", "a backup, a directory (its newest backup), or - for stdin")
@@ -50,7 +50,7 @@ export function addBackupRestore(group: KvCommand, shell: Shell, exits: Exits): 
       "kv backup restore /backups --existing replace --apply-deletes   # update a standby",
     );
   command.action(
-    exits((output, path: string, _flags: unknown, self: Command) =>
+    wrapAction((output, path: string, _flags: unknown, self: Command) =>
       restore(path, self.optsWithGlobals<RestoreFlags>(), { output, shell }),
     ),
   );

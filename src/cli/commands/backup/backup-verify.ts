@@ -2,12 +2,12 @@ import type { Command } from "commander";
 import { verifyShown } from "../../backup/verify.ts";
 import { Chain } from "../../backup/chain.ts";
 import { EXIT } from "../../exit-code.ts";
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
-export function addBackupVerify(group: KvCommand, shell: Shell, exits: Exits): void {
+export function addBackupVerify(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("verify")
     .argument("<FILE>", "a backup, a directory (its newest backup), or - for stdin")
@@ -19,7 +19,7 @@ export function addBackupVerify(group: KvCommand, shell: Shell, exits: Exits): v
     )
     .examples("kv backup verify /backups", "ssh vault cat monday.backup.gz | kv backup verify -");
   command.action(
-    exits(async (output, path: string, _flags: unknown, self: Command) => {
+    wrapAction(async (output, path: string, _flags: unknown, self: Command) => {
       await using chain = await Chain.named(path, shell);
       const { files, last } = chain;
       await verifyShown(chain, {

@@ -1,4 +1,4 @@
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { addBackupCreate } from "./backup-create.ts";
@@ -6,7 +6,11 @@ import { addBackupList } from "./backup-ls.ts";
 import { addBackupRestore } from "./backup-restore.ts";
 import { addBackupVerify } from "./backup-verify.ts";
 
-export function addBackupCommands(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addBackupCommands(
+  program: KvCommand,
+  shell: Shell,
+  wrapAction: ActionWrapper,
+): void {
   const group = program
     .command("backup")
     .summary("back up and restore a cluster")
@@ -14,8 +18,8 @@ export function addBackupCommands(program: KvCommand, shell: Shell, exits: Exits
       "For operators: creates, lists, verifies and restores full and incremental backups of all buckets.",
     )
     .examples("kv backup create /backups", "kv backup ls /backups");
-  addBackupCreate(group, shell, exits);
-  addBackupRestore(group, shell, exits);
-  addBackupVerify(group, shell, exits);
-  addBackupList(group, shell, exits);
+  addBackupCreate(group, shell, wrapAction);
+  addBackupRestore(group, shell, wrapAction);
+  addBackupVerify(group, shell, wrapAction);
+  addBackupList(group, shell, wrapAction);
 }

@@ -11,7 +11,7 @@ import { openClient } from "../../open-client.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 
 interface RestoreFlags extends GlobalFlags {
@@ -25,7 +25,7 @@ interface NamedBucket {
   readonly given: BucketGiven;
 }
 
-export function addBucketRestore(group: KvCommand, shell: Shell, exits: Exits): void {
+export function addBucketRestore(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("restore <FILE>")
     .summary("create buckets from a saved list")
@@ -37,7 +37,7 @@ export function addBucketRestore(group: KvCommand, shell: Shell, exits: Exits): 
     .examples("kv bucket restore buckets.jsonl");
   addTimeout(command);
   command.action(
-    exits(async (output, file: string, _flags: unknown, self: Command) => {
+    wrapAction(async (output, file: string, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<RestoreFlags>();
       const buckets = await readBuckets(file);
       await using client = await openClient(flags);

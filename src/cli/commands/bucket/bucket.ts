@@ -9,7 +9,7 @@ import type { GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout, CHANGE_MS_MAX } from "../../key-options.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { waitForPlan } from "../../plan/make.ts";
 import { dryResize, previewResize } from "../../plan/resize.ts";
@@ -24,7 +24,11 @@ interface BucketFlags extends GlobalFlags, Partial<Record<Name, string>> {
   readonly wait?: boolean;
 }
 
-export function addBucketCommands(program: KvCommand, shell: Shell, exits: Exits): void {
+export function addBucketCommands(
+  program: KvCommand,
+  shell: Shell,
+  wrapAction: ActionWrapper,
+): void {
   const group = program
     .command("bucket")
     .summary("create, list, change and remove buckets")
@@ -33,15 +37,20 @@ export function addBucketCommands(program: KvCommand, shell: Shell, exits: Exits
         "halfway, repeat the command to complete it.",
     )
     .examples("kv bucket create carts --mode siblings", "kv bucket ls");
-  addPut(group, "create", shell, exits);
-  addList(group, shell, exits);
-  addShow(group, shell, exits);
-  addPut(group, "set", shell, exits);
-  addRemove(group, shell, exits);
-  addBucketRestore(group, shell, exits);
+  addPut(group, "create", shell, wrapAction);
+  addList(group, shell, wrapAction);
+  addShow(group, shell, wrapAction);
+  addPut(group, "set", shell, wrapAction);
+  addRemove(group, shell, wrapAction);
+  addBucketRestore(group, shell, wrapAction);
 }
 
-function addPut(group: KvCommand, verb: "create" | "set", shell: Shell, exits: Exits): void {
+function addPut(
+  group: KvCommand,
+  verb: "create" | "set",
+  shell: Shell,
+  wrapAction: ActionWrapper,
+): void {
   const isNew = verb === "create";
   const command = group
     .command(`${verb} <NAME>`)
@@ -77,7 +86,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell, exits: E
   }
   addTimeout(command).examples(...(isNew ? CREATE_EXAMPLES : SET_EXAMPLES));
   command.action(
-    exits(async (output, name: string, _flags: unknown, self: Command) => {
+    wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<BucketFlags>();
       const given = givenBy(flags);
       if (!isNew && Object.keys(given).length === 0) {
@@ -115,7 +124,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell, exits: E
   );
 }
 
-function addList(group: KvCommand, shell: Shell, exits: Exits): void {
+function addList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("ls")
     .summary("list all buckets")
@@ -123,7 +132,7 @@ function addList(group: KvCommand, shell: Shell, exits: Exits): void {
     .examples("kv bucket ls", "kv bucket ls -o jsonl              # one line of JSON per bucket");
   addTimeout(command);
   command.action(
-    exits(async (output, _flags: unknown, self: Command) => {
+    wrapAction(async (output, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<BucketFlags>();
       await using client = await openClient(flags);
       const list = await client.buckets({ timeoutMs: flags.timeout, signal: shell.signal });
@@ -133,7 +142,7 @@ function addList(group: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
+function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("show <NAME>")
     .summary("print all properties of a bucket")
@@ -141,7 +150,7 @@ function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
     .examples("kv bucket show default", "kv bucket show carts -o json");
   addTimeout(command);
   command.action(
-    exits(async (output, name: string, _flags: unknown, self: Command) => {
+    wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<BucketFlags>();
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout, signal: shell.signal };
@@ -151,7 +160,7 @@ function addShow(group: KvCommand, shell: Shell, exits: Exits): void {
   );
 }
 
-function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
+function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("rm <NAME>")
     .summary("permanently remove a bucket and all its keys")
@@ -163,7 +172,7 @@ function addRemove(group: KvCommand, shell: Shell, exits: Exits): void {
     .examples("kv bucket rm sessions --yes");
   addTimeout(command);
   command.action(
-    exits(async (output, name: string, _flags: unknown, self: Command) => {
+    wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<BucketFlags & { readonly yes?: boolean }>();
       if (flags.yes !== true) {
         throw new CliError(

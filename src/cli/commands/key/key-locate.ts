@@ -6,10 +6,10 @@ import { queryNode } from "../../key-view/query-node.ts";
 import { inspectKey } from "../../key-view/inspect.ts";
 import { printPlacement, printTitle } from "../../key-view/print.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 
-export function addKeyLocate(group: KvCommand, shell: Shell, exits: Exits): void {
+export function addKeyLocate(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("locate")
     .summary("print which nodes store a key, and which of them can be reached")
@@ -18,17 +18,21 @@ export function addKeyLocate(group: KvCommand, shell: Shell, exits: Exits): void
         "No replica is queried, and the key need not exist.",
     )
     .examples("kv key locate greeting", "kv key locate greeting -o json");
-  inspectKey(command, { shell, exits }, async (output, { client, key, options, named, title }) => {
-    const placement = await queryNode(client.locate(key, options));
-    const bucket = parseBucketName(options.bucket ?? DEFAULT_BUCKET);
-    const inLogs = keyHash(recordKey(bucket, parseKey(key)));
-    if (output.forPrograms) {
-      await output.json({ ...named, keyHash: inLogs, ...placement });
+  inspectKey(
+    command,
+    { shell, wrapAction },
+    async (output, { client, key, options, named, title }) => {
+      const placement = await queryNode(client.locate(key, options));
+      const bucket = parseBucketName(options.bucket ?? DEFAULT_BUCKET);
+      const inLogs = keyHash(recordKey(bucket, parseKey(key)));
+      if (output.forPrograms) {
+        await output.json({ ...named, keyHash: inLogs, ...placement });
+        return EXIT.ok;
+      }
+      await printTitle(output, title, placement);
+      await printPlacement(output, placement);
+      await output.data(`\nin logs, this key is ${inLogs}\n`);
       return EXIT.ok;
-    }
-    await printTitle(output, title, placement);
-    await printPlacement(output, placement);
-    await output.data(`\nin logs, this key is ${inLogs}\n`);
-    return EXIT.ok;
-  });
+    },
+  );
 }

@@ -12,14 +12,14 @@ import { printTitle } from "../../key-view/print.ts";
 import { printRepair } from "../../key-view/repair.ts";
 import { printProblems } from "../../output/problems.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { Exits } from "../../exits.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 
 /** How many times, and at what interval, the command polls for the end of a background repair. */
 const POLLS_MAX = 20;
 const POLL_INTERVAL_MS = 100;
 
-export function addKeyRepair(group: KvCommand, shell: Shell, exits: Exits): void {
+export function addKeyRepair(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("repair")
     .summary("repair a key: bring its replicas in sync")
@@ -28,7 +28,7 @@ export function addKeyRepair(group: KvCommand, shell: Shell, exits: Exits): void
         "what changed. Exit code 9: replicas still differ, or some did not respond.",
     )
     .examples("kv key repair greeting", "kv key repair greeting -o json");
-  inspectKey(command, { shell, exits }, async (output, inspection) => {
+  inspectKey(command, { shell, wrapAction }, async (output, inspection) => {
     const { client, key, options, named, title, repair } = inspection;
     const before = await queryNode(client.explain(key, options));
     await repairKey(client, { key, before, options });

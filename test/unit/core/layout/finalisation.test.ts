@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import {
   changedConfig,
@@ -14,7 +14,7 @@ import { members } from "../support/arbitraries.ts";
 const FIRST = firstClusterConfig(members(3));
 const FINALISE: FinaliseChange = {
   kind: "finalise",
-  release: FINAL_RELEASE,
+  release: FORMAT_RELEASE,
   identity: "0123456789abcdef",
 };
 
@@ -45,7 +45,7 @@ describe("a cluster document", () => {
     const json = clusterConfigJson(changedConfig(FIRST, FINALISE));
     const later = { ...json, finality: { ...FINALISE, release: "9.1.0" } };
     expect(() => parseClusterConfig(later, FIRST.layout)).toThrow(
-      `the cluster's upgrade to 9.1.0 is final, and this is ${FINAL_RELEASE}`,
+      `the cluster's upgrade to 9.1.0 is final, and this is ${FORMAT_RELEASE}`,
     );
     for (const finality of [null, {}, { ...FINALISE, identity: "X" }, { ...FINALISE, release: 2 }])
       expect(parseClusterConfig({ ...json, finality }, FIRST.layout)).toBeUndefined();
@@ -54,5 +54,5 @@ describe("a cluster document", () => {
 
 test("the change that makes a cluster final travels between members", () => {
   expect(parseChange(changeJson(FINALISE))).toEqual(FINALISE);
-  expect(parseChange({ kind: "finalise", release: FINAL_RELEASE })).toBeUndefined();
+  expect(parseChange({ kind: "finalise", release: FORMAT_RELEASE })).toBeUndefined();
 });

@@ -2,7 +2,7 @@ import { bucketNotFound } from "../../../../src/core/buckets/bucket.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
 import { checkModeCompatibility } from "../../../../src/core/buckets/mode-compatibility.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
-import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
@@ -49,7 +49,7 @@ const MEMBERS = new Map<string, MemberView>([
 /** They all run the present release, n2 and n3 since the first days of 2026. */
 export const PROGRAMS = ["n1", "n2", "n3"].map((id, i) => ({
   id: parseNodeId(id),
-  release: FINAL_RELEASE,
+  release: FORMAT_RELEASE,
   since: i === 0 ? 0 : Date.UTC(2026, 0, i),
   identity: undefined,
 }));
@@ -134,7 +134,7 @@ export function openApi(given: {
         isDamaged: false,
         arriving: 0,
         awaited: [],
-        upgrade: { programs: PROGRAMS, finalAtMs: undefined },
+        upgrade: { releases: PROGRAMS, finalAtMs: undefined },
         member: (node) =>
           MEMBERS.get(node) ?? {
             state: { kind: "self" },

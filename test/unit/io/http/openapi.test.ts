@@ -7,7 +7,7 @@ import { base64url, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { ERRORS, isErrorCode, KvError } from "../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import type { Key } from "../../../../src/core/ids.ts";
-import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
 import { parseRaw, send } from "../../../support/http/raw-http.ts";
 import type { RawRequest, RawResponse } from "../../../support/http/raw-http.ts";
@@ -44,7 +44,7 @@ type Ask = Partial<Omit<RawRequest, "port" | "target">> & {
 /** A well-formed request of this operation, but for what the test says. */
 function ask(operation: Operation, port: number, about: Ask = {}): Promise<RawResponse> {
   const { bucket = "default", key = "a/key ü", code = "overloaded", id = "n1", ...others } = about;
-  const { query = "", release = FINAL_RELEASE, ...rest } = others;
+  const { query = "", release = FORMAT_RELEASE, ...rest } = others;
   const { method, path } = operation;
   const written = path.startsWith("/v1/kv64/")
     ? base64url(utf8(key))
@@ -474,7 +474,7 @@ describe("a real node", () => {
   test("makes an upgrade final when all members run the release", async () => {
     const operation = named("finaliseUpgrade");
     const { body } = await expectAnswer(operation, 200);
-    expect(JSON.parse(body)).toMatchObject({ final: FINAL_RELEASE, awaited: null, finalAt: null });
+    expect(JSON.parse(body)).toMatchObject({ final: FORMAT_RELEASE, awaited: null, finalAt: null });
     await expectAnswer(operation, 400, { release: "latest" });
     // Members that run 0.1.0 would stay, and be sent what they cannot read.
     await expectAnswer(operation, 400, { release: "0.1.0" });

@@ -38,7 +38,7 @@ async function changedBy(
         return Promise.resolve();
       },
     },
-    programs: () => [],
+    releases: () => [],
     majority: { change: () => Promise.reject(new Error("no majority decides")) },
     isResponding: () => true,
     client: {
@@ -84,7 +84,7 @@ test("a member that knows none of the present ones changes nothing", async () =>
       current: firstClusterConfig(parsePeers("n1=h1:1")),
       adopt: () => Promise.reject(new Error("nothing is stored")),
     },
-    programs: () => [],
+    releases: () => [],
     majority: { change: () => Promise.reject(new Error("no majority decides")) },
     isResponding: () => true,
     client: { send: () => Promise.reject(new Error("nobody is asked")) },

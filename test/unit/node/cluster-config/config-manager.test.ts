@@ -3,7 +3,7 @@ import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { FIRST_FINAL_RELEASE } from "../../../../src/core/layout/finalisation.ts";
-import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { ConfigManager } from "../../../../src/node/cluster-config/config-manager.ts";
 import { CurrentConfig } from "../../../../src/node/store/current-config.ts";
 import { findClusterConfig, isMember } from "../../../../src/node/store/stored-config.ts";
@@ -94,7 +94,7 @@ test("a node that knows none of the present members does not become a cluster of
 });
 
 test("a final document is followed by those of its own cluster alone, and by none that is final at an earlier release", async () => {
-  const finality = { release: FINAL_RELEASE, identity: "0123456789abcdef" };
+  const finality = { release: FORMAT_RELEASE, identity: "0123456789abcdef" };
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const clusterConfig = { ...first, version: 2, finality };
   const configManager = documentsOf("n1", { clusterConfig, isStored: true });

@@ -52,7 +52,7 @@ function changesOfOne(
         return Promise.resolve();
       },
     },
-    programs: () => [
+    releases: () => [
       { id: parseNodeId("n1"), release: "0.1.0", since: undefined, identity: undefined },
     ],
     majority: { change: () => Promise.reject(new Error("no majority decides")) },

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { latin1Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
 import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
@@ -68,7 +68,7 @@ describe("a new cluster", () => {
     await cluster.time.advance(1_000);
     const [first, ...others] = finalities(cluster);
     expect(first).toEqual({
-      release: FINAL_RELEASE,
+      release: FORMAT_RELEASE,
       identity: expect.stringMatching(/^[0-9a-f]{16}$/),
     });
     for (const other of others) expect(other).toEqual(first);
@@ -141,7 +141,7 @@ describe("an upgrade", () => {
     await cluster.time.advance(AFTER_MS - 10_000);
     expect(finalities(cluster)).toEqual([finality, finality, finality]);
     await cluster.time.advance(20_000);
-    const now = { ...finality, release: FINAL_RELEASE };
+    const now = { ...finality, release: FORMAT_RELEASE };
     expect(finalities(cluster)).toEqual([now, now, now]);
   });
 
@@ -166,7 +166,7 @@ describe("an upgrade", () => {
     await cluster.time.advance(AFTER_MS);
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
     const { finality, version } = await cluster.run(cluster.node(2).change(FINALISE));
-    expect(finality).toEqual({ release: FINAL_RELEASE, identity: FINALISE.identity });
+    expect(finality).toEqual({ release: FORMAT_RELEASE, identity: FINALISE.identity });
     const again = await cluster.run(
       cluster.node(3).change(finaliseChange(new Uint8Array(8).fill(7))),
     );
@@ -240,13 +240,13 @@ describe("a member of a later release", () => {
       await upgradeLast(cluster);
       await cluster.run(other.change(FINALISE));
       expect(new Set(finalities(cluster).map((it) => it?.release))).toEqual(
-        new Set([FINAL_RELEASE]),
+        new Set([FORMAT_RELEASE]),
       );
       await serve("after");
       const early = finaliseChange(new Uint8Array(8), LATER.release);
       expect(await failureOf(cluster.run(other.change(early)))).toMatchObject({
         code: "upgrade-incomplete",
-        message: expect.stringContaining(`${other.id} runs ${FINAL_RELEASE}`),
+        message: expect.stringContaining(`${other.id} runs ${FORMAT_RELEASE}`),
       });
     },
   );

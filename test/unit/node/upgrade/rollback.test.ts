@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
-import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { Node } from "../../../../src/node/node.ts";
 import { formerNode } from "../../../support/former/former-node.ts";
 import { needsFormer } from "../../../support/former/release.ts";
@@ -71,7 +71,7 @@ describe.skipIf(!needsFormer())("a member restarts with the former release", () 
         await cluster.run(victim.change({ kind: "put", name, given: {}, expect: "any" }));
         await cluster.run(victim.put("k", "v", { w: 3 }));
         const [first, ...others] = cluster.nodes.map(({ clusterConfig }) => clusterConfig);
-        expect(first?.finality).toEqual({ release: FINAL_RELEASE, identity });
+        expect(first?.finality).toEqual({ release: FORMAT_RELEASE, identity });
         for (const other of others) expect(other).toEqual(first);
       }
       expect(starts).toEqual(new Set([true, false]));

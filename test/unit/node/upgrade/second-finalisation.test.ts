@@ -4,7 +4,7 @@ import { latin1Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import { FINAL_RELEASE } from "../../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { Node } from "../../../../src/node/node.ts";
 import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
@@ -147,7 +147,7 @@ describe.skipIf(!needsFormer())("a cluster that the former release has made fina
     for (const node of cluster.nodes) await restart(cluster, node, Node);
     await cluster.run(cluster.node(2).change(FINALISE));
     for (const { clusterConfig } of cluster.nodes) {
-      expect(clusterConfig.finality).toEqual({ release: FINAL_RELEASE, identity });
+      expect(clusterConfig.finality).toEqual({ release: FORMAT_RELEASE, identity });
     }
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n3.stop());
@@ -156,7 +156,7 @@ describe.skipIf(!needsFormer())("a cluster that the former release has made fina
     const refused = await failureOf(cluster.run(n3.start()));
     expect(refused.code).toBe("directory-refused");
     expect(refused.message).toContain(
-      `the cluster's upgrade to ${FINAL_RELEASE} is final, and this is ${FORMER_VERSION}`,
+      `the cluster's upgrade to ${FORMAT_RELEASE} is final, and this is ${FORMER_VERSION}`,
     );
     expect(n3.disk.entries()).toEqual(before);
 

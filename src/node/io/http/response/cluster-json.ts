@@ -8,13 +8,13 @@ import type { Member } from "../../../../core/layout/layout.ts";
 import { finalisationBlocker } from "../../../../core/layout/member-releases.ts";
 import { refusalKindOf } from "../../../../core/membership/refusal-kind.ts";
 import { requestedBy } from "../../../../core/plans/requested-changes.ts";
-import { FINAL_RELEASE } from "../../../../core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../core/releases/features.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 
 /** The body of `GET /v1/cluster`, without the buckets. */
 export function clusterJson(view: NodeView): object {
   const { layout, version } = view.clusterConfig;
-  const since = new Map(view.upgrade.programs.map((member) => [member.id, member.since]));
+  const since = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
   return {
     clusterId: view.clusterId,
     node: view.id,
@@ -72,10 +72,10 @@ export function upgradeJson({
   const { finality } = clusterConfig;
   const awaited = isFinal(clusterConfig)
     ? undefined
-    : finalisationBlocker(FINAL_RELEASE, clusterConfig, upgrade.programs);
+    : finalisationBlocker(FORMAT_RELEASE, clusterConfig, upgrade.releases);
   const isWaiting = !isFinal(clusterConfig) && awaited === undefined;
   return {
-    release: FINAL_RELEASE,
+    release: FORMAT_RELEASE,
     final: finality?.release ?? null,
     identity: finality?.identity ?? null,
     awaited: awaited ?? null,

@@ -69,7 +69,7 @@ export function BucketForm({
               required
               autocomplete="off"
               spellcheck={false}
-              placeholder="1 to 63 characters: a-z 0-9 . _ -"
+              placeholder="for example: sessions"
               value={name}
               onInput={({ currentTarget }) => setName(currentTarget.value)}
             />

@@ -1,5 +1,5 @@
 import { STORIES } from "../../model/stories/stories.ts";
-import { hasEnded } from "../play/scene.ts";
+import { isLastChapter } from "../play/scene.ts";
 import type { Scene, StoryScene } from "../play/scene.ts";
 import type { Session } from "../play/session.ts";
 
@@ -25,7 +25,7 @@ function Story({ session, storyScene }: GuideProps & { storyScene: StoryScene })
   const { begun, isAuto, story } = storyScene;
   const { chapters, contrast, question, title } = story;
   const isMoving = session.player.isMoving.value;
-  const isOver = hasEnded(storyScene) && !isMoving;
+  const isOver = isLastChapter(storyScene) && !isMoving;
   const next = STORIES[STORIES.indexOf(story) + 1];
   return (
     <>
@@ -57,7 +57,7 @@ function Story({ session, storyScene }: GuideProps & { storyScene: StoryScene })
         ) : (
           <>
             <button type="button" class="primary" onClick={() => session.next()}>
-              {begun === 0 ? "Start" : hasEnded(storyScene) ? "Skip to end" : "Next"}
+              {begun === 0 ? "Start" : isLastChapter(storyScene) ? "Skip to end" : "Next"}
             </button>
             <button
               type="button"

@@ -9,8 +9,10 @@ export type Scene =
   | { readonly kind: "variation"; readonly change: string; readonly story: Story | undefined }
   /** A run opened from a link, up to its recorded end time. */
   | { readonly kind: "recording"; readonly untilMs: number }
+  /** The sandbox: the user issues requests and injects faults. */
   | { readonly kind: "free" };
 
+/** A guided scenario: a scripted sequence of chapters. */
 export interface StoryScene {
   readonly kind: "story";
   readonly story: Story;
@@ -22,7 +24,7 @@ export interface StoryScene {
   readonly isAuto: boolean;
 }
 
-/** In the sandbox, time continues this long after the last activity, so that background repair can finish. */
+/** In the sandbox and in a variation, time continues this long after the last activity, so that background repair can finish. */
 const LINGER_MS = 1_200;
 
 /** Whether the run has nothing left to do, so that time stops until the next user action. */
@@ -34,6 +36,6 @@ export function isIdle(scene: Scene, run: Run): boolean {
   return chapter === undefined || isOver(chapter, run, scene.begunMs);
 }
 
-export function hasEnded({ begun, story }: StoryScene): boolean {
+export function isLastChapter({ begun, story }: StoryScene): boolean {
   return begun >= story.chapters.length;
 }

@@ -11,7 +11,7 @@ import { STORIES } from "../../model/stories/stories.ts";
 import type { Story } from "../../model/stories/story.ts";
 import { drain } from "./drain.ts";
 import { Player } from "./player.ts";
-import { hasEnded, isIdle } from "./scene.ts";
+import { isLastChapter, isIdle } from "./scene.ts";
 import type { Scene } from "./scene.ts";
 
 /** The pause between chapters during autoplay. */
@@ -181,7 +181,8 @@ export class Session {
     if (scene.kind === "recording" && run.isBusy) this.player.pause();
     if (run.steps.length > 0) history.replaceState(null, "", addressOf(run));
     if (this.#wanted > 0) return this.#begin();
-    if (scene.kind !== "story" || !scene.isAuto || scene.begun === 0 || hasEnded(scene)) return;
+    if (scene.kind !== "story" || !scene.isAuto || scene.begun === 0 || isLastChapter(scene))
+      return;
     setTimeout(() => {
       if (this.scene.value === scene && !this.player.isPaused.value) this.next();
     }, READING_MS);

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { parsePeers } from "../../../../../src/core/config/config.ts";
 import { ERROR_DOCS } from "../../../../../src/core/error-docs.ts";
 import { ERRORS } from "../../../../../src/core/errors.ts";
-import { FINAL_RELEASE } from "../../../../../src/core/releases/features.ts";
+import { FORMAT_RELEASE } from "../../../../../src/core/releases/features.ts";
 import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import { finaliseChange } from "../../../../../src/core/layout/finalisation.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
@@ -115,8 +115,8 @@ describe("/v1/cluster", () => {
       return (await (await ask("/v1/cluster", view)).json()) as Record<string, unknown>;
     };
     const finalAtMs = Date.UTC(2026, 0, 3);
-    const common = { release: FINAL_RELEASE, final: null, identity: null };
-    const due = await tell({ upgrade: { programs: PROGRAMS, finalAtMs } });
+    const common = { release: FORMAT_RELEASE, final: null, identity: null };
+    const due = await tell({ upgrade: { releases: PROGRAMS, finalAtMs } });
     expect(due["upgrade"]).toEqual({
       ...common,
       awaited: null,
@@ -129,14 +129,14 @@ describe("/v1/cluster", () => {
     ]);
     const [n1, n2] = PROGRAMS;
     if (n1 === undefined || n2 === undefined) throw new Error("there are three");
-    const programs = [n1, { ...n2, release: "0.1.0", since: undefined }];
-    const mixed = await tell({ upgrade: { programs, finalAtMs: undefined } });
+    const releases = [n1, { ...n2, release: "0.1.0", since: undefined }];
+    const mixed = await tell({ upgrade: { releases, finalAtMs: undefined } });
     expect(mixed["upgrade"]).toEqual({ ...common, awaited: "n2 runs 0.1.0", finalAt: null });
     const clusterConfig = changedConfig(FIRST, finaliseChange(new Uint8Array(8)));
-    const final = await tell({ clusterConfig, upgrade: { programs: PROGRAMS, finalAtMs } });
+    const final = await tell({ clusterConfig, upgrade: { releases: PROGRAMS, finalAtMs } });
     expect(final["upgrade"]).toEqual({
-      release: FINAL_RELEASE,
-      final: FINAL_RELEASE,
+      release: FORMAT_RELEASE,
+      final: FORMAT_RELEASE,
       identity: "0000000000000000",
       awaited: null,
       finalAt: null,
