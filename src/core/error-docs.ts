@@ -165,7 +165,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   internal: {
     title: "Internal error",
-    doc: "The node hit a bug. Search its log for this request id, and please report what you find.",
+    doc: "A node hit a bug. Search the log of the node that responded for this request id, and also the log of any node that the detail names. Please report what you find.",
   },
   "write-unavailable": {
     title: "Too few replicas for this write",
@@ -253,7 +253,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "directory-refused": {
     title: "The data directory does not match this node or its options",
-    doc: "The detail gives the cause: the directory belongs to another node or cluster, a later release has written it in a format that this one cannot read, its buckets need more members than `--peers` lists, its keys were placed on a different set of members, or its node has left the cluster. The directory was not modified. Check `--data`, `--id`, `--peers` and `--cluster-id`.",
+    doc: "The detail gives the cause: the directory belongs to another node or cluster, a later release has written it in a format that this one cannot read, its buckets need more members than `--peers` lists, its keys were placed on a different set of members or by a release that places them differently, or its node has left the cluster. The directory was not modified. Check `--data`, `--id`, `--peers` and `--cluster-id`.",
   },
   "directory-damaged": {
     title: "The data directory cannot be opened",

@@ -318,7 +318,7 @@ export const METRICS = {
   damagedRecords: {
     kind: "counter",
     name: "kv_storage_damaged_records_total",
-    help: "Corrupt records found in storage, by reason: bad checksum or format, unreadable LevelDB block, or not confirmed before a restart",
+    help: "Corrupt records found in storage, by reason: bad checksum or format, unreadable LevelDB block, or overwritten but not repaired before a restart",
     labels: ["reason"],
   },
   quarantinedRecords: {

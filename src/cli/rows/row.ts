@@ -127,7 +127,8 @@ function bytesOf(fields: Fields, plain: string, encoded: string): Uint8Array {
     throw malformed(`'${plain}' and '${encoded}' are both given; use only one of them`);
   }
   if (text !== undefined) {
-    if (/\p{Surrogate}/u.test(text)) throw malformed(`'${plain}' is not valid Unicode`);
+    if (/\p{Surrogate}/u.test(text))
+      throw malformed(`'${plain}' is not valid Unicode; give arbitrary bytes in '${encoded}'`);
     return utf8(text);
   }
   if (base64 === undefined) throw malformed(`'${plain}' or '${encoded}' is missing`);

@@ -89,7 +89,11 @@ function jsonText(value: unknown): string {
 
 function checkedText(text: string): string {
   // Lone surrogates cannot be encoded as UTF-8, so a read would not return what was written.
-  if (!text.isWellFormed()) throw new KvError("request-invalid", "the value is not valid Unicode");
+  if (!text.isWellFormed())
+    throw new KvError(
+      "request-invalid",
+      "the value is not valid Unicode (it has a lone surrogate); pass arbitrary bytes as a Uint8Array",
+    );
   // A UTF-16 code unit takes at most three bytes. The string stays unencoded until it is sent, because many queued
   // calls may share it.
   if (text.length * 3 > VALUE_BYTES_MAX) checkedSize(utf8(text));

@@ -54,6 +54,10 @@ export function keyBytes(key: string | Uint8Array): Uint8Array {
     throw new TypeError(`a key must be a string or bytes, not ${shown(key)}`);
   if (typeof key !== "string") return key;
   // UTF-8 cannot hold lone surrogates: each would become U+FFFD, and different keys would become one.
-  if (!key.isWellFormed()) throw new KvError("key-invalid", "the key is not valid Unicode");
+  if (!key.isWellFormed())
+    throw new KvError(
+      "key-invalid",
+      "the key is not valid Unicode (it has a lone surrogate); pass arbitrary bytes as a Uint8Array",
+    );
   return utf8(key);
 }

@@ -110,7 +110,7 @@ export class LocalSequencer implements Sequencer {
           ? error
           : new KvError(
               "internal",
-              "internal error on the replica that sequences the write; see its log",
+              `the operation failed unexpectedly on node '${this.#modules.replicas.self}', which orders the writes of this key; search that node's log for the message 'bug'`,
             );
         return { kind: "failed", error: failed } as const;
       })
@@ -145,7 +145,7 @@ export class LocalSequencer implements Sequencer {
       // coordinator does not know that yet.
       throw new KvError(
         "write-unavailable",
-        "the replica that sequences the write does not know the bucket; nothing was written",
+        `node '${modules.replicas.self}', which orders the writes of this key, does not know the bucket, which was just created or removed; nothing was written`,
         { needed: request.w, acked: 0, writeId: request.identity.writeId },
       );
     }

@@ -44,6 +44,6 @@ function contextOf(
   if (properties.blindWrites !== "refuse") return undefined;
   throw new KvError(
     "context-required",
-    "read the key first and send the KV-Context of the response",
+    "the write was rejected because it has no KV-Context header, which this bucket requires: read the key first and send that response's KV-Context with the write",
   );
 }

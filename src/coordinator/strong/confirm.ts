@@ -58,7 +58,10 @@ export async function confirmRegister(
   try {
     const found = await forward(request, replicas, modules);
     if (found.kind !== "unmet")
-      throw new KvError("internal", "a read unexpectedly wrote a version");
+      throw new KvError(
+        "internal",
+        "the read failed because the replica that ran it unexpectedly reported a write",
+      );
     const { record, acked } = found;
     return { record, needed: w, acked };
   } catch (error) {

@@ -213,7 +213,10 @@ function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layou
   const layout = new Layout({ number, members, kept, transfer });
   if (layout.epoch.hash === hash) return layout;
   const ids = layout.members.map(({ id }) => id).join(", ");
-  throw new KvError("directory-refused", `this release places keys differently on ${ids}`);
+  throw new KvError(
+    "directory-refused",
+    `this release would assign keys to the members (${ids}) differently from the release that wrote the cluster configuration, so reads would miss data. No data was changed; run the release that wrote it`,
+  );
 }
 
 /** Compares the members' addresses, which the epoch hash does not cover. */

@@ -1,7 +1,10 @@
 import type { HlcTimestamp } from "../hlc.ts";
 import type { ActorId } from "../ids.ts";
 
-/** Identifies one version of a key: the actor that created it, and its timestamp by that actor's clock. */
+/**
+ * Identifies one version of a key: the actor that created it, and its timestamp by that actor's clock. An actor is a
+ * writer's identity; see docs/glossary.md.
+ */
 export interface Dot {
   readonly actor: ActorId;
   readonly stamp: HlcTimestamp;
@@ -11,7 +14,7 @@ export function dotOf({ actor, stamp }: Dot): Dot {
   return { actor, stamp };
 }
 
-/** As clients see it: opaque to them, the same from every node. */
+/** The dot as clients see it: opaque to them, and the same from every node. */
 export function dotText({ actor, stamp }: Dot): string {
   return `${actor}-${stamp.toString(36)}`;
 }

@@ -20,7 +20,7 @@ const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
  *     mark 0xfe | size of the record, 4 | its checksum, 4 | its metadata, with recent writes
  *     | CRC-32 of record key and everything before, 4
  *
- * Its frame is that of a record: the first byte says how to read it, and the checksum is at the end.
+ * Like a record, it starts with a byte that says how to read it, and ends with a checksum.
  */
 export class MetadataRecord {
   readonly kind = "metadata";
@@ -56,7 +56,7 @@ export class MetadataRecord {
 
   #digestNow(): Digest {
     const digest = digestOf(this.record);
-    // The digest of a register has no checksum; those of other records end in it.
+    // The digest of a `strong` record has no checksum; those of other records end in it.
     if (this.#checksum === undefined || this.record.mode === "strong") return digest;
     return (digest.slice(0, -CHECKSUM_BYTES) + latin1Text(this.#checksum)) as Digest;
   }

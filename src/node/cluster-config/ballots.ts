@@ -15,7 +15,7 @@ import type { Coordinators } from "../membership/coordinators.ts";
 import type { ConfigurationPropagation } from "../membership/configuration-propagation.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import type { Resync } from "../resync/resync.ts";
-import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
+import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { Store } from "../store/store.ts";
 import type { ConfigManager } from "./config-manager.ts";
 
@@ -63,10 +63,7 @@ export class Ballots {
       if (entry.accepted !== undefined) reportAccepted(entry, modules);
       return new Ballots(modules, entry);
     }
-    throw new KvError(
-      "directory-damaged",
-      "the stored vote on the cluster configuration is damaged",
-    );
+    throw damagedEntry("configuration vote");
   }
 
   /** Handles vote requests serially. */

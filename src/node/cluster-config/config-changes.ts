@@ -218,7 +218,7 @@ export class ConfigChanges {
     } catch (error) {
       throw new KvError(
         code,
-        "this member could not store the cluster configuration",
+        "this member could not store the cluster configuration; check its disk and its log",
         {},
         { cause: error },
       );

@@ -10,9 +10,10 @@ import { PlainHistogram } from "./plain-histogram.ts";
 import { RequestCounts } from "./traffic/request-counts.ts";
 
 export interface SystemTelemetry extends Telemetry {
+  /** The client requests since the node started, summed from the request metrics for the traffic log. */
   readonly requests: Pick<RequestCounts, "total">;
-  /** Calls `show` before every scrape, to set gauges that are too costly to keep up to date all the time. */
-  onScrape(show: () => void): void;
+  /** Calls `updateGauges` before every scrape, for gauges that are too costly to keep up to date all the time. */
+  onScrape(updateGauges: () => void): void;
   scrape(): Promise<Scrape>;
 }
 
@@ -44,17 +45,17 @@ export function systemTelemetry(opts: {
   const requests = new RequestCounts();
   const metrics = instruments(registry, requests);
   metrics.buildInfo.with(opts.base["version"] ?? "unknown", process.version).set(1);
-  const shows: (() => void)[] = [];
+  const gaugeUpdaters: (() => void)[] = [];
   let inFlight: Promise<Scrape> | undefined;
   const render = async (): Promise<Scrape> => {
-    for (const show of shows) show();
+    for (const update of gaugeUpdaters) update();
     return { body: await registry.metrics(), contentType: registry.contentType };
   };
   return {
     log,
     metrics,
     requests,
-    onScrape: (show) => void shows.push(show),
+    onScrape: (updateGauges) => void gaugeUpdaters.push(updateGauges),
     // Concurrent scrapes share one result, because rendering blocks the event loop for milliseconds.
     scrape: () =>
       (inFlight ??= render().finally(() => {
@@ -63,7 +64,10 @@ export function systemTelemetry(opts: {
   };
 }
 
-/** Replaces bytes under any field name, because they may be keys or values. */
+/**
+ * Replaces each top-level field that is a byte array with its length, because it may be a key or a value. Nested fields
+ * are not inspected here; pino's `redact` hides those that are named in `UNLOGGED`.
+ */
 function withoutBytes(fields: Record<string, unknown>): Record<string, unknown> {
   const entries = Object.entries(fields).map(([name, field]) =>
     field instanceof Uint8Array ? [name, `[${field.length} bytes]`] : [name, field],
@@ -71,7 +75,11 @@ function withoutBytes(fields: Record<string, unknown>): Record<string, unknown> 
   return Object.fromEntries(entries) as Record<string, unknown>;
 }
 
-/** Hot paths count in plain fields, which are copied to prom-client on each scrape. */
+/**
+ * Creates the instruments of all metrics. Hot paths count in plain fields, which are copied to prom-client on each
+ * scrape. Each new counter or histogram series is also offered to `requests.add`, which keeps a reader for the series
+ * that count client requests and ignores the others.
+ */
 function instruments(registry: Registry, requests: RequestCounts): Metrics {
   const families = Object.entries(METRICS).map(([name, spec]) => {
     const { name: promName, help, labels } = spec;

@@ -36,9 +36,9 @@ interface ConfigLeaseModules {
 
 /**
  * The configuration lease decides whether this node may coordinate requests with its cluster configuration. A majority
- * of the voters can decide a new configuration while this node is partitioned from them. So the lease expires unless a
- * majority has recently confirmed that it knows no newer one, and a configuration change waits until the leases of all
- * nodes that missed it have expired.
+ * of the voters (the members that vote on configuration changes) can decide a new configuration while this node is
+ * partitioned from them. So the lease expires unless a majority has recently confirmed, in heartbeat responses, that it
+ * knows no newer one. In turn, a configuration change waits until the leases of all nodes that missed it have expired.
  */
 export class ConfigLease {
   readonly #modules: ConfigLeaseModules;
@@ -49,7 +49,11 @@ export class ConfigLease {
   #until: Moment = { at: 0, wallMs: 0 };
   /** When this node started using its current configuration. */
   #since: Instant;
-  /** The version of a proposal that this node has accepted, and whose voters can make changes without this node. */
+  /**
+   * The version of a proposed configuration that this node has voted for, and whose voters can make further changes
+   * without this node; 0 if there is none. While it is newer than the current version, even a voter that every change
+   * has needed so far must have its lease confirmed.
+   */
   #acceptedVersion = 0;
   readonly #waiting = new Set<() => void>();
 

@@ -65,7 +65,7 @@ export class Coordinators {
   /**
    * Records a heartbeat.
    * @returns whether the response may include the configuration version. That extends a lease, so it is allowed only
-   * once `HAD_COORDINATORS_KEY` is on disk.
+   * once `HAD_COORDINATORS_KEY` is on disk: after a restart, that entry shows that such leases may still be valid.
    */
   recordRequest({ documentVersion, from, isLeaving }: CoordinatorHeartbeatMessage): boolean {
     if (isLeaving) {

@@ -123,7 +123,7 @@ export class HeartbeatSender {
   }
 }
 
-/** A rejection, for example because of an epoch mismatch, is treated as no response. */
+/** A rejection, for example because the peer uses another layout epoch, is treated as no response. */
 function responseOf(reply: Reply): HeartbeatResponse | undefined {
   if (reply.kind !== "payload") return undefined;
   try {

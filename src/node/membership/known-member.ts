@@ -36,13 +36,13 @@ export class KnownMember {
   response: HeartbeatResponse | undefined;
   #respondedAt = 0;
   clock = new PeerClock();
-  /** Since when the peer has been suspect; undefined if it responds promptly. */
+  /** Since when the failure detector has found the peer slow or unresponsive; undefined if it responds promptly. */
   suspectSince: number | undefined;
   /** When this node sent the latest heartbeat whose response confirmed that the peer has no newer configuration. */
   confirmed: Moment | undefined;
   /** When this node first saw the peer report its current configuration version. */
   versionSeenAt: Instant = 0;
-  /** When this node last reported its configuration version to the peer. */
+  /** When this node last reported its configuration version to the peer, which extends the peer's lease. */
   leaseGrantedAt: Instant | undefined;
   /** When this node last reported the previous configuration version to the peer. */
   previousLeaseGrantedAt: Instant | undefined;
@@ -79,7 +79,7 @@ export class KnownMember {
     };
   }
 
-  /** Must be called often, like {@link FailureDetector.judge}. */
+  /** Must be called often, like {@link FailureDetector.evaluate}. */
   evaluate(now: number): PeerStatus {
     this.suspicion.evaluate(now);
     const status = this.suspicion.status(now);

@@ -14,9 +14,9 @@ const COST = {
   unreachable: 5,
 } as const;
 
-/** A peer is distant if its round trip takes more than this many times as long as the fastest peer's, */
+/** A peer is distant if its round trip exceeds the fastest peer's by this factor, and also by `DISTANT_MS_MIN`. */
 const DISTANT_FACTOR = 4;
-/** and exceeds it by more than this. A difference that no client notices should not change the order. */
+/** A smaller difference in round-trip time is not noticed by clients, and should not change the order. */
 const DISTANT_MS_MIN = 20;
 
 interface PeerRankingModules {

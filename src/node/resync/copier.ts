@@ -20,8 +20,9 @@ const PASS_PAUSE_MS = 250;
 const PASS_PAUSE_MS_MAX = 5_000;
 
 /**
- * How long to wait for a previous replica that is down, even though the others have all acknowledged writes. A machine
- * restarts within this time. After it, only writes that used a lower W than the bucket's can be missed.
+ * How long a rebalance waits for a previous replica of a partition that is down, even though the other replicas
+ * together have every write that was acknowledged with the bucket's W. A machine restarts within this time. After it,
+ * the copy ends without that replica, and can miss only writes that used a lower W.
  */
 export const RESTART_MS_MAX = 5 * 60_000;
 
@@ -60,7 +61,7 @@ export type CopierModules = PageCopierModules &
     readonly missingPartitions: MissingPartitions;
   };
 
-/** The state that the copy of one partition accumulates across its sources. */
+/** The state that the copy of one partition accumulates across its sources, the replicas from which it is copied. */
 interface Found {
   /** undefined if this data directory has nothing that others may have garbage-collected. */
   readonly missed: MissedKeys | undefined;
@@ -218,7 +219,7 @@ export class Copier {
     });
   }
 
-  /** The blockers that have been failing for too long to be merely restarting. */
+  /** The peers that have been blocking the copy for too long to be merely restarting. */
   #downForLong(
     { voters }: ClusterConfig,
     blockers: ReadonlyMap<NodeId, Instant> = new Map(),

@@ -24,7 +24,7 @@ const STAYS: ReadonlySet<string> = new Set(["damaged-record", "newer-record"]);
 export interface MissedKeysModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "maintain">;
-  /** No record with a higher timestamp has ever been garbage-collected. */
+  /** The highest write fence of any member. No record with a higher timestamp has ever been garbage-collected. */
   readonly highestFence: () => HlcTimestamp;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
 }
@@ -67,8 +67,9 @@ export async function mayHoldCollected(
 }
 
 /**
- * Tracks the keys of a partition that are stored locally but not on the sources of its copy. Without this, a data
- * directory that was rolled back would resurrect keys whose tombstones the other replicas have garbage-collected.
+ * Tracks the keys of a partition that are stored locally but not on its sources, the replicas from which it is being
+ * copied. Without this, a data directory that was rolled back would resurrect keys whose tombstones the other replicas
+ * have garbage-collected.
  */
 export class MissedKeys {
   readonly #self: NodeId;

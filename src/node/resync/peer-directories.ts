@@ -29,8 +29,9 @@ interface Known {
 }
 
 /**
- * The directory history: the newest directory state that each peer has ever reported, kept across restarts. A node
- * cannot detect its own data loss, so its peers remember how far it had got.
+ * The directory history: the newest directory state that each peer has ever reported, kept across restarts. The state
+ * is the directory's random id, its start epoch (which increases with every start) and its commit position (the number
+ * of batches synced to disk). A node cannot detect its own data loss, so its peers remember how far it had got.
  */
 export class PeerDirectories {
   readonly #modules: PeerDirectoriesModules;

@@ -1,6 +1,5 @@
-import { KvError } from "../../core/errors.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
-import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
+import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
 
 /**
  * Why partitions are missing. `new`: the data directory was just created, and it is not yet known whether the node had
@@ -35,7 +34,7 @@ export function resyncWrite({ cause, missing, predecessors }: ResyncEntry): Stor
 export function parseResyncEntry(bytes: Uint8Array): ResyncEntry {
   const value = decodeMeta(RESYNC_KEY, bytes);
   if (!isStoredEntry(value)) {
-    throw new KvError("directory-damaged", "the data directory's resync entry is damaged");
+    throw damagedEntry("resync");
   }
   const { settled: predecessors, ...entry } = value;
   return { ...entry, predecessors };

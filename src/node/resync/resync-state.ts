@@ -33,8 +33,9 @@ interface ResyncStateModules {
  * Tracks which partitions of this node's data directory may lack writes that the node once acknowledged. Such a
  * partition serves no reads or timestamp queries until it has been copied from enough other replicas.
  *
- * A data directory cannot detect its own loss or rollback. The evidence is that it is new, or that a peer remembers more
- * of this node than it holds. This class turns that evidence into events for the state machine in `state-machine.ts`.
+ * A data directory cannot detect its own loss or rollback. The evidence is that it is new, or that a peer contradicts
+ * it: the peer remembers another directory id, or a later commit position, than the directory has (see `Resync`). This
+ * class turns that evidence into events for the state machine in `state-machine.ts`.
  * A step towards `in-sync` takes effect only after it is on disk; a step away from it takes effect at once.
  * See docs/design/001-resynchronising.md.
  */
@@ -46,7 +47,7 @@ export class ResyncState {
   #state: MachineState;
   /** `#state.entry.missing` as a set, because every read looks up its partition. */
   #missing: ReadonlySet<number>;
-  /** The cluster configuration for which the finished copies are valid. */
+  /** The cluster configuration under which the partitions copied so far are complete. */
   #configuration: ClusterConfig;
   /** Peers that have reported what they remember of this node. */
   readonly #reported = new Set<NodeId>();
@@ -97,7 +98,7 @@ export class ResyncState {
     return new ResyncState(options, modules, accepted);
   }
 
-  /** Whether the partition is in sync. */
+  /** Whether the partition is not known to be missing. `Resync.isInSync` also waits for the peers' reports. */
   isInSync(partition: number): boolean {
     return !this.#missing.has(partition);
   }
@@ -158,7 +159,7 @@ export class ResyncState {
     return !awaitsConfirmation(this.#state) && this.hasAllPeerReports;
   }
 
-  /** Calls `onChange` whenever one of the properties above may have changed. */
+  /** Calls `onChange` whenever the missing partitions or the peers' reports may have changed. */
   watch(onChange: () => void): void {
     this.#onChange = onChange;
   }
@@ -234,7 +235,7 @@ export class ResyncState {
     } else {
       telemetry.log.warn({ peer, remembered, own }, DATA_MISSING);
       this.#publish();
-      // The node needs a new actor too, because the directory lacks some versions that the old actor generated.
+      // The node needs a new actor (writer identity) too: the directory is missing versions that the old one generated.
       this.#writer.write("new-identity");
     }
   }

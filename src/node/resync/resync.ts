@@ -20,7 +20,7 @@ import { ScanServer } from "./scan-server.ts";
 import { ResyncState } from "./resync-state.ts";
 import type { ResyncStateOptions } from "./resync-state.ts";
 
-/** A peer that has not reported what it remembers of this node within this time is assumed to be down. */
+/** How long a starting node waits for its peers' reports (see {@link Resync}) before it assumes that they are down. */
 export const PEER_REPORTS_MS_MAX = 2_000;
 
 interface ResyncModules {
@@ -39,7 +39,19 @@ interface ResyncModules {
 
 /**
  * Detects whether this node's data directory is missing acknowledged writes, and keeps the replica from serving reads
- * while it is.
+ * while it is. The missing partitions are then copied from other replicas, which is called a resync (docs/glossary.md).
+ *
+ * A node cannot detect its own data loss. So each peer remembers the most advanced state of this node's data directory
+ * that it has seen (directory id, start epoch and commit position), and reports it in its heartbeats. A report that is
+ * ahead of the data directory proves a loss. Peers may be down, so callers require different amounts of evidence:
+ *
+ * - `isVouchedFor`: a majority has reported, counting this node. Needed to serve queries of coordinator-only nodes.
+ * - `hasAllPeerReports`: every peer has reported. Needed to trust that no `siblings` version created here was lost.
+ * - `ResyncState.isDirectoryChecked`: every peer has reported and, if the directory is new, it is known whether it
+ *   replaces a lost one. `startupChecked` is the same condition as a promise.
+ * - `hasListened`: `isDirectoryChecked`, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads and to vote.
+ *
+ * These say only that reports have arrived. `isInSync` and `isFullyInSync` say whether data is missing.
  */
 export class Resync {
   readonly #modules: ResyncModules;
@@ -47,16 +59,16 @@ export class Resync {
   readonly #resyncState: ResyncState;
   readonly #openedAt: Instant;
   readonly #scans: ScanServer;
-  #onLacking = (): void => {};
+  #onMissing = (): void => {};
   #onDirectoryChecked: (() => void)[] = [];
 
   private constructor(
     modules: ResyncModules,
-    parts: { memory: PeerDirectories; resyncState: ResyncState },
+    parts: { peerDirectories: PeerDirectories; resyncState: ResyncState },
   ) {
     this.#modules = modules;
     this.#openedAt = modules.clock.now();
-    this.#peerDirectories = parts.memory;
+    this.#peerDirectories = parts.peerDirectories;
     this.#resyncState = parts.resyncState;
     this.#scans = new ScanServer({ ...modules, isInSync: (partition) => this.isInSync(partition) });
     this.#resyncState.watch(() => this.#changed());
@@ -64,14 +76,14 @@ export class Resync {
 
   static async open(options: ResyncStateOptions, modules: ResyncModules): Promise<Resync> {
     const peers = modules.clusterConfig().layout.others(options.id);
-    const memory = await PeerDirectories.open(peers, modules);
+    const peerDirectories = await PeerDirectories.open(peers, modules);
     const resyncState = await ResyncState.open(options, modules);
-    return new Resync(modules, { memory, resyncState });
+    return new Resync(modules, { peerDirectories, resyncState });
   }
 
-  /** Calls `onLacking` whenever there may be more to copy. */
-  watch(onLacking: () => void): void {
-    this.#onLacking = onLacking;
+  /** Calls `onMissing` whenever there may be more partitions to copy from other replicas. */
+  watch(onMissing: () => void): void {
+    this.#onMissing = onMissing;
   }
 
   /** The partitions that need a resync. */
@@ -84,7 +96,7 @@ export class Resync {
     return this.#resyncState.isInSync(partition) && this.hasListened;
   }
 
-  /** Every peer has had time to report a data loss on this node. */
+  /** Every peer has reported, or has had `PEER_REPORTS_MS_MAX` since startup to do so. */
   get hasListened(): boolean {
     return (
       this.#resyncState.isDirectoryChecked ||
@@ -92,26 +104,30 @@ export class Resync {
     );
   }
 
-  /** Every peer has reported what it remembers of this node. */
+  /** Every peer has reported what it remembers of this node's data directory. There is no timeout. */
   get hasAllPeerReports(): boolean {
     return this.#resyncState.hasAllPeerReports;
   }
 
-  /** A majority of the members, including this node, has checked this node for data loss. */
+  /** This node and the peers that have reported form a majority of the members. */
   get isVouchedFor(): boolean {
     return this.#resyncState.isVouchedFor;
   }
 
-  /** Changes whenever finished copies become invalid. */
+  /** Changes whenever the partitions copied so far must be copied again, for example after another data loss. */
   get generation(): number {
     return this.#resyncState.generation;
   }
 
+  /** No partition is known to be missing. Unlike `isInSync`, this does not wait for the peers' reports. */
   get isFullyInSync(): boolean {
     return this.#resyncState.isFullyInSync;
   }
 
-  /** Resolves when every peer has reported, and it is known whether there is anything to copy. */
+  /**
+   * Resolves when every peer has reported, and it is known whether there is anything to copy. It stays pending while a
+   * peer is down, so callers stop waiting after `PEER_REPORTS_MS_MAX`.
+   */
   startupChecked(): Promise<void> {
     if (this.#resyncState.isDirectoryChecked) return Promise.resolve();
     return new Promise((resolve) => {
@@ -130,6 +146,7 @@ export class Resync {
     return { cause, partitions: missing.size, awaited };
   }
 
+  /** What this node remembers of the peer's data directory, to report to that peer. */
   remembered(peer: NodeId): RememberedDirectory | undefined {
     return this.#peerDirectories.remembered(peer);
   }
@@ -152,7 +169,7 @@ export class Resync {
   }
 
   #changed(): void {
-    this.#onLacking();
+    this.#onMissing();
     if (this.#resyncState.isDirectoryChecked)
       for (const resolve of this.#onDirectoryChecked.splice(0)) resolve();
   }

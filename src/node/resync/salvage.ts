@@ -39,9 +39,10 @@ interface Salvage {
 
 /**
  * Copies the intact content of a corrupt database into a new one, page by page with fsync: the records, the peers'
- * directory history, the cluster configuration and the timestamp lease. The identity, the commit position and the
- * progress of copies are deliberately left out. The next start therefore creates a new directory id and actor, and
- * resyncs like any other node that may be missing acknowledged writes.
+ * directory history, the cluster configuration and the timestamp lease (an upper limit on the timestamps that this node
+ * has assigned). The identity, the commit position and the resync progress are deliberately left out. The next start
+ * therefore creates a new directory id and actor, and resyncs like any other node that may be missing acknowledged
+ * writes.
  */
 export async function salvageDatabase({
   from,
@@ -146,7 +147,7 @@ async function readable(
 
 /**
  * Merges the records with those already in the new database, because salvaging in parts yields some keys more than
- * once. The unconfirmed flag is dropped, since the whole data directory will be resynced anyway.
+ * once. The mark of an `UnconfirmedRecord` is dropped, since the whole data directory will be resynced anyway.
  */
 async function mergedWith(
   to: Storage,

@@ -16,7 +16,10 @@ import type { ResyncEntry } from "./resync-entry.ts";
 export interface MachineState {
   readonly phase: ResyncPhase;
   readonly identity: DirectoryIdentity;
-  /** Increases whenever finished copies become invalid. A copy counts only in the generation in which it started. */
+  /**
+   * Increases whenever the partitions copied so far must be copied again. The copy of a partition counts only in the
+   * generation in which it started.
+   */
   readonly generation: number;
   /** The part of the state that survives a restart. */
   readonly entry: ResyncEntry;
@@ -48,7 +51,7 @@ export type ResyncEvent =
   | { readonly kind: "copies-outdated"; readonly partitions: readonly number[] }
   | Contradiction;
 
-/** A peer remembers more of this node than its data directory holds. */
+/** A peer remembers a different or a more advanced data directory of this node, which proves a data loss. */
 interface Contradiction {
   readonly kind: "contradicted";
   /** The directory ids that the peer remembers. */

@@ -8,7 +8,6 @@ import {
 import { LogMarks } from "../../core/changes/log-marks.ts";
 import type { LogMark } from "../../core/changes/log-marks.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
@@ -26,7 +25,7 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { KeyCommit } from "./key-commit.ts";
-import { decodeMeta, encodeMeta, metaKey } from "./meta.ts";
+import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "./meta.ts";
 
 const STATE_KEY = metaKey("changes");
 /** How many entry numbers are reserved by one write of the state. */
@@ -347,5 +346,5 @@ export async function holdsOnly(
 function parseState(bytes: Uint8Array): State {
   const value = decodeMeta(STATE_KEY, bytes);
   if (typeof value === "object" && value !== null && "lease" in value) return value as State;
-  throw new KvError("directory-damaged", "the data directory's change log entry is damaged");
+  throw damagedEntry("change log");
 }

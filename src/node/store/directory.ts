@@ -15,7 +15,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import { SerialQueue } from "../serial-queue.ts";
-import { META_RANGE, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
+import { damagedEntry, META_RANGE, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 
 const FORMAT = 1;
 /** The format after finalisation. Release 0.1.0 rejects it, instead of treating unreadable records as corrupt. */
@@ -355,7 +355,7 @@ function parseIdentity(bytes: Uint8Array): Identity {
     );
   }
   if (!isIdentity(value)) {
-    throw new KvError("directory-damaged", "the data directory's identity entry is damaged");
+    throw damagedEntry("identity");
   }
   return value;
 }
@@ -403,7 +403,7 @@ function isPlacement(value: unknown): boolean {
 function parseLease(bytes: Uint8Array): HlcTimestamp {
   const value = decodeMeta(LEASE_KEY, bytes);
   if (typeof value !== "number" || !isTimestamp(value)) {
-    throw new KvError("directory-damaged", "the data directory's timestamp lease entry is damaged");
+    throw damagedEntry("timestamp lease");
   }
   return value;
 }
@@ -411,7 +411,7 @@ function parseLease(bytes: Uint8Array): HlcTimestamp {
 function parsePosition(bytes: Uint8Array): number {
   const value = decodeMeta(POSITION_KEY, bytes);
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
-    throw new KvError("directory-damaged", "the data directory's commit position entry is damaged");
+    throw damagedEntry("commit position");
   }
   return value;
 }
@@ -457,7 +457,7 @@ async function holdsRecords(storage: Storage): Promise<boolean> {
 function refusePlaced(before: Placement, now: Placement): never {
   const other =
     before.members === now.members
-      ? "and this release places keys differently"
+      ? "and this release places keys differently from the one that wrote them"
       : `not ${now.members}`;
   throw new KvError(
     "directory-refused",

@@ -1,8 +1,7 @@
-import { KvError } from "../../core/errors.ts";
 import { isTimestamp, NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
-import { metaKey, encodeMeta, decodeMeta } from "./meta.ts";
+import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 
 const WATERMARK_KEY = metaKey("floor");
 
@@ -59,5 +58,5 @@ function parse(bytes: Uint8Array): readonly [HlcTimestamp, HlcTimestamp] {
   ) {
     return [fence, floor];
   }
-  throw new KvError("directory-damaged", "the data directory's GC watermark entry is damaged");
+  throw damagedEntry("GC watermark");
 }

@@ -1,6 +1,7 @@
 import { utf8, utf8Text } from "../../core/encoding/bytes.ts";
 import { CHECKSUM_BYTES, isSound, writeChecksum } from "../../core/encoding/checksum.ts";
 import { ByteWriter } from "../../core/encoding/codec.ts";
+import { KvError } from "../../core/errors.ts";
 
 const KIND_META = "m";
 
@@ -26,4 +27,12 @@ export function decodeMeta(key: Uint8Array, bytes: Uint8Array): unknown {
   if (!isSound(key, bytes)) return undefined;
   const json = utf8Text(bytes.subarray(0, bytes.length - CHECKSUM_BYTES));
   return json === undefined ? undefined : JSON.parse(json);
+}
+
+/** The error for a corrupt metadata entry. At startup, `openMember` logs it and salvages the database. */
+export function damagedEntry(name: string): KvError {
+  return new KvError(
+    "directory-damaged",
+    `the data directory's ${name} entry is damaged; at startup, the node salvages the intact records automatically and resyncs the rest from the other replicas. Check the disk`,
+  );
 }

@@ -5,7 +5,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { clusterConfigJson } from "../../core/layout/config-json.ts";
 import { readClusterConfig } from "../../core/messages/cluster-config.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
-import { decodeMeta, encodeMeta, metaKey } from "./meta.ts";
+import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "./meta.ts";
 
 const CONFIG_KEY = metaKey("document");
 /** A configuration salvaged from a corrupt database. The node may have acknowledged newer ones. */
@@ -40,7 +40,7 @@ export async function findClusterConfig(
   if (bytes === undefined) return { clusterConfig: first, isStored };
   const json = decodeMeta(isStored ? CONFIG_KEY : SALVAGED_KEY, bytes);
   if (json === undefined) {
-    throw new KvError("directory-damaged", "the stored cluster configuration is damaged");
+    throw damagedEntry("cluster configuration");
   }
   const clusterConfig = readStored(json, first);
   if (isMember(clusterConfig, self)) return { clusterConfig, isStored };
@@ -65,7 +65,7 @@ function readStored(json: unknown, first: ClusterConfig): ClusterConfig {
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     if (hasCode(error.cause, "directory-refused")) throw error.cause;
-    const detail = `the stored buckets do not fit the members in --peers: ${error.message}`;
+    const detail = `the stored buckets do not fit the members in --peers: ${error.message}; start the node with the --peers list that it had before`;
     throw new KvError("directory-refused", detail, {}, { cause: error });
   }
 }

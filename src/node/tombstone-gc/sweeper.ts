@@ -25,7 +25,7 @@ interface SweeperOptions extends TombstoneGcOptions {
 interface SweeperModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "maintain">;
-  /** Tombstones up to this timestamp can be garbage-collected. */
+  /** The cluster GC watermark (see `TombstoneGc`): tombstones up to this timestamp can be garbage-collected. */
   readonly clusterWatermarkNow: () => HlcTimestamp;
   readonly clusterConfig: () => Pick<ClusterConfig, "buckets" | "removed" | "version">;
   /** There may be buckets that this node does not know yet. */
@@ -132,9 +132,10 @@ export class Sweeper {
   }
 
   /**
-   * Whether the record's bucket was removed. If this data directory was rolled back, the name may already have been
-   * freed. A new bucket that this node does not know yet is safe, because it has no record below the cluster GC
-   * watermark.
+   * Whether the record's bucket was removed. The cluster configuration lists a removed bucket only until all nodes have
+   * deleted its data, so a data directory that was rolled back may have records of a bucket that is not listed at all.
+   * Such records are deleted up to the cluster GC watermark. That cannot affect a new bucket that this node does not
+   * know yet, because all of its records are above the watermark.
    */
   #isOfNoBucket(
     bucket: BucketName,

@@ -17,6 +17,7 @@ export interface TombstoneGcOptions {
 interface TombstoneGcModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "flush">;
+  /** This node's stored write fence and local GC watermark. */
   readonly floor: GcWatermark;
   readonly peers: () => readonly NodeId[];
   /** No rebalance is in progress, and all other members know that. */
@@ -33,7 +34,7 @@ interface TombstoneGcModules {
 
 interface ReceivedHeartbeat {
   readonly state: WatermarkState;
-  readonly isLacking: boolean;
+  readonly isResyncing: boolean;
   /** How far the peer's wall clock is ahead of this node's. */
   readonly aheadMs: number;
 }
@@ -42,9 +43,14 @@ const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, floor: NO_TIMESTA
 
 /**
  * Agrees with all members on the timestamp up to which tombstones and expired values can be garbage-collected, because
- * no older version can reappear. The members raise a write fence, run an anti-entropy pass, and then raise their local
- * GC watermarks (`floor`). Each pass advances this by one step, unless a member is down or out of sync. See
- * docs/design/005-forgetting.md.
+ * no older version can reappear. Each member reports three timestamps in its heartbeats, and raises them in this order:
+ *
+ * 1. `fence`, the write fence: it rejects client writes up to this timestamp, which is at least `forgetAfterMs` old.
+ * 2. `compared`: an anti-entropy pass has made the replicas of its keys equal up to the lowest fence of all members.
+ * 3. `floor`, the local GC watermark: it has flushed to disk everything up to the lowest `compared` of all members.
+ *
+ * The lowest `floor` is the cluster GC watermark, up to which `Sweeper` deletes. Each anti-entropy pass advances this
+ * by one step, unless a member is down or out of sync. See docs/design/005-forgetting.md.
  */
 export class TombstoneGc {
   readonly #options: TombstoneGcOptions;
@@ -78,7 +84,7 @@ export class TombstoneGc {
   /** The peer's local GC watermark; undefined while the peer is out of sync or has not reported. */
   floorOf(peer: NodeId): HlcTimestamp | undefined {
     const heard = this.#peerStates.get(peer);
-    const isUnknown = heard === undefined || heard.isLacking;
+    const isUnknown = heard === undefined || heard.isResyncing;
     return isUnknown && this.#highestFence > NO_TIMESTAMP
       ? undefined
       : (heard?.state.floor ?? NO_TIMESTAMP);
@@ -94,7 +100,7 @@ export class TombstoneGc {
     { floor: state, resynchronising, wallMs }: HeartbeatResponse,
   ): void {
     const aheadMs = wallMs - this.#modules.clock.wallMs();
-    this.#peerStates.set(peer, { state, isLacking: resynchronising, aheadMs });
+    this.#peerStates.set(peer, { state, isResyncing: resynchronising, aheadMs });
     this.#recompute();
   }
 
@@ -193,8 +199,8 @@ export class TombstoneGc {
   }
 
   /**
-   * The reading of the slowest clock `forgetAfterMs` ago. Subtracting that time from the current reading would be
-   * wrong: after a clock jump, tombstones from a minute ago could look old.
+   * What the slowest member's clock showed `forgetAfterMs` ago. Subtracting that time from the current reading would be
+   * wrong: after the clocks jump forward, tombstones from a minute ago could look old enough to collect.
    */
   #earlierReading(): HlcTimestamp {
     const { clock, peers } = this.#modules;
@@ -206,7 +212,7 @@ export class TombstoneGc {
       now - at >= this.#options.forgetAfterMs;
     const old = readings.findLast(isOld);
     this.#readings = readings.filter((reading) => reading === old || !isOld(reading));
-    // A clock that was set back since then assigns timestamps below the old reading.
+    // A clock that was set back since then assigns timestamps below the old reading, which the fence must not reject.
     return Math.min(old?.stamp ?? NO_TIMESTAMP, stamp) as HlcTimestamp;
   }
 

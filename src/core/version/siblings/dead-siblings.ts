@@ -6,8 +6,9 @@ import type { ActorEntry } from "./siblings-record.ts";
  * always safe: a replica that has a version of an actor has, or has discarded, all earlier ones, so no unseen version
  * is discarded.
  *
- * A single timestamp per actor records what was discarded, so a dead version stays, without its value, as long as an
- * older version of its actor is live.
+ * Discarding is recorded as a single timestamp per actor (`ActorEntry.discarded`), which covers all of that actor's
+ * earlier versions. So a dead version cannot be discarded while an older version of its actor is live. It then stays,
+ * without its value.
  */
 export function withoutDead(
   entries: readonly ActorEntry[],

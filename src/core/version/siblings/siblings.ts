@@ -55,9 +55,9 @@ function coversEntry(whole: ActorEntry, part: ActorEntry): boolean {
 }
 
 /**
- * Adds a version that supersedes exactly those in its causal context, and drops those that are deleted or expired at
- * `clock`. Its timestamp must be above everything that the record and the context know of its actor, so that a dot is
- * never reused.
+ * Adds a version that supersedes exactly those in its causal context (the versions that its writer has read), and drops
+ * those that are deleted or expired at `clock`. Its timestamp must be above everything that the record and the context
+ * know of its actor, so that a dot (actor and timestamp) is never reused.
  *
  * A delete that leaves other values only removes what its writer has seen, and is not stored. A tombstone is kept only
  * for a key with no values left, so that reads can report the delete.

@@ -79,7 +79,7 @@ export function successor(
   const record = supersede(key, before, write);
   const { writeId, content } = write.version;
   if (record.entries.length > CONTEXT_ACTORS_MAX) {
-    const detail = `${record.entries.length} actors have written the key`;
+    const detail = `${record.entries.length} actors (writer identities of nodes) have written the key, but its causal context can list only ${CONTEXT_ACTORS_MAX}`;
     throw new KvError("context-too-large", detail, { writeId });
   }
   const refuse = (detail: string): KvError =>

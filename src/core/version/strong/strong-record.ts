@@ -13,7 +13,7 @@ import { FORMAT } from "../siblings/siblings-record.ts";
 import type { Version } from "../version.ts";
 
 export const MODE_STRONG = 3;
-/** Bytes that a register adds to the record that it holds. */
+/** Bytes that a register (a {@link StrongRecord}) adds to the record that it holds. */
 export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + CHECKSUM_BYTES;
 
 /**
@@ -65,8 +65,9 @@ export class StrongRecord {
   }
 
   /**
-   * Whether the only promise since the accepted proposal is the one that came with it. Otherwise a proposal that builds
-   * on an older value may be in flight, since the promise may have been copied from another replica during a resync.
+   * Whether the only promise since the accepted proposal is the one that came with it: accepting a proposal also
+   * promises its proposer's next ballot. Otherwise a proposal that builds on an older value may be in flight, since the
+   * promise may have been copied from another replica during a resync.
    */
   get isUncontested(): boolean {
     return this.promised === ballotAfter(this.accepted);

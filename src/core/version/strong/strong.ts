@@ -26,9 +26,9 @@ export function accept(stored: StrongRecord | undefined, proposal: StrongRecord)
 }
 
 /**
- * Merges registers during a resync; otherwise a register changes only through proposals. The resyncing replica counts
- * in no quorum until it has copied from enough others that, together, have accepted and promised everything in the lost
- * register on which any node relied.
+ * Merges two registers (the records of a `strong` key) during a resync; otherwise a register changes only through
+ * proposals. The resyncing replica counts in no quorum until it has copied from enough others that, together, have
+ * accepted and promised everything in the lost register on which any node relied.
  *
  * The copy may show as accepted a proposal that the lost register had promised to reject. That is harmless as long as
  * it is not counted as a vote; see {@link StrongRecord.isUncontested}.

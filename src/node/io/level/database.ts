@@ -261,7 +261,7 @@ async function openOrDamaged(path: string): Promise<LevelStorage | KvError> {
 function ownerless(data: string): KvError {
   return new KvError(
     "directory-damaged",
-    `${data}: the damaged database does not say which node it belongs to; if it is this node's, start once with --salvage true`,
+    `${data}: the damaged database does not say which node it belongs to, so it was not salvaged; if it is this node's, start once with --salvage true`,
   );
 }
 
@@ -270,7 +270,7 @@ async function checkDamagedLimit(data: string): Promise<void> {
   if (kept.length < KEPT_MAX) return;
   throw new KvError(
     "directory-damaged",
-    `${data}: ${kept.length} damaged databases are kept already; remove those that you do not need (${DAMAGED}-…)`,
+    `${data}: ${kept.length} damaged databases are kept already, so this one cannot be salvaged; remove those that you do not need (${DAMAGED}-…) and start the node again`,
   );
 }
 

@@ -67,7 +67,11 @@ export async function handleBatch(
   const responses = parsed.map((item, at): BatchResult => {
     const result =
       item instanceof KvError ? ({ kind: "failed", error: item } as const) : results.next().value;
-    if (result === undefined) throw new KvError("internal", "an item of the batch has no result");
+    if (result === undefined)
+      throw new KvError(
+        "internal",
+        "an item of the batch has no result, so any of its writes may or may not have been applied",
+      );
     const isInDoubt = result.kind === "failed" && isRepeated(requested[at], attempt);
     return isInDoubt ? { ...result, error: inDoubt(result.error) } : result;
   });
