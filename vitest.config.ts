@@ -8,27 +8,29 @@ import { defineConfig } from "vitest/config";
 import { BaseSequencer } from "vitest/node";
 import type { TestSpecification } from "vitest/node";
 
-/** Unit tests that take seconds of CPU time: mostly long scenarios of whole clusters on virtual time. */
+/** The unit tests that take the most CPU time: mostly scenarios of whole clusters on virtual time, and large searches. */
 const UNIT_CI = [
-  "test/unit/coordinator/changes/changing-members.test.ts",
-  "test/unit/coordinator/sequencing/crowded-keys.test.ts",
-  "test/unit/core/layout/replica-set.test.ts",
+  "test/unit/{bench,checker}/**/*.test.ts",
+  "test/unit/cli/{backup/backup-files,completion,status/status-advice}.test.ts",
+  "test/unit/coordinator/{changes,listing}/*.test.ts",
+  "test/unit/coordinator/{sequencing/crowded-keys,siblings/siblings}.test.ts",
+  "test/unit/core/layout/{replica-set,weights}.test.ts",
   "test/unit/deploy/alerts.test.ts",
   "test/unit/io/http/openapi.test.ts",
-  "test/unit/node/cluster-config/{buckets,removed}.test.ts",
-  "test/unit/node/tombstone-gc/tombstone-gc-hazards.test.ts",
-  "test/unit/node/membership/{membership,unhealthy-peers}.test.ts",
-  "test/unit/node/repair/{anti-entropy,crowded-repairs,returned-node}.test.ts",
-  "test/unit/node/resync/resync.test.ts",
+  "test/unit/node/{cluster-config,membership,repair,resync,tombstone-gc,transfer,upgrade}/*.test.ts",
   "test/unit/node/stopping.test.ts",
-  "test/unit/node/transfer/*.test.ts",
-  "test/unit/node/upgrade/*.test.ts",
 ];
 
-const CONFORMANCE_CI = ["test/conformance/salvage.test.ts"];
+const CONFORMANCE_CI = [
+  "test/conformance/{salvage,value-separation}.test.ts",
+  "test/conformance/peer/peer-transport.test.ts",
+];
 
-const SIM_QUICK = ["test/sim/{clients,scenario,smoke,states,world}/*.test.ts"];
-const SIM_CI = ["test/sim/directed/directed.test.ts", "test/sim/upgrade.test.ts"];
+const SIM_QUICK = [
+  "test/sim/{clients,scenario,states,world}/*.test.ts",
+  "test/sim/smoke/quick.test.ts",
+];
+const SIM_CI = ["test/sim/directed/directed.test.ts", "test/sim/smoke/{modes,upgrade}.test.ts"];
 
 const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/one-fault.test.ts"];
 /** None of these may assert on elapsed time or throughput. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { needsFormer } from "../support/former/release.ts";
-import { sim } from "./campaigns/sim-process.ts";
+import { needsFormer } from "../../support/former/release.ts";
+import { sim } from "../campaigns/sim-process.ts";
 
 /** Seeds of all modes. */
 const UPGRADES = 8;

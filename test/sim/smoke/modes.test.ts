@@ -3,7 +3,7 @@ import { hunt, playable } from "../campaigns/mutants.ts";
 import { sim } from "../campaigns/sim-process.ts";
 
 /** For each mode. The suites beside this folder play hundreds. */
-const SEEDS = 3;
+const SEEDS = 10;
 /** One for each mode, caught within seconds. ../mutants.test.ts plays all of them. */
 const QUICK_MUTANTS = ["replica-keeps-the-older", "context-ignored", "condition-checked-before"];
 
