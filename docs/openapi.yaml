@@ -1641,7 +1641,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem413" }
     Problem414:
-      description: "The request target is too long"
+      description: "The URL is too long"
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -1650,7 +1650,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem414" }
     Problem422:
-      description: "The write id belongs to another write"
+      description: "A write id was reused"
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }

@@ -116,7 +116,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     doc: "A batch has at most 256 operations and a body of at most 4 MiB. If the entire batch is rejected, none of its operations was started. If a single read in a batch has this error, earlier values filled the 8 MiB response: read that key separately or in the next batch.",
   },
   "uri-too-long": {
-    title: "The request target is too long",
+    title: "The URL is too long",
     doc: "Path and query together are limited to 8 KiB, which is enough for the longest key or prefix, fully percent-encoded, plus a cursor.",
   },
   overloaded: {
@@ -156,7 +156,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     doc: "The write would leave more than `siblingsMax` siblings, or their total size would be too large. `siblings` lists those that the write does not supersede. Read the key, merge its siblings, and write the result with the `KV-Context` of that read.",
   },
   "write-id-reused": {
-    title: "The write id belongs to another write",
+    title: "A write id was reused",
     doc: "One of the key's last 16 writes, within the last 10 minutes, had this `KV-Write-Id` but different content (value, content headers, TTL, or put versus delete). The write id is an idempotency key: generate a new one for each logical write, and reuse it only for retries.",
   },
   "headers-too-large": {
@@ -180,7 +180,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     doc: "The replicas disagreed, and read repair could not write the newest version to enough of them. The node does not return that version, because a later read might then return an older one. The status is 504 if the request timed out first. Retry after a pause.",
   },
   "starting-or-draining": {
-    title: "The node is not accepting requests",
+    title: "This node cannot serve requests now",
     doc: "Try another node. Despite its name, this code has several causes, which the field `reason` distinguishes. `starting`: the node is new and has not yet been contacted by its cluster. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it is waiting for the current cluster configuration. `peers-outdated`: its `--peers` lists none of the current members. `paused`: its process was paused during the request while the cluster configuration changed. `reason` is absent if the node relays the error of another node, and later releases may add values.",
   },
   "members-missing": {

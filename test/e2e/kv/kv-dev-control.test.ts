@@ -61,7 +61,7 @@ test("a node is killed at once, and starts again with its data", async () => {
   await dev.kv.shows(/n3 was killed in the console\n {2}start it again there, or .*n3\.json/);
   // Whoever clicks twice gets what was wanted.
   expect(await ask("n1", "kill", "n3")).toEqual(DONE);
-  expect(await ask("n1", "pause", "n3")).toMatchObject({ status: 409, detail: "n3 has ended" });
+  expect(await ask("n1", "pause", "n3")).toMatchObject({ status: 409, detail: "n3 has exited" });
   // Two pages at the same time start one process.
   const both = await Promise.all([ask("n1", "start", "n3"), ask("n2", "start", "n3")]);
   expect(both).toEqual([DONE, DONE]);

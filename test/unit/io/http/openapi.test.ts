@@ -598,7 +598,7 @@ function slips({ headers, body }: RawResponse): string[] {
   if (headers["content-type"] !== "application/problem+json" || body === "") return [];
   return [
     ...(/^.+\n$/.test(body) ? [] : ["it is no line"]),
-    ...(repeatsTitle(JSON.parse(body)) ? ["its detail repeats its title"] : []),
+    ...(repeatsTitle(JSON.parse(body)) ? [`its detail repeats its title: ${body}`] : []),
   ];
 }
 
