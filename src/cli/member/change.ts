@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { KvClient, MemberList, PlanGiven, PlanStatus } from "../../client/client.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
@@ -18,6 +19,9 @@ import { supportsPlans } from "../../health/plan-support.ts";
 import { givenMember } from "./arguments.ts";
 import { movesIn, movesOf } from "./moves.ts";
 import { showMembers } from "./show.ts";
+
+/** After this long without a response, `--wait` looks for the reason. */
+const SLOW_CHANGE_MS = 2_500;
 
 export interface ChangeFlags extends GlobalFlags {
   readonly dryRun?: boolean;
@@ -53,8 +57,11 @@ export async function changeMembers(
   }
   const deadline = performance.now() + (flags.timeout ?? Infinity);
   const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal };
-  const begun = await sentChange(make(client, requested, options), "kv member ls");
   const id = requested.kind === "add-member" ? requested.member.id : requested.id;
+  const response = make(client, requested, options);
+  const explained =
+    flags.wait === true ? explainIfSlow(response, id, client, { flags, output, shell }) : response;
+  const begun = await sentChange(explained, "kv member ls");
   await output.note(`the cluster has accepted the change: ${stateText(begun, id)}`);
   if (begun.transfer === null || flags.wait !== true) {
     if (begun.transfer !== null) await output.note("`kv status` shows the progress");
@@ -70,6 +77,25 @@ export async function changeMembers(
   await output.note(stateText(ended, id));
   await showMembers(output, ended);
   return EXIT.ok;
+}
+
+/** A change can take 10 s to be confirmed while its node is unreachable, for example because of a mistyped address. */
+async function explainIfSlow(
+  response: Promise<MemberList>,
+  id: string,
+  client: KvClient,
+  { flags, output, shell }: ChangeContext,
+): Promise<MemberList> {
+  const early = await Promise.race([response, sleep(SLOW_CHANGE_MS, undefined, { ref: false })]);
+  if (early !== undefined) return early;
+  const status = newestOf(await queryStatuses(client, endpointsOf(flags), shell.signal));
+  const member = status?.members.find((one) => one.id === id);
+  if (member?.state === "unreachable") {
+    await output.note(
+      `waiting for the cluster to confirm the change; ${id} is not reachable: ${member.reason}. \`kv plan cancel\` cancels the change`,
+    );
+  }
+  return response;
 }
 
 function make(

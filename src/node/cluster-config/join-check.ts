@@ -89,6 +89,8 @@ export class JoinCheck {
       if (layout.transfer === undefined) return [];
       return ["the rest of the plan continues, and `kv plan cancel` cancels it"];
     } catch (error) {
+      // A retry of the same request, on this node or another, has withdrawn them already.
+      if (hasCode(error, "member-not-found")) return [];
       // The rest of the plan is impossible without these nodes, so it waits for them.
       if (!hasCode(error, "members-refused")) throw error;
       return [`the plan still waits for ${ids.join(", ")}, and \`kv plan cancel\` cancels it`];

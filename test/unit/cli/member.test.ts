@@ -111,6 +111,24 @@ describe("kv member add", () => {
     expect(ran.stdout.toString()).toContain("n4      -     10.0.0.4:7180  member");
   });
 
+  test("--wait names the reason while the cluster has not yet confirmed the change", async () => {
+    const down = { state: "unreachable", reason: "connect ECONNREFUSED" };
+    const members = membersOf(FOUR).map((one) => (one.id === "n4" ? { ...one, ...down } : one));
+    const respond = answers(
+      changed(FOUR, "joining"),
+      clusterOf(FOUR, { documentVersion: 2, members }),
+    );
+    let confirm = (): void => {};
+    const queried = new Promise<void>((resolve) => (confirm = resolve));
+    await using node = await FakeNode.open(async (request) => {
+      if (request.path === "/v1/cluster") confirm();
+      if (request.method === "PUT") await queried;
+      return respond(request);
+    });
+    const ran = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
+    expect(ran.stderr.split("\n")[0]).toContain("n4 is not reachable: connect ECONNREFUSED");
+  });
+
   test("--wait ends with --timeout, which ends nothing else", async () => {
     const transfer = { stage: "planned", from: THREE, to: FOUR };
     const planned = clusterOf(FOUR, { documentVersion: 2, transfer });

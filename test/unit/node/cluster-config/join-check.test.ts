@@ -90,3 +90,22 @@ test.each([
   });
   expect((await cluster.errorOf(newcomers.check(plan, planned))).message).toMatch(message);
 });
+
+test("a rejection keeps its reason when a retry has already withdrawn the node", async () => {
+  const cluster = await VirtualCluster.open();
+  const { clock, clusterConfig: withdrawn } = cluster.node(1);
+  const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "alias", port: 1 } };
+  const plan = { ...NO_PLAN, join: [member] };
+  const state = { kind: "unreachable", reason: "refused: this is node 'n3', not 'n4'" } as const;
+  const joinCheck = new JoinCheck({
+    changes: { change: async (change) => changedConfig(withdrawn, change) },
+    clock,
+    membership: {
+      introductionOf: () => undefined,
+      view: () => ({ state, release: undefined, clockOffset: undefined }),
+    },
+  });
+  const error = await cluster.errorOf(joinCheck.check(plan, changedConfig(withdrawn, plan)));
+  expect(error.code).toBe("members-refused");
+  expect(error.message).toContain("check the id and the address");
+});
