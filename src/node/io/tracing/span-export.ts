@@ -8,8 +8,10 @@ import { LogRateLimiter } from "../../../core/limits/log-rate-limiter.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { TracingSettings } from "./settings.ts";
 
+export type SpanQueue = Pick<SpanProcessor, "onEnd" | "shutdown">;
+
 /** The SDK's batch processor, with a counter for the spans that it drops and a log line for failed exports. */
-export function spanExport(settings: TracingSettings, { log, metrics }: Telemetry): SpanProcessor {
+export function spanExport(settings: TracingSettings, { log, metrics }: Telemetry): SpanQueue {
   const exporter = exporterOf(settings);
   const failureLines = new LogRateLimiter({ perSecond: 1 / 60, burst: 1 });
   let queued = 0;
@@ -34,13 +36,11 @@ export function spanExport(settings: TracingSettings, { log, metrics }: Telemetr
     },
   });
   return {
-    onStart: () => {},
     onEnd(span) {
       if (queued >= settings.spanQueueMax) return metrics.refused.with("spanQueueMax").add();
       queued += 1;
       batches.onEnd(span);
     },
-    forceFlush: () => batches.forceFlush(),
     shutdown: () => batches.shutdown(),
   };
 }

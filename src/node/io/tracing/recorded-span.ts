@@ -1,0 +1,151 @@
+import { SpanKind, SpanStatusCode, TraceFlags } from "@opentelemetry/api";
+import type { Attributes, HrTime, SpanContext, SpanStatus } from "@opentelemetry/api";
+import type { InstrumentationScope } from "@opentelemetry/core";
+import type { Resource } from "@opentelemetry/resources";
+import { RandomIdGenerator } from "@opentelemetry/sdk-trace";
+import type { ReadableSpan } from "@opentelemetry/sdk-trace";
+import type { TraceContext } from "../../../core/trace-context.ts";
+import type { Span, SpanAttributes } from "../../../ports/tracing.ts";
+import type { SpanQueue } from "./span-export.ts";
+
+/** Keeps one large batch, or one long change stream, from filling the export queue. */
+const CHILD_SPANS_MAX = 64;
+const IDS = new RandomIdGenerator();
+const NO_ATTRIBUTES: SpanAttributes = {};
+const NONE: never[] = [];
+const UNSET: SpanStatus = { code: SpanStatusCode.UNSET };
+
+interface SpanStart {
+  readonly name: string;
+  readonly parent: TraceContext | undefined;
+  readonly attributes: SpanAttributes;
+  readonly kind: SpanKind;
+}
+
+/** Shared by the spans of one request on this node. */
+export interface SpanSource {
+  readonly resource: Resource;
+  readonly scope: InstrumentationScope;
+  readonly queue: SpanQueue;
+  /** The wall time at which the monotonic clock was 0. */
+  readonly originMs: number;
+}
+
+/**
+ * A span in the form that the SDK's batch processor and exporters read. At low sampling rates, code on the request
+ * path runs with cold CPU caches, where the SDK's own spans are expensive. This one only stores its facts; its getters
+ * convert them during the export, for a whole batch at once.
+ */
+export class RecordedSpan implements Span, ReadableSpan {
+  readonly traceId: string;
+  readonly spanId = IDS.generateSpanId();
+  readonly traceFlags = TraceFlags.SAMPLED;
+  readonly parentSpanContext?: SpanContext;
+  readonly name: string;
+  readonly kind: SpanKind;
+  readonly links = NONE;
+  readonly events = NONE;
+  readonly droppedAttributesCount = 0;
+  readonly droppedEventsCount = 0;
+  readonly droppedLinksCount = 0;
+  ended = false;
+  readonly #source: SpanSource;
+  readonly #attributes: SpanAttributes[];
+  #startMs = performance.now();
+  #endMs = this.#startMs;
+  #error: string | undefined;
+  #children = 0;
+
+  constructor({ name, parent, attributes, kind }: SpanStart, source: SpanSource) {
+    this.traceId = parent?.traceId ?? IDS.generateTraceId();
+    this.name = name;
+    this.kind = kind;
+    this.#source = source;
+    this.#attributes = [attributes];
+    if (parent === undefined) return;
+    const { traceId, traceFlags } = this;
+    const isRemote = kind === SpanKind.SERVER;
+    this.parentSpanContext = { traceId, spanId: parent.spanId, traceFlags, isRemote };
+  }
+
+  child(name: string, attributes = NO_ATTRIBUTES, role?: "client"): RecordedSpan | undefined {
+    this.#children += 1;
+    if (this.#children > CHILD_SPANS_MAX) return undefined;
+    const kind = role === "client" ? SpanKind.CLIENT : SpanKind.INTERNAL;
+    return new RecordedSpan({ name, parent: this, attributes, kind }, this.#source);
+  }
+
+  record(
+    name: string,
+    { startedAgoMs, endedAgoMs }: Parameters<Span["record"]>[1],
+    attributes?: SpanAttributes,
+  ): void {
+    const child = this.child(name, attributes);
+    if (child === undefined) return;
+    const nowMs = child.#startMs;
+    child.#startMs = nowMs - startedAgoMs;
+    child.#endAt(nowMs - endedAgoMs);
+  }
+
+  set(attributes: SpanAttributes): void {
+    if (!this.ended) this.#attributes.push(attributes);
+  }
+
+  end(error?: string): void {
+    if (this.ended) return;
+    this.#error = error;
+    const omitted = this.#children - CHILD_SPANS_MAX;
+    if (omitted > 0) this.set({ "quorate.omitted_spans": omitted });
+    this.#endAt(performance.now());
+  }
+
+  spanContext(): SpanContext {
+    return this;
+  }
+
+  get attributes(): Attributes {
+    const all: Attributes = {};
+    for (const attributes of this.#attributes) Object.assign(all, attributes);
+    if (this.#error !== undefined) all["error.type"] = this.#error;
+    return all;
+  }
+
+  get status(): SpanStatus {
+    return this.#error === undefined ? UNSET : { code: SpanStatusCode.ERROR, message: this.#error };
+  }
+
+  get startTime(): HrTime {
+    return hrTimeOf(this.#microsOf(this.#startMs));
+  }
+
+  get endTime(): HrTime {
+    return hrTimeOf(this.#microsOf(this.#endMs));
+  }
+
+  get duration(): HrTime {
+    return hrTimeOf(this.#microsOf(this.#endMs) - this.#microsOf(this.#startMs));
+  }
+
+  get resource(): Resource {
+    return this.#source.resource;
+  }
+
+  get instrumentationScope(): InstrumentationScope {
+    return this.#source.scope;
+  }
+
+  #endAt(endMs: number): void {
+    this.#endMs = Math.max(endMs, this.#startMs);
+    this.ended = true;
+    this.#source.queue.onEnd(this);
+  }
+
+  /** In whole microseconds, because Zipkin collectors reject fractions. */
+  #microsOf(monotonicMs: number): number {
+    return Math.round((this.#source.originMs + monotonicMs) * 1_000);
+  }
+}
+
+function hrTimeOf(micros: number): HrTime {
+  return [Math.floor(micros / 1e6), (micros % 1e6) * 1_000];
+}
