@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { memberStates, startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { needsNetwork, Network } from "./nemesis/network.ts";
-import type { Link } from "./nemesis/links.ts";
+import type { Link } from "../../src/harness/links/links.ts";
 import { expectUnhurt, runFault } from "./workload/fault-run.ts";
 
 const IDS = ["n1", "n2", "n3"] as const;

@@ -7,8 +7,8 @@ import { startFront } from "../../support/front/front.ts";
 import type { FrontProgram } from "../../support/front/front.ts";
 import { describeFronts } from "../../support/front/fronts.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
-import type { Link } from "../../jepsen-like/nemesis/links.ts";
-import { Proxies } from "../../jepsen-like/nemesis/proxies.ts";
+import type { Link } from "../../../src/harness/links/links.ts";
+import { Proxies } from "../../../src/harness/links/proxies.ts";
 import { needsSmallDisks, SmallDisk } from "../../jepsen-like/nemesis/small-disk.ts";
 
 const IDS = ["n1", "n2", "n3"];

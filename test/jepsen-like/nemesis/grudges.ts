@@ -1,5 +1,5 @@
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import type { Link } from "./links.ts";
+import type { Link } from "../../../src/harness/links/links.ts";
 
 /** Which links a fault cuts, and how reports describe it. */
 export interface Grudge {

@@ -3,7 +3,7 @@ import { linksOf, networkOf, proxiesOf } from "./fault.ts";
 import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
 import { GRUDGE_NAMES, GRUDGES } from "./grudges.ts";
 import type { Grudge, GrudgeName } from "./grudges.ts";
-import type { Cut, Links } from "./links.ts";
+import type { Cut, Links } from "../../../src/harness/links/links.ts";
 
 const FLAP_MS = 300;
 const RESET_EVERY_MS = 250;

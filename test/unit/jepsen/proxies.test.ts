@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import type { AddressInfo, Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { Proxies } from "../../jepsen-like/nemesis/proxies.ts";
+import { Proxies } from "../../../src/harness/links/proxies.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
 const FORTH = { from: "n1", to: "n2" };

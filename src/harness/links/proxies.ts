@@ -57,7 +57,7 @@ export class Proxies implements Links, AsyncDisposable {
     return proxies;
   }
 
-  get placement(): Links["placement"] {
+  get placement(): Required<Pick<Links["placement"], "dial">> {
     return { dial: (from, to, address) => this.#dial({ from, to }, address) };
   }
 
@@ -67,7 +67,7 @@ export class Proxies implements Links, AsyncDisposable {
 
   restore(link: Link, what: Cut = "everything"): void {
     this.#link(link).cuts.delete(what);
-    this.#goOn();
+    this.#resume();
   }
 
   /** What is sent from now on arrives this much later. */
@@ -80,7 +80,7 @@ export class Proxies implements Links, AsyncDisposable {
       link.cuts.clear();
       link.delayMs = 0;
     }
-    this.#goOn();
+    this.#resume();
   }
 
   reset({ from, to }: Link): void {
@@ -131,7 +131,7 @@ export class Proxies implements Links, AsyncDisposable {
     return `127.0.0.1:${(proxy.server.address() as AddressInfo).port}`;
   }
 
-  #goOn(): void {
+  #resume(): void {
     for (const proxy of this.#proxies.values()) {
       letThrough(proxy);
       for (const flow of proxy.flows) flow.pump();
