@@ -1,6 +1,6 @@
 import { machineText } from "../machine.ts";
 import { barPlot } from "../report/bars.ts";
-import { htmlPage, paragraph, shortNumber, table } from "../../test/support/markup.ts";
+import { htmlPage, paragraph, shortNumber, table } from "../../src/harness/report/markup.ts";
 import type { Growth } from "./run.ts";
 
 export function pageOf({ machine, options, rows, starts }: Growth): string {

@@ -1,4 +1,4 @@
-import { htmlPage, paragraph, shortNumber, table } from "../../test/support/markup.ts";
+import { htmlPage, paragraph, shortNumber, table } from "../../src/harness/report/markup.ts";
 import { machineText } from "../machine.ts";
 import type { Step } from "./course.ts";
 import type { Members } from "./run.ts";

@@ -1,4 +1,4 @@
-import { escapeMarkup, table } from "../../test/support/markup.ts";
+import { escapeMarkup, table } from "../../src/harness/report/markup.ts";
 import { hottest } from "./cpu-profile.ts";
 import type { Frame } from "./cpu-profile.ts";
 

@@ -1,4 +1,4 @@
-import { escapeMarkup, shortNumber } from "../../test/support/markup.ts";
+import { escapeMarkup, shortNumber } from "../../src/harness/report/markup.ts";
 
 export interface Line {
   readonly label: string;

@@ -2,7 +2,7 @@ import { sizeText } from "../matrix.ts";
 import type { Results } from "../results.ts";
 import type { Row } from "../summary.ts";
 import { barPlot } from "../../report/bars.ts";
-import { htmlPage, paragraph, table } from "../../../test/support/markup.ts";
+import { htmlPage, paragraph, table } from "../../../src/harness/report/markup.ts";
 import { machineText } from "../../machine.ts";
 import { bytesCells, cellsOf, ROW_COLUMNS } from "./table.ts";
 

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
-import { reportPage } from "../../jepsen-like/report/page.ts";
+import { reportPage } from "../../../src/harness/report/page.ts";
 import { openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { get, put } from "../../unit/checker/support/operations.ts";

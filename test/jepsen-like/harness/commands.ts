@@ -1,8 +1,8 @@
 import { execFileSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { summary } from "../../../src/checker/summary.ts";
-import { reportPage } from "../report/page.ts";
+import { REPORT_FILE } from "../../../src/harness/report/write-report.ts";
 import { examine, lacking } from "./doctor.ts";
 import { judge, readResults } from "./judge.ts";
 import type { Judged } from "./judge.ts";
@@ -27,7 +27,7 @@ export async function runAndJudge(options: RunOptions, out: string): Promise<boo
     began,
     ...ran,
   });
-  return tell(folder, judged);
+  return printVerdict(folder, judged);
 }
 
 /** Checks an earlier run again, from its files alone. */
@@ -35,14 +35,14 @@ export function checkAgain(folder: string): boolean {
   const { options, commit, began, ...ran } = readResults(folder);
   const { recovered, calm, exits, unread, changes, followed } = ran;
   const facts = { commit, began, recovered, calm, exits, unread, changes, followed };
-  return tell(folder, judge(folder, options, facts));
+  return printVerdict(folder, judge(folder, options, facts));
 }
 
 export function replay(folder: string, out: string): Promise<boolean> {
   return runAndJudge(readResults(folder).options, out);
 }
 
-function tell(folder: string, judged: Judged): boolean {
+function printVerdict(folder: string, judged: Judged): boolean {
   const { results, findings, anomalies } = judged;
   const { counts, neverSeen, verdict } = results;
   console.log(summary(findings));
@@ -51,8 +51,7 @@ function tell(folder: string, judged: Judged): boolean {
     const names = anomalies.map(({ checker, violations }) => `${checker} (${violations.length})`);
     console.log(`anomalies, including those that the settings allow: ${names.join(", ")}`);
   }
-  const report = join(folder, "report.html");
-  writeFileSync(report, reportPage(judged));
+  const report = join(folder, REPORT_FILE);
   console.log(`${counts.ok} ok, ${counts.fail} fail, ${counts.info} info; verdict ${verdict}`);
   console.log(report);
   return verdict === "true";

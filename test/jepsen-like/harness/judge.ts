@@ -1,23 +1,24 @@
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { asIfStrict } from "../../../src/checker/collections/as-if-strict.ts";
-import { checkAll, passed } from "../../../src/checker/check-all.ts";
+import { checkAll } from "../../../src/checker/check-all.ts";
 import { checkersFor } from "../../../src/checker/checkers-for.ts";
-import { findingFields } from "../../../src/checker/lines/finding-fields.ts";
 import { parseHistory } from "../../../src/checker/lines/history-lines.ts";
-import type { AnyOperation, Finding, History, Verdict } from "../../../src/checker/history.ts";
+import type { AnyOperation, Finding, History } from "../../../src/checker/history.ts";
 import { liveness } from "../../../src/checker/guarantees/liveness.ts";
 import { processHealth } from "../../../src/checker/guarantees/process-health.ts";
 import type { NodeEvents } from "../../../src/checker/guarantees/process-health.ts";
-import { FAULTS_FILE, HISTORY_FILE, REPLICAS_FILE, RESULTS_FILE } from "./recorder.ts";
+import { FAULTS_FILE, HISTORY_FILE, REPLICAS_FILE } from "./recorder.ts";
 import type { FaultSpan } from "./recorder.ts";
+import { anomaliesOf } from "../../../src/harness/report/report.ts";
+import type { Report } from "../../../src/harness/report/report.ts";
+import { RESULTS_FILE, writeReport } from "../../../src/harness/report/write-report.ts";
+import type { ReportResults } from "../../../src/harness/report/write-report.ts";
 import { commandOf, nameOf, nodesOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
 import { TIMEOUT_MS } from "./run.ts";
 import type { FollowedRun } from "../workload/subscriber.ts";
 import type { RanRun, RecordedExit } from "./run.ts";
 
-const RESULTS_FORMAT = 2;
 /**
  * The longest response time, in nanoseconds: the operation timeout plus an allowance for a busy
  * machine.
@@ -30,34 +31,20 @@ export interface RunFacts extends RanRun {
   readonly began: string;
 }
 
-export interface Results extends RunFacts {
-  readonly format: number;
-  readonly name: string;
+export interface Results extends RunFacts, ReportResults {
   readonly seed: string;
-  readonly command: string;
   readonly seconds: number;
   readonly options: RunOptions;
-  readonly counts: Readonly<Record<"ok" | "fail" | "info", number>>;
-  readonly verdict: Verdict;
-  readonly findings: readonly object[];
-  /**
-   * What a strict store would not show, whether or not this configuration guarantees against it.
-   */
-  readonly anomalies: readonly object[];
   readonly sometimes: Readonly<Record<string, number>>;
-  readonly neverSeen: readonly string[];
   readonly nodes: readonly { readonly id: string; readonly exits: readonly string[] }[];
 }
 
-export interface Judged {
+export interface Judged extends Report {
   readonly results: Results;
-  readonly findings: readonly Finding[];
   readonly anomalies: readonly Finding[];
-  readonly history: History;
-  readonly faults: readonly FaultSpan[];
 }
 
-/** Checks a run from its files alone, and writes the results. */
+/** Checks a run from its files alone, and writes the results and the report. */
 export function judge(folder: string, options: RunOptions, facts: RunFacts): Judged {
   const history = historyOf(folder);
   const findings = [
@@ -71,31 +58,28 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
     processHealth(eventsOf(folder, options, facts)),
     ...(facts.followed === undefined ? [] : [followers(facts.followed)]),
   ];
-  const strict = asIfStrict(history);
-  const anomalies = checkAll(strict, checkersFor(strict)).filter(
-    ({ verdict }) => verdict !== "true",
-  );
   const faults = faultsOf(folder);
   const sometimes = sometimesOf(history, faults, facts);
   const neverSeen = [...sometimes].filter(([, count]) => count === 0).map(([state]) => state);
-  const results: Results = {
-    format: RESULTS_FORMAT,
+  const report = {
     name: nameOf(options),
-    seed: options.seed,
     command: commandOf(options),
+    commit: facts.commit,
+    history,
+    findings,
+    anomalies: anomaliesOf(history),
+    faults,
+    neverSeen,
+  };
+  const extra = {
+    seed: options.seed,
     seconds: options.time,
     options,
-    counts: countsOf(history),
-    verdict: verdictOf(findings, neverSeen),
-    findings: findings.map(findingFields),
-    anomalies: anomalies.map(findingFields),
     sometimes: Object.fromEntries(sometimes),
-    neverSeen,
     nodes: nodesOf(options).map((id) => ({ id, exits: exitsOf(facts, id).map(exitText) })),
     ...facts,
   };
-  writeFileSync(join(folder, RESULTS_FILE), `${JSON.stringify(results, undefined, 2)}\n`);
-  return { results, findings, anomalies, history, faults };
+  return { ...report, results: writeReport(folder, report, { extra }) };
 }
 
 export function readResults(folder: string): Results {
@@ -160,22 +144,8 @@ function followers({ told, wrong }: FollowedRun): Finding {
   };
 }
 
-/** A run in which nothing went wrong has shown nothing. */
-function verdictOf(findings: readonly Finding[], neverSeen: readonly string[]): Verdict {
-  if (findings.some(({ verdict }) => verdict === "false")) return "false";
-  return passed(findings) && neverSeen.length === 0 ? "true" : "unknown";
-}
-
 function operationsOf({ operations, collections = [] }: History): readonly AnyOperation[] {
   return [...operations, ...collections];
-}
-
-function countsOf(history: History): Results["counts"] {
-  const counts = { ok: 0, fail: 0, info: 0 };
-  for (const { outcome } of operationsOf(history)) {
-    counts[outcome === "ok" ? "ok" : outcome === "unknown" ? "info" : "fail"] += 1;
-  }
-  return counts;
 }
 
 /** States without which a run proves little. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { DRAWN_OF_CHECKER_MAX, reportPage } from "../../jepsen-like/report/page.ts";
+import { DRAWN_OF_CHECKER_MAX, reportPage } from "../../../src/harness/report/page.ts";
 import { get, put } from "../checker/support/operations.ts";
 import { judged, SECOND } from "./support/run-folder.ts";
 

@@ -1,8 +1,8 @@
-import { isOfCollection } from "../../../src/checker/history.ts";
-import type { AnyOperation, ReplicaState, Violation } from "../../../src/checker/history.ts";
-import { operationLine } from "../../../src/checker/lines/operation-line.ts";
-import { escapeMarkup, table } from "../../support/markup.ts";
-import type { FaultSpan } from "../harness/recorder.ts";
+import { isOfCollection } from "../../checker/history.ts";
+import type { AnyOperation, ReplicaState, Violation } from "../../checker/history.ts";
+import { operationLine } from "../../checker/lines/operation-line.ts";
+import { escapeMarkup, table } from "./markup.ts";
+import type { ReportedFault as FaultSpan } from "./report.ts";
 
 const OPERATIONS_MAX = 40;
 const VALUE_LETTERS_MAX = 100;
