@@ -13,7 +13,7 @@ import type { Shard } from "./harness/matrix.ts";
 import { RELEASES } from "./harness/run-options.ts";
 import type { RunOptions } from "./harness/run-options.ts";
 import { FAULTS } from "./nemesis/faults.ts";
-import { WORKLOADS } from "./workload/workloads.ts";
+import { WORKLOADS } from "../../src/harness/workload/workloads.ts";
 
 const RUNS = "jepsen-runs";
 

@@ -7,8 +7,8 @@ import type { AnyOperation, Finding, History } from "../../../src/checker/histor
 import { liveness } from "../../../src/checker/guarantees/liveness.ts";
 import { processHealth } from "../../../src/checker/guarantees/process-health.ts";
 import type { NodeEvents } from "../../../src/checker/guarantees/process-health.ts";
-import { FAULTS_FILE, HISTORY_FILE, REPLICAS_FILE } from "./recorder.ts";
-import type { FaultSpan } from "./recorder.ts";
+import { FAULTS_FILE, HISTORY_FILE, REPLICAS_FILE } from "../../../src/harness/workload/recorder.ts";
+import type { FaultSpan } from "../../../src/harness/workload/recorder.ts";
 import { anomaliesOf } from "../../../src/harness/report/report.ts";
 import type { Report } from "../../../src/harness/report/report.ts";
 import { RESULTS_FILE, writeReport } from "../../../src/harness/report/write-report.ts";

@@ -12,9 +12,9 @@ import { decodeRecord } from "../../../src/core/version/record.ts";
 import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
-import { isKnown } from "../../support/identity.ts";
-import { deletedBy, seen } from "../workload/session.ts";
-import { versionOf } from "../workload/value.ts";
+import { isKnown } from "../../../src/harness/workload/identity.ts";
+import { deletedBy, seen } from "../../../src/harness/workload/session.ts";
+import { versionOf } from "../../../src/harness/workload/value.ts";
 
 const DIGEST_LETTERS = 16;
 /** A replica that holds nothing where others hold something differs from them. */

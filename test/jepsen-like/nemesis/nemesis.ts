@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
-import type { FaultSpan, Recorder } from "../harness/recorder.ts";
+import type { FaultSpan, Recorder } from "../../../src/harness/workload/recorder.ts";
 import { shuffled } from "./grudges.ts";
 import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
 

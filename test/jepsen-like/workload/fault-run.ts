@@ -7,7 +7,7 @@ import { isOfCollection } from "../../../src/checker/history.ts";
 import type { Operation } from "../../../src/checker/history.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { Session } from "./session.ts";
+import { Session } from "../../../src/harness/workload/session.ts";
 import { Stalls } from "./stalls.ts";
 
 const CLIENTS = 64;

@@ -9,7 +9,7 @@ import { etagOf } from "../../../src/core/version/etag.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { Operations, ReadResult } from "../../../src/ports/operations.ts";
 import type { SessionToken } from "./client.ts";
-import { identityOf } from "../../support/identity.ts";
+import { identityOf } from "../../../src/harness/workload/identity.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import { changesSizes, hasUsualExpiry, isGuarded, isStrong } from "../scenario/scenario.ts";
 import type { Scenario } from "../scenario/scenario.ts";

@@ -6,7 +6,7 @@ import type { Client } from "./client.ts";
 import { Collections } from "./collections.ts";
 import { Conditions, presentAfter } from "./conditions.ts";
 import { Contexts } from "./contexts.ts";
-import { NO_VERSION } from "../../support/etags.ts";
+import { NO_VERSION } from "../../../src/harness/workload/etags.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import { nextPlan } from "./plans.ts";
 import type { World } from "../world/world.ts";

@@ -26,7 +26,7 @@ import type { VirtualClusterOptions } from "../../support/virtual/virtual-cluste
 import { addressOf } from "../../support/virtual/virtual-node.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { seenSibling } from "../clients/attempt.ts";
-import { identityOf, isKnown } from "../../support/identity.ts";
+import { identityOf, isKnown } from "../../../src/harness/workload/identity.ts";
 import { Hold } from "./hold.ts";
 import type { Which } from "./hold.ts";
 import { fullBytes } from "../../support/virtual/full-bytes.ts";

@@ -12,7 +12,7 @@ import { decodeRecord } from "../../../src/core/version/record.ts";
 import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Operations, ReadRequest } from "../../../src/ports/operations.ts";
-import { identityOf, isKnown } from "../../support/identity.ts";
+import { identityOf, isKnown } from "../../../src/harness/workload/identity.ts";
 import { fullBytes } from "../../support/virtual/full-bytes.ts";
 import { seenSibling } from "../clients/attempt.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";

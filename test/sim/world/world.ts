@@ -17,7 +17,7 @@ import type { DiskWork } from "../../../src/testing/memory-storage.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { drain } from "./drain.ts";
-import { Etags } from "../../support/etags.ts";
+import { Etags } from "../../../src/harness/workload/etags.ts";
 import { Forgotten } from "../../support/virtual/garbage-collected.ts";
 import { SeenConfigs } from "./seen-configs.ts";
 import { SupervisedMachine } from "./supervised-machine.ts";

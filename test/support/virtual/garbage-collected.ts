@@ -11,7 +11,7 @@ import { decodeRecord } from "../../../src/core/version/record.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { ReadResult } from "../../../src/ports/operations.ts";
-import { identityOf } from "../identity.ts";
+import { identityOf } from "../../../src/harness/workload/identity.ts";
 
 /**
  * The last tombstone or expired value of each key that replicas have garbage-collected. The history

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { Recorder } from "../../jepsen-like/harness/recorder.ts";
+import { Recorder } from "../../../src/harness/workload/recorder.ts";
 import type { Fault, FaultContext } from "../../jepsen-like/nemesis/fault.ts";
 import { Nemesis } from "../../jepsen-like/nemesis/nemesis.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";

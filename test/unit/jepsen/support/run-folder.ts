@@ -6,7 +6,7 @@ import { replicaLines } from "../../../../src/checker/lines/history-lines.ts";
 import { operationLine } from "../../../../src/checker/lines/operation-line.ts";
 import { judge } from "../../../jepsen-like/harness/judge.ts";
 import type { Judged, RunFacts } from "../../../jepsen-like/harness/judge.ts";
-import type { FaultSpan } from "../../../jepsen-like/harness/recorder.ts";
+import type { FaultSpan } from "../../../../src/harness/workload/recorder.ts";
 import type { RunOptions } from "../../../jepsen-like/harness/run-options.ts";
 import { get, holding, put } from "../../checker/support/operations.ts";
 

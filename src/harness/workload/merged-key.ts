@@ -1,7 +1,7 @@
-import { KvError, hasCode } from "../../../src/client/client.ts";
-import type { KvClient, SiblingContent } from "../../../src/client/client.ts";
-import { contentsOf } from "../../../src/client/responses/reading.ts";
-import type { CollectionOperation } from "../../../src/checker/collection-operation.ts";
+import { KvError, hasCode } from "../../client/client.ts";
+import type { KvClient, SiblingContent } from "../../client/client.ts";
+import { contentsOf } from "../../client/responses/reading.ts";
+import type { CollectionOperation } from "../../checker/collection-operation.ts";
 import type { SessionModules, SessionOptions } from "./session.ts";
 
 /** A set or a counter that clients keep in the value of one key. */

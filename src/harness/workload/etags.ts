@@ -1,8 +1,8 @@
-import type { Present } from "../../src/checker/history.ts";
-import type { WriteId } from "../../src/core/ids.ts";
-import type { Condition } from "../../src/core/version/strong/condition.ts";
-import { etagOf } from "../../src/core/version/etag.ts";
-import type { Version } from "../../src/core/version/version.ts";
+import type { Present } from "../../checker/history.ts";
+import type { WriteId } from "../../core/ids.ts";
+import type { Condition } from "../../core/version/strong/condition.ts";
+import { etagOf } from "../../core/version/etag.ts";
+import type { Version } from "../../core/version/version.ts";
 import { identityOf } from "./identity.ts";
 
 /** How a history represents an absent version. */

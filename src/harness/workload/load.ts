@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import type { SessionModules, SessionOptions } from "../workload/session.ts";
-import type { Workload } from "../workload/workloads.ts";
+import type { SeededRng } from "../../testing/seeded-rng.ts";
+import type { SessionModules, SessionOptions } from "./session.ts";
+import type { Workload } from "./workloads.ts";
 
 const CLIENTS = 10;
 /**

@@ -1,5 +1,5 @@
-import { utf8Text } from "../../src/core/encoding/bytes.ts";
-import type { Version } from "../../src/core/version/version.ts";
+import { utf8Text } from "../../core/encoding/bytes.ts";
+import type { Version } from "../../core/version/version.ts";
 
 const DELETED = " deleted";
 

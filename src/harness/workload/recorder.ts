@@ -1,8 +1,8 @@
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import type { AnyOperation } from "../../../src/checker/history.ts";
-import { operationLine } from "../../../src/checker/lines/operation-line.ts";
+import type { AnyOperation } from "../../checker/history.ts";
+import { operationLine } from "../../checker/lines/operation-line.ts";
 
 export interface FaultSpan {
   readonly fault: string;

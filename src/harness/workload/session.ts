@@ -1,14 +1,14 @@
-import { KvError } from "../../../src/client/client.ts";
-import type { DeleteOptions, KvClient, Reading } from "../../../src/client/client.ts";
-import type { BlindWrites } from "../../../src/core/buckets/bucket.ts";
-import { hash32 } from "../../../src/core/encoding/hash.ts";
-import { latin1 } from "../../../src/core/encoding/bytes.ts";
-import { parseWriteId } from "../../../src/core/ids.ts";
-import type { Operation, Present, SeenSibling } from "../../../src/checker/history.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { NO_VERSION } from "../../support/etags.ts";
-import type { Etags } from "../../support/etags.ts";
-import type { Recorder } from "../harness/recorder.ts";
+import { KvError } from "../../client/client.ts";
+import type { DeleteOptions, KvClient, Reading } from "../../client/client.ts";
+import type { BlindWrites } from "../../core/buckets/bucket.ts";
+import { hash32 } from "../../core/encoding/hash.ts";
+import { latin1 } from "../../core/encoding/bytes.ts";
+import { parseWriteId } from "../../core/ids.ts";
+import type { Operation, Present, SeenSibling } from "../../checker/history.ts";
+import type { SeededRng } from "../../testing/seeded-rng.ts";
+import { NO_VERSION } from "./etags.ts";
+import type { Etags } from "./etags.ts";
+import type { Recorder } from "./recorder.ts";
 import { valueOf, versionOf } from "./value.ts";
 
 export interface Endpoint {

@@ -1,4 +1,4 @@
-import type { Mode } from "../../../src/core/buckets/bucket.ts";
+import type { Mode } from "../../core/buckets/bucket.ts";
 import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
 import type { Endpoint, SessionModules, SessionOptions } from "./session.ts";

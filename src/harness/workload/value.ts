@@ -1,4 +1,4 @@
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../testing/seeded-rng.ts";
 
 /**
  * Every byte of a value is derived from its version, so no wrong byte goes unnoticed. A value does not compress, so

@@ -1,12 +1,12 @@
-import type { CollectionOperation } from "../../../src/checker/collection-operation.ts";
+import type { CollectionOperation } from "../../checker/collection-operation.ts";
 import { setTimeout as sleep } from "node:timers/promises";
-import { KvError } from "../../../src/client/client.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { COUNTS, ELEMENTS, MergedKey } from "../workload/merged-key.ts";
-import { Session } from "../workload/session.ts";
-import type { Endpoint, SessionOptions } from "../workload/session.ts";
-import { SET } from "../workload/workloads.ts";
-import type { Workload } from "../workload/workloads.ts";
+import { KvError } from "../../client/client.ts";
+import { SeededRng } from "../../testing/seeded-rng.ts";
+import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
+import { Session } from "./session.ts";
+import type { Endpoint, SessionOptions } from "./session.ts";
+import { SET } from "./workloads.ts";
+import type { Workload } from "./workloads.ts";
 import type { Recorder } from "./recorder.ts";
 
 const TIMEOUT_MS = 5_000;

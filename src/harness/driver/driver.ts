@@ -1,0 +1,59 @@
+/**
+ * What the test bench needs from a store. A driver module's default export is a `Driver`.
+ *
+ * A call that throws has an unknown outcome, unless the error has `outcome: "not-applied"`. Its `code` names the error
+ * in the history. The bench enforces the timeout itself. A driver must never retry a write, because the write could then
+ * take effect twice.
+ */
+export interface Driver {
+  readonly name: string;
+  /** The names that `--driver-option NAME=VALUE` accepts, each with its help text. */
+  readonly options?: Readonly<Record<string, string>>;
+  open(target: Target): Promise<Store>;
+}
+
+export interface Target {
+  readonly endpoints: readonly string[];
+  /** A scratch bucket or key prefix that is unique to this run. */
+  readonly namespace: string;
+  readonly workload: string;
+  readonly timeoutMs: number;
+  readonly options: Readonly<Record<string, string>>;
+}
+
+export interface Store {
+  /** One per endpoint. Several clients use each of them concurrently. */
+  readonly connections: readonly Connection[];
+  /** Removes the namespace, and nothing else. */
+  cleanUp(): Promise<void>;
+  close(): Promise<void>;
+}
+
+export interface Entry {
+  readonly value: string;
+  /** Opaque to the bench, which passes it back to `compareAndSet`. */
+  readonly revision?: string | undefined;
+}
+
+export type Swap =
+  | { readonly swapped: true }
+  | { readonly swapped: false; readonly found: Entry | undefined };
+
+export interface Connection {
+  /** The node's name in the history; undefined if a proxy chooses the node. */
+  readonly node: string | undefined;
+  get(key: string): Promise<Entry | undefined>;
+  put(key: string, value: string): Promise<void>;
+  /** @param expected what `get` returned; undefined requires that the key is absent */
+  compareAndSet?(key: string, expected: Entry | undefined, value: string): Promise<Swap>;
+  /** Adds 1 and returns the new value. `get` returns the value as decimal text. */
+  increment?(key: string): Promise<number>;
+  /** @returns the fencing token, or undefined if the lock is held */
+  acquire?(
+    key: string,
+    owner: string,
+    ttlMs: number,
+  ): Promise<{ readonly token: number } | undefined>;
+  /** @returns false if this owner no longer holds the lock */
+  release?(key: string, owner: string, token: number): Promise<boolean>;
+}
