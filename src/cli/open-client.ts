@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import type { KvClient } from "../client/client.ts";
-import type { ClientOptions } from "../client/options.ts";
+import type { ClientCredentials, ClientOptions } from "../client/options.ts";
 import { hasCode } from "../core/errors.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { fileError } from "./files/file-error.ts";
@@ -13,16 +13,21 @@ export async function openClient(
   options: Omit<ClientOptions, keyof EndpointFlags> = {},
 ): Promise<KvClient> {
   const client = await import("../client/client.ts");
-  const files = [flags.ca, flags.cert, flags.key, flags.tokenFile];
-  const [ca, cert, key, text] = await Promise.all(files.map(textOf));
-  const token = text?.trim();
+  const credentials = await credentialsOf(flags);
   try {
-    return new client.KvClient({ ...options, endpoints: endpointsOf(flags), ca, cert, key, token });
+    return new client.KvClient({ ...options, endpoints: endpointsOf(flags), ...credentials });
   } catch (error) {
     // Without the usual advice for this code, which is about the options of a node.
     if (hasCode(error, "option-invalid")) throw new CliError(EXIT.usage, error.message);
     throw error;
   }
+}
+
+/** Reads the files that the flags name. */
+export async function credentialsOf(flags: EndpointFlags): Promise<ClientCredentials> {
+  const files = [flags.ca, flags.cert, flags.key, flags.tokenFile];
+  const [ca, cert, key, text] = await Promise.all(files.map(textOf));
+  return { ca, cert, key, token: text?.trim() };
 }
 
 async function textOf(file: string | undefined): Promise<string | undefined> {

@@ -26,6 +26,7 @@ import { addProfileCommands } from "./commands/profile.ts";
 import { addPut } from "./commands/values/put.ts";
 import { addServe } from "./commands/serve.ts";
 import { addStatus } from "./commands/status.ts";
+import { addTestCommands } from "./commands/test/test.ts";
 import { addTop } from "./commands/top.ts";
 import { addTouch } from "./commands/values/touch.ts";
 import { addUpgradeCommands } from "./commands/upgrade.ts";
@@ -115,7 +116,7 @@ const GROUPS = [
     ],
   ],
   ["Nodes:", [addDev, addServe, addUserCommands]],
-  ["Tests:", [addCheck]],
+  ["Tests:", [addTestCommands, addCheck]],
   ["This program:", [addConfigCommands, addProfileCommands, addCompletion, addVersion]],
 ] as const;
 

@@ -1,0 +1,17 @@
+import type { ActionWrapper } from "../../action-wrapper.ts";
+import type { KvCommand } from "../../kv-command.ts";
+import type { Shell } from "../../shell.ts";
+import { addTestHeal } from "./test-heal.ts";
+
+const COMMANDS = [addTestHeal];
+
+export function addTestCommands(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+  const group = program
+    .command("test")
+    .summary("test a running cluster, with or without faults")
+    .description(
+      "Tests a running cluster from the outside, as its clients see it. docs/operate/testing.md is the guide.",
+    )
+    .examples("kv test heal --nemesis dev");
+  for (const add of COMMANDS) add(group, shell, wrapAction);
+}

@@ -1,0 +1,54 @@
+import { resolve } from "node:path";
+import { DEV_NEMESIS, loadClusterControl } from "../../harness/nemesis/cluster-control.ts";
+import type { ClusterControl } from "../../harness/nemesis/cluster-control.ts";
+import { InvalidNemesis, NemesisError } from "../../harness/nemesis/fault-actions.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { credentialsOf } from "../open-client.ts";
+import { endpointsOf } from "../settings/global-flags.ts";
+import type { EndpointFlags } from "../settings/global-flags.ts";
+import type { Shell } from "../shell.ts";
+
+export interface OpenNemesis {
+  readonly control: ClusterControl;
+  /** The arguments of the `kv` command that heals this cluster from another process. */
+  readonly healArguments: readonly string[];
+}
+
+/** @param nemesis the value of `--nemesis` @throws CliError */
+export async function openNemesis(
+  nemesis: string,
+  flags: EndpointFlags,
+  { env }: Pick<Shell, "env">,
+): Promise<OpenNemesis> {
+  const { token } = await credentialsOf(flags);
+  const options = { endpoints: endpointsOf(flags), token, env };
+  const control = await loadClusterControl(nemesis, options).catch((error: unknown) => {
+    throw asCliError(error);
+  });
+  const where =
+    nemesis === DEV_NEMESIS
+      ? [nemesis, ...connectionArguments(flags, control.endpoints ?? options.endpoints)]
+      : [resolve(nemesis)];
+  return { control, healArguments: ["test", "heal", "--nemesis", ...where] };
+}
+
+/** The flags with which another `kv` command reaches the same cluster. */
+export function connectionArguments(
+  { ca, cert, key, tokenFile }: EndpointFlags,
+  endpoints: readonly string[],
+): readonly string[] {
+  const files = Object.entries({
+    "--ca": ca,
+    "--cert": cert,
+    "--key": key,
+    "--token-file": tokenFile,
+  });
+  const given = files.flatMap(([flag, file]) => (file === undefined ? [] : [flag, file]));
+  return ["-e", endpoints.join(","), ...given];
+}
+
+/** A failure of the nemesis is not a bug in kv. Other errors are returned unchanged. */
+export function asCliError(error: unknown): unknown {
+  if (!(error instanceof NemesisError)) return error;
+  return new CliError(error instanceof InvalidNemesis ? EXIT.usage : EXIT.internal, error.message);
+}

@@ -1,0 +1,26 @@
+export const FAULT_KINDS = ["partition", "kill", "pause"] as const;
+export type FaultKind = (typeof FAULT_KINDS)[number];
+
+/** The action that undoes each fault. */
+export const INVERSES = { partition: "heal", kill: "start", pause: "resume" } as const;
+export type Action = FaultKind | (typeof INVERSES)[FaultKind];
+
+/** How faults reach one kind of cluster. */
+export interface FaultActions {
+  readonly nodes: readonly string[];
+  readonly faults: readonly FaultKind[];
+  /** The client URL of each node, if the nemesis knows them. */
+  readonly endpoints?: readonly string[];
+  /** Ends within a time limit. An inverse also succeeds if its fault is not active. @throws NemesisError */
+  perform(action: Action, node: string): Promise<void>;
+}
+
+/** An action failed. */
+export class NemesisError extends Error {
+  override readonly name: string = "NemesisError";
+}
+
+/** The nemesis cannot be used as given. No fault was injected. */
+export class InvalidNemesis extends NemesisError {
+  override readonly name = "InvalidNemesis";
+}
