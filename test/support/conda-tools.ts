@@ -13,6 +13,7 @@ const VERSIONS = {
   "kubernetes-client": "1.34.3",
   "kubernetes-helm": "4.2.0",
   "kubernetes-server": "1.34.3",
+  "redis-server": "8.8.0",
 } as const;
 
 export type CondaPackage = keyof typeof VERSIONS;

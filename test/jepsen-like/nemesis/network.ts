@@ -95,6 +95,14 @@ export class Network implements Links, Disposable {
     for (const set of SETS) run("nft", "flush", "set", "bridge", this.#name, set);
   }
 
+  /** Shell commands that partition and heal these links from another process. Both are idempotent. */
+  commandsFor(links: readonly Link[]): { readonly cut: string; readonly restore: string } {
+    const pairs = links.map(({ from, to }) => `${this.host(from)} . ${this.host(to)}`);
+    const elements = `element bridge ${this.#name} everything { ${pairs.join(", ")} }`;
+    // nft refuses to delete an element that is absent.
+    return { cut: `nft 'add ${elements}'`, restore: `nft 'add ${elements}; delete ${elements}'` };
+  }
+
   reset({ from, to }: Link): void {
     const [command, ...args] = [...this.wrap(from), "ss", "-K", "dst", this.host(to)];
     run(command, ...args);
