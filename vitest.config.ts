@@ -30,7 +30,10 @@ const SIM_QUICK = [
   "test/sim/{clients,scenario,states,world}/*.test.ts",
   "test/sim/smoke/quick.test.ts",
 ];
-const SIM_CI = ["test/sim/directed/directed.test.ts", "test/sim/smoke/{modes,upgrade}.test.ts"];
+const SIM_CI = [
+  "test/sim/directed/directed.test.ts",
+  "test/sim/smoke/{interruption,modes,upgrade}.test.ts",
+];
 
 const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/one-fault.test.ts"];
 /** None of these may assert on elapsed time or throughput. */

@@ -9,6 +9,7 @@ import { SeededRng } from "../../src/testing/seeded-rng.ts";
 import { campaign } from "./campaigns/campaign.ts";
 import type { Failure } from "./campaigns/campaign.ts";
 import type { ChunkReport, ReportedFailure } from "./campaigns/chunk-report.ts";
+import { interruptibly, unlessAborted } from "./campaigns/interruption.ts";
 import { needsFormer } from "../support/former/release.ts";
 import { controlSeeds, huntMutants } from "./campaigns/mutants.ts";
 import { nightly } from "./campaigns/nightly.ts";
@@ -48,7 +49,8 @@ Simulates clusters deterministically on virtual time, and checks their guarantee
   --row NAME --side weak      run one cell of the table in docs/CONSISTENCY.md
 
 Exit code 1: a checker found a violation, a required state never occurred, or a mutant survived.
-Exit code 2: invalid options.`;
+Exit code 2: invalid options.
+Exit code 130 or 143: interrupted by SIGINT or SIGTERM, after printing the results so far.`;
 
 const { values } = orRefused(() =>
   parseArgs({
@@ -163,13 +165,18 @@ async function one(scenario: Scenario): Promise<boolean> {
   return verdict.kind === "clean";
 }
 
-/** @returns the failure, shrunk. */
-async function report({ scenario, verdict }: Failure, commit: string): Promise<ReportedFailure> {
-  console.log(`\nFAILED: seed ${scenario.seed} at commit ${commit}; replay it with`);
-  const ofMode = values.mode === undefined ? "" : ` --mode ${values.mode}`;
-  const ofWorkload = values.workload === undefined ? "" : ` --workload ${values.workload}`;
-  console.log(`  npm run sim -- --seed ${scenario.seed}${ofMode}${ofWorkload} --trace`);
-  console.log(explain(verdict));
+/** The options that limit what a seed generates, which a replay must repeat. */
+function scenarioArgs(): string[] {
+  const { mode: onlyMode, workload } = values;
+  const ofMode = onlyMode === undefined ? [] : ["--mode", onlyMode];
+  return workload === undefined ? ofMode : [...ofMode, "--workload", workload];
+}
+
+function replayLine(seed: string): string {
+  return `  npm run sim -- ${["--seed", seed, ...scenarioArgs(), "--trace"].join(" ")}`;
+}
+
+async function shrunkFailure({ scenario, verdict }: Failure): Promise<ReportedFailure> {
   const shrunk = await shrink(scenario, verdict);
   const small = JSON.stringify(shrunk);
   console.log(`a smaller scenario that fails in the same way, for --config: ${small}`);
@@ -181,7 +188,7 @@ function unshrunk({ scenario, verdict }: Failure): ReportedFailure {
   return { seed: scenario.seed, explanation: explain(verdict), shrunk: scenario };
 }
 
-async function many(now: () => number): Promise<boolean> {
+async function many(now: () => number, signal: AbortSignal): Promise<boolean> {
   const commit = commitText();
   // A fresh campaign starts at the current time in milliseconds, so its seeds are new.
   const from = asked.from ?? freshSeed;
@@ -193,6 +200,7 @@ async function many(now: () => number): Promise<boolean> {
     seeds: asked.seeds ?? SEEDS,
     wanted: asked.wanted,
     now,
+    signal,
     stopAt: caughtBy === undefined ? () => false : caught,
     onSeed: (seed) => {
       seedUnderWay = seed;
@@ -200,41 +208,50 @@ async function many(now: () => number): Promise<boolean> {
     onRun: ({ scenario, traceHash }) => {
       if (values.traces) console.log(`${scenario.seed} ${traceHash}`);
     },
+    onFailure: ({ scenario: { seed }, verdict }, earlier) => {
+      if (caughtBy !== undefined) return;
+      console.log(
+        `\nFAILED: seed ${seed} at commit ${commit}; replay it with\n${replayLine(seed)}`,
+      );
+      if (earlier < FAILURES_SHOWN) console.log(explain(verdict));
+    },
+    // Not on stdout, where `--traces` prints lines that are compared between runs.
+    onProgress: (line) => console.error(line),
   });
   console.log(result.summary);
   if (caughtBy !== undefined) return result.failures.some(caught);
   const failures: ReportedFailure[] = [];
   for (const [i, failure] of result.failures.entries()) {
-    if (i < FAILURES_SHOWN) failures.push(await report(failure, commit));
-    else failures.push(unshrunk(failure));
+    const shrunk =
+      i < FAILURES_SHOWN ? await unlessAborted(signal, () => shrunkFailure(failure)) : undefined;
+    failures.push(shrunk ?? unshrunk(failure));
   }
   if (values.report !== undefined) {
-    const { operations, sometimes } = result;
+    const { done, operations, sometimes } = result;
     const counts = Object.fromEntries(sometimes.counts);
-    const chunk: ChunkReport = { from, operations, counts, failures };
+    const chunk: ChunkReport = { from, done, operations, counts, failures };
     writeFileSync(values.report, JSON.stringify(chunk));
   }
   return result.failures.length === 0 && result.missing.length === 0;
 }
 
 /** Starts runs in child processes, so this process keeps its timers and arms no tripwires. */
-async function startCampaign(name: string): Promise<boolean> {
+async function startCampaign(name: string, signal: AbortSignal): Promise<boolean> {
   const common = {
     from: asked.from ?? freshSeed,
     jobs: asked.jobs,
     commit: commitText(),
     now,
+    signal,
   };
-  const { mode: onlyMode, workload } = values;
   if (name === "nightly") {
-    const ofMode = onlyMode === undefined ? [] : ["--mode", onlyMode];
-    const ofWorkload = workload === undefined ? [] : ["--workload", workload];
     const seeds = asked.seeds ?? SEEDS_NIGHTLY;
-    return nightly({ ...common, seeds, args: [...ofMode, ...ofWorkload], out: values.out });
+    return nightly({ ...common, seeds, args: scenarioArgs(), out: values.out });
   }
   if (name !== "control") throw new Error(`--campaign must be nightly or control, not '${name}'`);
   let passed = true;
   for (const mode of MODES) {
+    if (signal.aborted) return false;
     const args = ["--mode", mode, "--workload", "register"];
     const seeds = asked.seeds ?? controlSeeds(mode);
     const out = `${values.out}-control-${mode}`;
@@ -260,7 +277,7 @@ async function main(now: () => number): Promise<boolean> {
       drawScenario(values.seed, new SeededRng(values.seed).fork("scenario"), asked.wanted),
     );
   }
-  return values.directed ? playAll() : many(now);
+  return values.directed ? playAll() : interruptibly((signal) => many(now, signal));
 }
 
 /**
@@ -290,6 +307,7 @@ async function playAll(): Promise<boolean> {
 let seedUnderWay = values.seed ?? "";
 process.on("unhandledRejection", (error) => {
   console.log(`\nFAILED: seed ${seedUnderWay} at commit ${commitText()}: unhandled rejection`);
+  if (seedUnderWay !== "") console.log(replayLine(seedUnderWay));
   console.log(error instanceof Error ? error.stack : error);
   process.exit(values["caught-by"]?.split(",").includes("process") === true ? 0 : 1);
 });
@@ -300,7 +318,8 @@ const now = performance.now.bind(performance);
 if (values.row !== undefined) {
   process.exitCode = (await playCell(values.row)) ? 0 : 1;
 } else if (values.campaign !== undefined) {
-  process.exitCode = (await startCampaign(values.campaign)) ? 0 : 1;
+  const name = values.campaign;
+  process.exitCode = (await interruptibly((signal) => startCampaign(name, signal))) ? 0 : 1;
 } else if (values.mutants || values.mutant !== undefined) {
   process.exitCode = (await huntMutants(values.mutant)) ? 0 : 1;
 } else {

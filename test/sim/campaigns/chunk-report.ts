@@ -1,6 +1,8 @@
 /** The JSON report that a campaign's worker process writes for its parent. */
 export interface ChunkReport {
   readonly from: number;
+  /** The number of seeds that ran to their end. */
+  readonly done: number;
   readonly operations: number;
   readonly counts: Readonly<Record<string, number>>;
   readonly failures: readonly ReportedFailure[];

@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { createInterface } from "node:readline";
 import type { ChunkReport, ReportedFailure } from "./chunk-report.ts";
 import { belowFloors } from "../states/gc-watermarks.ts";
 import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
@@ -11,7 +12,11 @@ import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
 const CHUNK_SEEDS = 500;
 /** A chunk that takes longer is considered hung. */
 const CHUNK_MS_MAX = 3_600_000;
+/** How long an interrupted worker has to write its report. */
+const STOP_MS_MAX = 10_000;
 const OUTPUT_LINES_KEPT = 60;
+/** The lines of a worker that are printed as they arrive. */
+const FAILURE_LINE = /^(FAILED: seed | {2}npm run sim )/;
 
 export interface NightlyOptions {
   readonly from: number;
@@ -22,6 +27,8 @@ export interface NightlyOptions {
   readonly out: string;
   readonly commit: string;
   readonly now: () => number;
+  /** Stops the workers. The results then cover the seeds that they have completed. */
+  readonly signal: AbortSignal;
 }
 
 interface Chunk {
@@ -33,28 +40,35 @@ interface Chunk {
  * Runs fresh seeds on all cores. Writes campaign.json, campaign.txt and failures.jsonl (one shrunk
  * scenario per line) to `out`.
  *
- * @returns whether no seed failed and every state of interest reached its minimum count.
+ * @returns whether every seed ran, none failed, and every state of interest reached its minimum count.
  */
 export async function nightly(options: NightlyOptions): Promise<boolean> {
-  const { out, seeds, now } = options;
+  const { out, seeds, now, signal } = options;
   const jobs = options.jobs ?? availableParallelism();
   mkdirSync(out, { recursive: true });
   const begun = now();
   const chunks = chunksOf(options);
   const reports: ChunkReport[] = [];
   const worker = async (): Promise<void> => {
-    for (let chunk = chunks.shift(); chunk !== undefined; chunk = chunks.shift()) {
+    for (
+      let chunk = chunks.shift();
+      chunk !== undefined && !signal.aborted;
+      chunk = chunks.shift()
+    ) {
       const report = await runChunk(chunk, options);
       reports.push(report);
       const failed = report.failures.length;
-      console.log(`seeds ${chunk.from} to ${chunk.from + chunk.seeds - 1}: ${failed} failed`);
+      const partial = report.done < chunk.seeds ? ` (${report.done} completed)` : "";
+      console.log(
+        `seeds ${chunk.from} to ${chunk.from + chunk.seeds - 1}: ${failed} failed${partial}`,
+      );
       for (const failure of report.failures) console.log(failureText(failure));
     }
   };
   await Promise.all(Array.from({ length: jobs }, worker));
   const total = summed(reports);
   // With a fixed mode or workload, the states of the other modes and workloads are unreachable.
-  const below = options.args.length > 0 ? [] : belowFloors(total.counts, seeds);
+  const below = options.args.length > 0 || signal.aborted ? [] : belowFloors(total.counts, seeds);
   const result: NightlyResult = {
     format: 1,
     commit: options.commit,
@@ -62,6 +76,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
       `npm run sim -- --campaign nightly --from ${options.from} --seeds ${seeds} ${options.args.join(" ")}`.trim(),
     from: options.from,
     seeds,
+    done: total.done,
     jobs,
     seconds: Math.round((now() - begun) / 1_000),
     operations: total.operations,
@@ -69,7 +84,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
     belowFloors: below,
     sometimes: Object.fromEntries(total.counts),
   };
-  const passed = total.failures.length === 0 && below.length === 0;
+  const passed = total.done === seeds && total.failures.length === 0 && below.length === 0;
   leave(out, result, passed);
   return passed;
 }
@@ -80,6 +95,8 @@ interface NightlyResult {
   readonly command: string;
   readonly from: number;
   readonly seeds: number;
+  /** Less than `seeds` if the campaign was interrupted or a worker crashed. */
+  readonly done: number;
   readonly jobs: number;
   readonly seconds: number;
   readonly operations: number;
@@ -106,25 +123,41 @@ function chunksOf({ from, seeds }: NightlyOptions): Chunk[] {
   return chunks;
 }
 
-function runChunk({ from, seeds }: Chunk, { args, out }: NightlyOptions): Promise<ChunkReport> {
+function runChunk(
+  { from, seeds }: Chunk,
+  { args, out, signal }: NightlyOptions,
+): Promise<ChunkReport> {
   const file = join(out, `chunk-${from}.json`);
   const range = ["--from", String(from), "--seeds", String(seeds), "--report", file];
   const child = spawn(process.execPath, [...CAMPAIGN_FLAGS, SIM_MAIN, ...range, ...args], {
     stdio: ["ignore", "pipe", "pipe"],
     timeout: CHUNK_MS_MAX,
+    // A worker in an endless loop never runs its signal handlers.
+    killSignal: "SIGKILL",
   });
-  let output = "";
-  const note = (data: Buffer): void => {
-    output = `${output}${data.toString()}`.split("\n").slice(-OUTPUT_LINES_KEPT).join("\n");
+  const stop = (): void => {
+    child.kill("SIGTERM");
+    setTimeout(() => child.kill("SIGKILL"), STOP_MS_MAX).unref();
   };
-  child.stdout.on("data", note);
-  child.stderr.on("data", note);
+  signal.addEventListener("abort", stop);
+  const output: string[] = [];
+  const note = (line: string): void => {
+    if (line.startsWith("progress: ")) return console.error(line);
+    if (FAILURE_LINE.test(line)) console.log(line);
+    if (output.push(line) > OUTPUT_LINES_KEPT) output.shift();
+  };
+  for (const input of [child.stdout, child.stderr]) createInterface({ input }).on("line", note);
   return new Promise((resolve) => {
-    child.on("close", (code, signal) => {
+    child.on("close", (code, killedBy) => {
+      signal.removeEventListener("abort", stop);
       const ended =
-        signal === null ? `exit code ${code}` : `${signal}; it may run for ${CHUNK_MS_MAX} ms`;
-      const words = `the process left no report (${ended})\n${output}`;
-      resolve(reportIn(file) ?? broken({ from, seeds }, words));
+        killedBy === null ? `exit code ${code}` : `${killedBy}; it may run for ${CHUNK_MS_MAX} ms`;
+      const words = `the process left no report (${ended})\n${output.join("\n")}`;
+      // A worker that is interrupted while it starts has no signal handlers yet.
+      const neverStarted = signal.aborted && killedBy !== null && killedBy !== "SIGKILL";
+      resolve(
+        reportIn(file) ?? (neverStarted ? emptyReport(from) : broken({ from, seeds }, words)),
+      );
     });
   });
 }
@@ -144,9 +177,15 @@ function reportIn(file: string): ChunkReport | undefined {
  * last output.
  */
 function broken({ from, seeds }: Chunk, output: string): ChunkReport {
-  const seed = /FAILED: seed (\S+)/.exec(output)?.[1] ?? `${from} to ${from + seeds - 1}`;
+  const seed =
+    /FAILED: seed (\S+) .*unhandled rejection/.exec(output)?.[1] ??
+    `${from} to ${from + seeds - 1}`;
   const failure: ReportedFailure = { seed, explanation: output, shrunk: undefined };
-  return { from, operations: 0, counts: {}, failures: [failure] };
+  return { ...emptyReport(from), failures: [failure] };
+}
+
+function emptyReport(from: number): ChunkReport {
+  return { from, done: 0, operations: 0, counts: {}, failures: [] };
 }
 
 function summed(reports: readonly ChunkReport[]) {
@@ -158,6 +197,7 @@ function summed(reports: readonly ChunkReport[]) {
   }
   return {
     counts: new Map([...counts].toSorted(([a], [b]) => (a < b ? -1 : 1))),
+    done: reports.reduce((sum, { done }) => sum + done, 0),
     operations: reports.reduce((sum, { operations }) => sum + operations, 0),
     failures: reports.flatMap(({ failures }) => failures),
   };
@@ -168,9 +208,11 @@ function failureText({ seed, explanation }: ReportedFailure): string {
 }
 
 function textOf(result: NightlyResult, passed: boolean): string {
-  const { seeds, operations, seconds, commit, command, failures, sometimes } = result;
+  const { seeds, done, operations, seconds, commit, command, failures, sometimes } = result;
+  const notPassed = done < seeds && failures.length === 0 ? "INTERRUPTED" : "FAILED";
+  const count = done < seeds ? `${done} of ${seeds}` : seeds;
   const lines = [
-    `${passed ? "PASSED" : "FAILED"}: ${seeds} seeds, ${operations} operations, ${seconds} s, commit ${commit}`,
+    `${passed ? "PASSED" : notPassed}: ${count} seeds, ${operations} operations, ${seconds} s, commit ${commit}`,
     command,
     ...failures.map(failureText),
     ...result.belowFloors.map(

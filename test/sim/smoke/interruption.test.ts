@@ -1,0 +1,60 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { expect, onTestFinished, test } from "vitest";
+import { buildOf } from "../../support/build-of.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { CAMPAIGN_FLAGS } from "../campaigns/sim-process.ts";
+
+interface Interruption {
+  readonly signal: NodeJS.Signals;
+  /** The signal is sent when the output first contains this text. */
+  readonly after: string;
+  readonly mutant?: string;
+}
+
+async function interrupted(
+  args: readonly string[],
+  { signal, after, mutant }: Interruption,
+): Promise<{ status: number | null; output: string }> {
+  const main = join(buildOf(mutant), "test/sim/main.js");
+  const child = spawn(process.execPath, [...CAMPAIGN_FLAGS, main, ...args]);
+  onTestFinished(() => void child.kill());
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on("data", (data: Buffer) => {
+      output += data.toString();
+      if (!child.killed && output.includes(after)) child.kill(signal);
+    });
+  }
+  await once(child, "close");
+  return { status: child.exitCode, output };
+}
+
+const REGISTERS = ["--mode", "lww", "--workload", "register"];
+
+test("a failing seed is printed as it fails, and SIGINT prints the results so far", async () => {
+  const { status, output } = await interrupted(
+    ["--from", "1000001", "--seeds", "1000", ...REGISTERS],
+    { signal: "SIGINT", after: "FAILED: seed", mutant: "learn-quorum-of-one" },
+  );
+  expect(output).toMatch(/npm run sim -- --seed \d+ --mode lww --workload register --trace/);
+  expect(output).toMatch(/^INTERRUPTED during seed \d+\n\d+ of 1000 seeds from 1000001: [1-9]/m);
+  expect(status).toBe(130);
+});
+
+test("SIGTERM stops a campaign's worker, whose completed seeds are in the results", async () => {
+  const out = temporaryFolder();
+  const { status, output } = await interrupted(
+    ["--campaign", "nightly", "--from", "1", "--jobs", "1", "--out", out, ...REGISTERS],
+    { signal: "SIGTERM", after: "progress: 1 of 500 seeds from 1: 0 failed" },
+  );
+  const done = Number(/^INTERRUPTED: (\d+) of 50000 seeds/m.exec(output)?.[1]);
+  expect(done, output).toBeGreaterThan(0);
+  expect(done).toBeLessThan(500);
+  const result: unknown = JSON.parse(readFileSync(join(out, "campaign.json"), "utf8"));
+  expect(result).toMatchObject({ seeds: 50_000, done, failures: [] });
+  expect(status).toBe(143);
+});
