@@ -4,22 +4,24 @@ import {
   SIBLINGS_CHECKERS,
   STRONG_CHECKERS,
 } from "./check-all.ts";
+import { isOfLock } from "./collection-operation.ts";
 import { convergence } from "./guarantees/convergence.ts";
 import { durability } from "./guarantees/durability.ts";
 import type { Checker, History } from "./history.ts";
+import { coordinationCheckers } from "./strong/recorded.ts";
 
 /** These check the replicas' final records, so they need a dump of the replicas. */
 const OF_REPLICAS: ReadonlySet<Checker> = new Set([durability, convergence]);
 
 /** The checkers that apply to this history, chosen by the kinds of its operations. */
 export function checkersFor(history: History): readonly Checker[] {
-  const checkers = allFor(history);
+  const checkers = [...allFor(history), ...coordinationCheckers(history)];
   if (history.replicas.length > 0) return checkers;
   return checkers.filter((checker) => !OF_REPLICAS.has(checker));
 }
 
 function allFor({ operations, collections = [] }: History): readonly Checker[] {
-  const ofCollections = collections.length === 0 ? [] : COLLECTION_CHECKERS;
+  const ofCollections = collections.every(isOfLock) ? [] : COLLECTION_CHECKERS;
   // Clients of sets and counters record only collection operations, not the underlying writes.
   if (operations.length === 0) return [...ofCollections, convergence];
   return [...ofRegisters(operations), ...ofCollections];

@@ -1,10 +1,10 @@
 /**
- * One operation on a set or a counter, as its client saw it. It may stand for requests to many keys, or for
+ * One operation on a set, a counter or a lock, as its client saw it. It may stand for requests to many keys, or for
  * many read-modify-write rounds. Times and outcomes mean the same as in `Operation`.
  */
 interface Common {
   readonly client: number;
-  /** Name of the set or counter. */
+  /** Name of the set, counter or lock. */
   readonly key: string;
   readonly call: number;
   readonly end: number | undefined;
@@ -25,6 +25,8 @@ export interface CollectionSizes {
 export interface Addition extends Common {
   readonly kind: "add";
   readonly value: string | number;
+  /** For an acknowledged atomic increment: the new value that it returned. */
+  readonly result?: number | undefined;
 }
 
 /** `value` is undefined if the read got no response. */
@@ -33,4 +35,19 @@ export interface CollectionRead extends Common {
   readonly value: readonly string[] | number | undefined;
 }
 
-export type CollectionOperation = Addition | CollectionRead;
+/** An acquire that finds the lock held is `not-applied`. */
+export interface LockOperation extends Common {
+  readonly kind: "acquire" | "release";
+  /** The owner, which is unique to one acquire. */
+  readonly value: string;
+  /** The fencing token that an acquire returned, or that a release sent. */
+  readonly token?: number | undefined;
+  /** For an acquire: the length of the lease, in the unit of `call`. */
+  readonly ttl?: number | undefined;
+}
+
+export type CollectionOperation = Addition | CollectionRead | LockOperation;
+
+export function isOfLock(operation: { readonly kind: string }): operation is LockOperation {
+  return operation.kind === "acquire" || operation.kind === "release";
+}

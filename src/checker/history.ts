@@ -1,4 +1,5 @@
 import type { BlindWrites } from "../core/buckets/bucket.ts";
+import { isOfLock } from "./collection-operation.ts";
 import type { CollectionOperation } from "./collection-operation.ts";
 import type { ConfigHistory } from "./config-history.ts";
 import type { CounterAttempt, LockAttempt } from "./strong-attempt.ts";
@@ -116,7 +117,7 @@ export interface History {
    * found nothing. Gets over HTTP do not identify it.
    */
   readonly tellsExpired?: boolean | undefined;
-  /** Operations on sets and counters, which clients keep in one or many keys. */
+  /** Operations on sets, counters and locks, as a history file has them. */
   readonly collections?: readonly CollectionOperation[] | undefined;
   /** Requests for atomic counters, on keys of their own. */
   readonly counters?: readonly CounterAttempt[] | undefined;
@@ -126,11 +127,11 @@ export interface History {
   readonly documents?: ConfigHistory | undefined;
 }
 
-/** An operation on a register, a set or a counter. */
+/** An operation on a register, a set, a counter or a lock. */
 export type AnyOperation = Operation | CollectionOperation;
 
 export function isOfCollection(operation: AnyOperation): operation is CollectionOperation {
-  return operation.kind === "add" || operation.kind === "read";
+  return operation.kind === "add" || operation.kind === "read" || isOfLock(operation);
 }
 
 /** `unknown` is not a pass: the checker could not decide. */

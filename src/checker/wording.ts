@@ -22,7 +22,11 @@ export function wording(operation: AnyOperation | undefined): string {
 }
 
 /** Only counts the elements of a set, which are too many for a sentence. */
-function collectionWording({ kind, value }: CollectionOperation): string {
+function collectionWording(operation: CollectionOperation): string {
+  const { kind, value } = operation;
+  if (operation.kind === "add" && operation.result !== undefined) {
+    return `increment to ${operation.result}`;
+  }
   if (value === undefined) return `${kind} of nothing`;
   return typeof value === "object"
     ? `${kind} of ${value.length} elements`

@@ -49,7 +49,7 @@ function collections<A extends Addition["value"], T extends CollectionRead["valu
     if (operation.kind === "add") {
       if (!isAddedValue(operation.value)) continue;
       history.additions.push({ ...operation, value: operation.value });
-    } else {
+    } else if (operation.kind === "read") {
       if (operation.outcome !== "ok" || !isReadValue(operation.value)) continue;
       history.reads.push({ operation, value: operation.value });
     }

@@ -19,7 +19,8 @@ import { operationLine, operationOf, siblingFields, siblingOf } from "./operatio
  * - `process` runs one operation at a time; after an `info` its client continues under another number;
  * - `op` is put, delete or get of a register. `value` is then the identity of the version: that of the delete if a get
  *   found a deleted key, null if it found nothing or got no response. For a set or counter `op` is add or read, and
- *   `value` is the element, the amount, the list of elements, or the sum;
+ *   `value` is the element, the amount, the list of elements, or the sum. An atomic increment also has its `result`.
+ *   For a lock `op` is acquire or release, `value` is the owner, and `token` and `ttl` (nanoseconds) follow;
  * - `call` and `return` are integer nanoseconds of one monotonic clock; `return` is null if there was no response;
  * - `type` is ok, fail (proven to have had no effect) or info (unknown);
  * - `node` received the request, null if unknown; `error` is an error code, or null.

@@ -1,3 +1,4 @@
+import { isOfLock } from "../collection-operation.ts";
 import type { CollectionOperation } from "../collection-operation.ts";
 import { isOfCollection } from "../history.ts";
 import type { AnyOperation, Causality, Operation, Present, SeenSibling } from "../history.ts";
@@ -24,8 +25,13 @@ export function operationFields(operation: AnyOperation): object {
     type: TYPES[outcome],
     node: operation.node ?? null,
     error: operation.error ?? null,
-    ...(isOfCollection(operation) ? operation.sizes : details(operation)),
+    ...(isOfCollection(operation) ? collectionDetails(operation) : details(operation)),
   };
+}
+
+function collectionDetails(operation: CollectionOperation): object {
+  if (isOfLock(operation)) return { token: operation.token, ttl: operation.ttl };
+  return { ...operation.sizes, ...(operation.kind === "add" && { result: operation.result }) };
 }
 
 function details({
@@ -72,7 +78,7 @@ export function siblingFields(sibling: SeenSibling): object {
 
 /** The line's operation, or what is wrong with it. */
 export function operationOf(reader: LineReader): AnyOperation | { readonly problem: string } {
-  const op = reader.oneOf("op", ["put", "delete", "get", "add", "read"]);
+  const op = reader.oneOf("op", ["put", "delete", "get", "add", "read", "acquire", "release"]);
   const common = {
     client: reader.integer("process", { least: 0 }),
     key: reader.text("key"),
@@ -83,7 +89,7 @@ export function operationOf(reader: LineReader): AnyOperation | { readonly probl
     error: reader.textOrNull("error"),
   } as const;
   const operation =
-    op === "add" || op === "read"
+    op === "add" || op === "read" || op === "acquire" || op === "release"
       ? collectionOperation(reader, { op, common })
       : registerOperation(reader, { op, common });
   const problem = reader.problem() ?? contradiction(operation);
@@ -125,10 +131,16 @@ function collectionOperation(
   reader: LineReader,
   { op, common }: { op: CollectionOperation["kind"]; common: Common },
 ): CollectionOperation {
+  if (op === "acquire" || op === "release") {
+    const ttl = op === "acquire" ? reader.integer("ttl", { least: 1 }) : undefined;
+    const token = reader.integerOrNone("token");
+    return { ...common, kind: op, value: reader.text("value"), token, ttl };
+  }
+  const result = op === "add" && reader.has("result") && { result: reader.integerOrNone("result") };
   const sized = reader.has("n") || reader.has("r") || reader.has("w");
   const sizes = sized ? sizesOf(reader) : undefined;
   return op === "add"
-    ? { ...common, kind: op, value: reader.textOrInteger("value"), sizes }
+    ? { ...common, kind: op, value: reader.textOrInteger("value"), sizes, ...result }
     : { ...common, kind: op, value: reader.textsIntegerOrNull("value"), sizes };
 }
 
@@ -180,6 +192,14 @@ function contradiction(operation: AnyOperation): string | undefined {
         ? "a read with a response needs a value"
         : undefined;
     case "add":
+      return outcome !== "ok" && operation.result !== undefined
+        ? "result needs type ok"
+        : undefined;
+    case "acquire":
+      return (outcome === "ok") === (operation.token !== undefined)
+        ? undefined
+        : "an acquire has a token if and only if its type is ok";
+    case "release":
       return undefined;
   }
 }

@@ -1,3 +1,5 @@
+import type { BucketSettings, Versioned } from "./versioned.ts";
+
 /**
  * What the test bench needs from a store. A driver module's default export is a `Driver`.
  *
@@ -24,6 +26,8 @@ export interface Target {
 export interface Store {
   /** One per endpoint. Several clients use each of them concurrently. */
   readonly connections: readonly Connection[];
+  /** Quorate only. Any other store is held to linearizability. */
+  readonly bucket?: BucketSettings | undefined;
   /** Removes the namespace, and nothing else. */
   cleanUp(): Promise<void>;
   close(): Promise<void>;
@@ -42,6 +46,8 @@ export type Swap =
 export interface Connection {
   /** The node's name in the history; undefined if a proxy chooses the node. */
   readonly node: string | undefined;
+  /** Quorate only. The register workloads then use it instead of `get`, `put` and `compareAndSet`. */
+  readonly versioned?: Versioned;
   get(key: string): Promise<Entry | undefined>;
   put(key: string, value: string): Promise<void>;
   /** @param expected what `get` returned; undefined requires that the key is absent */

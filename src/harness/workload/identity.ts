@@ -9,7 +9,7 @@ export function identityOf(
 ): string | undefined {
   if (version === undefined) return undefined;
   const { writeId, content } = version;
-  return content === undefined ? `${writeId}${DELETED}` : utf8Text(content.value);
+  return content === undefined ? deletedBy(writeId) : utf8Text(content.value);
 }
 
 /**
@@ -18,6 +18,11 @@ export function identityOf(
  */
 export function isKnown({ content, expiresAt }: Pick<Version, "content" | "expiresAt">): boolean {
   return content !== undefined || expiresAt === undefined;
+}
+
+/** The identity of a delete in a history. */
+export function deletedBy(writeId: string): string {
+  return `${writeId}${DELETED}`;
 }
 
 export function isTombstone(identity: string): boolean {

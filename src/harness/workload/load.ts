@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { SeededRng } from "../../testing/seeded-rng.ts";
-import type { SessionModules, SessionOptions } from "./session.ts";
+import type { ClientModules, ClientOptions } from "./client-process.ts";
 import type { Workload } from "./workloads.ts";
 
 const CLIENTS = 10;
@@ -9,37 +8,34 @@ const CLIENTS = 10;
  * per second, which disks and checkers can keep up with.
  */
 const THINK_MS_MAX = 50;
-/**
- * A client backs off after a rejection. Otherwise requests to dead nodes would dominate the run.
- */
+/** A client backs off after a rejection. Otherwise requests to dead nodes would dominate the run. */
 const REFUSED_PAUSE_MS = 200;
+
+export interface LoadOptions extends ClientOptions {
+  readonly clients?: number | undefined;
+}
 
 /** The clients of a run, each performing its steps sequentially. */
 export class Load {
-  readonly #running: Promise<unknown>;
+  readonly #running: Promise<PromiseSettledResult<void>[]>;
   #turn = 0;
   #stopped = false;
 
-  constructor(workload: Workload, options: SessionOptions, modules: SessionModules) {
-    const clients = Array.from({ length: CLIENTS }, (_, i) =>
+  constructor(workload: Workload, options: LoadOptions, modules: ClientModules) {
+    const clients = Array.from({ length: options.clients ?? CLIENTS }, (_, i) =>
       this.#run(workload, options, { ...modules, rng: modules.rng.fork(i) }),
     );
-    this.#running = Promise.all(clients);
-    // `stop` reports a failure; until then the rejection must not count as unhandled.
-    this.#running.catch(() => undefined);
+    this.#running = Promise.allSettled(clients);
   }
 
   /** Waits for the steps in flight. @throws if a client got a response that is never valid. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    await this.#running;
+    const failed = (await this.#running).find((it) => it.status === "rejected");
+    if (failed !== undefined) throw failed.reason;
   }
 
-  async #run(
-    workload: Workload,
-    options: SessionOptions,
-    modules: SessionModules & { readonly rng: SeededRng },
-  ): Promise<void> {
+  async #run(workload: Workload, options: ClientOptions, modules: ClientModules): Promise<void> {
     const step = workload.client(options, { ...modules, turn: () => this.#turn });
     while (!this.#stopped) {
       this.#turn += 1;

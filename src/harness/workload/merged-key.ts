@@ -1,18 +1,15 @@
-import { KvError, hasCode } from "../../client/client.ts";
-import type { KvClient, SiblingContent } from "../../client/client.ts";
-import { contentsOf } from "../../client/responses/reading.ts";
-import type { CollectionOperation } from "../../checker/collection-operation.ts";
-import type { SessionModules, SessionOptions } from "./session.ts";
+import { ClientProcess, versionedOf } from "./client-process.ts";
+import type { ClientModules, ClientOptions } from "./client-process.ts";
 
 /** A set or a counter that clients keep in the value of one key. */
-export interface Merging<V extends readonly string[] | number> {
+export interface Merging {
   /** The value that contains all of these texts and the addition. */
   readonly add: (
     texts: readonly string[],
     addition: { readonly process: number; readonly nth: number },
   ) => string;
   /** The merged value of the texts. */
-  readonly read: (texts: readonly string[]) => V;
+  readonly read: (texts: readonly string[]) => readonly string[] | number;
   /** What one addition adds. */
   readonly amount: (addition: {
     readonly process: number;
@@ -21,14 +18,14 @@ export interface Merging<V extends readonly string[] | number> {
 }
 
 /** Each addition is an element of its own. */
-export const ELEMENTS: Merging<readonly string[]> = {
+export const ELEMENTS: Merging = {
   amount: ({ process, nth }) => `${process}.${nth}`,
   add: (texts, addition) => [...elementsOf(texts), ELEMENTS.amount(addition)].join(),
   read: (texts) => [...elementsOf(texts)],
 };
 
 /** Each process has its own entry. An entry only grows, so the greatest value found wins. */
-export const COUNTS: Merging<number> = {
+export const COUNTS: Merging = {
   amount: () => 1,
   add(texts, { process }) {
     const counts = countsOf(texts);
@@ -38,75 +35,46 @@ export const COUNTS: Merging<number> = {
   read: (texts) => [...countsOf(texts).values()].reduce((sum, count) => sum + count, 0),
 };
 
-/** The maximum number of read-merge-write rounds for one update under contention. */
-const ROUNDS_MAX = 12;
-
 /** One client of such a key: it reads, merges and writes with the context of what it has read. */
-export class MergedKey<V extends readonly string[] | number> {
-  readonly #options: SessionOptions;
-  readonly #modules: SessionModules;
-  readonly #merging: Merging<V>;
-  #process: number;
+export class MergedKey {
+  readonly #recorder: ClientModules["recorder"];
+  readonly #process: ClientProcess;
+  readonly #merging: Merging;
   #added = 0;
 
-  constructor(options: SessionOptions, modules: SessionModules, merging: Merging<V>) {
-    this.#options = options;
-    this.#modules = modules;
+  constructor(options: ClientOptions, modules: ClientModules, merging: Merging) {
+    this.#recorder = modules.recorder;
+    this.#process = new ClientProcess(options, modules);
     this.#merging = merging;
-    this.#process = modules.recorder.newProcess();
   }
 
   async add(key: string): Promise<boolean> {
-    const { bucket, r, w, timeoutMs } = this.#options;
+    const { id, request, sizes } = this.#process;
     this.#added += 1;
-    const addition = { process: this.#process, nth: this.#added };
-    const merge = (contents: readonly SiblingContent[]): string =>
-      this.#merging.add(textsOf(contents), addition);
-    return this.#record({ kind: "add", key, value: this.#merging.amount(addition) }, (client) =>
-      client.update(key, merge, { bucket, r, w, timeoutMs, roundsMax: ROUNDS_MAX }),
+    const addition = { process: id, nth: this.#added };
+    const merge = (texts: readonly string[]): string => this.#merging.add(texts, addition);
+    this.#recorder.written.add(key);
+    const { timed } = await this.#process.attempt((it) =>
+      versionedOf(it).update(key, merge, request),
     );
-  }
-
-  read(key: string): Promise<boolean> {
-    const { bucket, r, timeoutMs } = this.#options;
-    return this.#record({ kind: "read", key, value: undefined }, async (client) => {
-      const reading = await client.get(key, { bucket, r, timeoutMs });
-      return this.#merging.read(textsOf(contentsOf(reading)));
+    this.#recorder.add({
+      ...timed,
+      kind: "add",
+      key,
+      value: this.#merging.amount(addition),
+      sizes,
     });
+    return timed.outcome === "ok";
   }
 
-  async #record(
-    plan: Pick<CollectionOperation, "kind" | "key" | "value">,
-    perform: (client: KvClient) => Promise<unknown>,
-  ): Promise<boolean> {
-    const { recorder, endpoints, rng } = this.#modules;
-    const endpoint = endpoints[rng.below(endpoints.length)];
-    if (endpoint === undefined) throw new Error("a client has endpoints");
-    if (plan.kind === "add") recorder.written.add(plan.key);
-    const { n, r, w } = this.#options;
-    const sizes = { n, r, w };
-    const call = recorder.now();
-    const common = { ...plan, client: this.#process, call, sizes, node: endpoint.node };
-    try {
-      const told = await perform(endpoint.client);
-      const value = plan.kind === "read" ? (told as V) : plan.value;
-      recorder.add({ ...common, value, end: recorder.now(), outcome: "ok" } as CollectionOperation);
-      return true;
-    } catch (error) {
-      if (!(error instanceof KvError)) throw error;
-      // If the read failed, the write that would have followed was never sent.
-      const readOnly = hasCode(error, "read-timeout", "read-unavailable", "read-unconfirmed");
-      const outcome = readOnly ? "not-applied" : error.outcome;
-      const end = outcome === "unknown" ? undefined : recorder.now();
-      recorder.add({ ...common, end, outcome, error: error.code } as CollectionOperation);
-      if (outcome === "unknown") this.#process = recorder.newProcess();
-      return false;
-    }
+  async read(key: string): Promise<boolean> {
+    const { request, sizes } = this.#process;
+    const { timed, result } = await this.#process.attempt(async (connection) =>
+      this.#merging.read(await versionedOf(connection).texts(key, request)),
+    );
+    this.#recorder.add({ ...timed, kind: "read", key, value: result, sizes });
+    return timed.outcome === "ok";
   }
-}
-
-function textsOf(contents: readonly SiblingContent[]): readonly string[] {
-  return contents.map(({ value }) => Buffer.from(value ?? []).toString());
 }
 
 function elementsOf(texts: readonly string[]): ReadonlySet<string> {

@@ -1,64 +1,68 @@
-import type { CollectionOperation } from "../../checker/collection-operation.ts";
 import { setTimeout as sleep } from "node:timers/promises";
-import { KvError } from "../../client/client.ts";
 import { SeededRng } from "../../testing/seeded-rng.ts";
+import type { Connection } from "../driver/driver.ts";
+import { AtomicCounter } from "./atomic-counter.ts";
+import { ClientProcess } from "./client-process.ts";
+import type { ClientModules, ClientOptions } from "./client-process.ts";
 import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
-import type { Endpoint, SessionOptions } from "./session.ts";
 import { SET } from "./workloads.ts";
 import type { Workload } from "./workloads.ts";
-import type { Recorder } from "./recorder.ts";
 
 const TIMEOUT_MS = 5_000;
 const TRIES_MAX = 20;
 const PAUSE_MS = 250;
 const READERS = 8;
 
-interface At {
-  readonly endpoints: readonly Endpoint[];
-  readonly recorder: Recorder;
+interface Modules extends Omit<ClientModules, "rng"> {
+  /** Ends the reads early. What is left counts as unread. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Reads every key at R = N through each node, which makes its replicas converge. @returns the reads
- * that failed.
+ * Reads every written key through each connection, in Quorate at R = N, which makes its replicas converge. The first key
+ * that cannot be read ends the reads through that connection.
+ * @returns the reads that failed
  */
-export async function readBack(
-  { readBack: how }: Workload,
-  options: SessionOptions,
-  { endpoints, recorder }: At,
-): Promise<readonly string[]> {
+export async function readBack(workload: Workload, modules: Modules): Promise<readonly string[]> {
   const unread: string[] = [];
-  // A read of a strong bucket always uses a majority.
-  const r = options.etags === undefined ? options.n : options.r;
-  const everything = { ...options, r, timeoutMs: TIMEOUT_MS };
-  for (const endpoint of endpoints) {
-    const modules = { endpoints: [endpoint], recorder, rng: new SeededRng("read back") };
-    const keys = recorder.written.values();
-    const found: string[] = [];
-    const call = recorder.now();
-    const reader = async (): Promise<void> => {
-      const read = readerOf(how, everything, modules, found);
-      for (const key of keys) {
-        if (!(await untilDone(() => read(key)))) unread.push(`${key} through ${endpoint.node}`);
-      }
-    };
-    await Promise.all(Array.from({ length: READERS }, reader));
-    if (how !== "set of keys" || unread.length > 0) continue;
-    const { n, r, w } = everything;
-    const all: CollectionOperation = {
-      client: recorder.newProcess(),
-      key: SET,
-      kind: "read",
-      value: found,
-      call,
-      end: recorder.now(),
-      outcome: "ok",
-      node: endpoint.node,
-      sizes: { n, r, w },
-    };
-    recorder.add(all);
+  for (const connection of modules.store.connections) {
+    const keys = await readThrough(connection, workload, modules);
+    unread.push(...keys.map((key) => `${key} through ${connection.node ?? "the proxy"}`));
   }
+  return unread;
+}
+
+async function readThrough(
+  connection: Connection,
+  { readBack: how }: Workload,
+  { store: { bucket }, recorder, signal }: Modules,
+): Promise<readonly string[]> {
+  // A read of a strong bucket always uses a majority.
+  const isStrong = bucket?.mode === "strong";
+  const options = { r: isStrong ? bucket.r : bucket?.n, timeoutMs: TIMEOUT_MS };
+  const store = { bucket, connections: [connection] };
+  const modules = { store, recorder, rng: new SeededRng("read back") };
+  const all = new ClientProcess(options, modules);
+  const converge = async (key: string): Promise<boolean> =>
+    !isStrong || (await connection.versioned?.converge(key, all.request)) !== false;
+  const keys = recorder.written.values();
+  const found: string[] = [];
+  const unread: string[] = [];
+  const call = recorder.now();
+  const reader = async (): Promise<void> => {
+    const read = readerOf(how, options, modules, found);
+    for (const key of keys) {
+      if (unread.length > 0) return;
+      const isRead = await untilDone(async () => (await converge(key)) && read(key), signal);
+      if (!isRead) unread.push(key);
+    }
+  };
+  await Promise.all(Array.from({ length: READERS }, reader));
+  // A read that lacks some keys would report their elements as lost.
+  if (how !== "set of keys" || unread.length > 0) return unread;
+  const timed = { client: all.id, node: connection.node, call, end: recorder.now() };
+  recorder.add({ ...timed, outcome: "ok", kind: "read", key: SET, value: found, sizes: all.sizes });
   return unread;
 }
 
@@ -67,48 +71,27 @@ type Read = (key: string) => Promise<boolean>;
 
 function readerOf(
   how: Workload["readBack"],
-  options: SessionOptions,
-  modules: At & { readonly rng: SeededRng },
+  options: ClientOptions,
+  modules: ClientModules,
   found: string[],
 ): Read {
-  if (how === "elements") {
-    const set = new MergedKey(options, modules, ELEMENTS);
-    return (key) => set.read(key);
+  if (how === "registers" || how === "set of keys") {
+    const session = new Session({ ...options, silent: how === "set of keys" }, modules);
+    return async (key) => {
+      const observed = await session.get(key);
+      if (observed?.version !== undefined) found.push(key);
+      return observed !== undefined;
+    };
   }
-  if (how === "counts") {
-    const counter = new MergedKey(options, modules, COUNTS);
-    return (key) => counter.read(key);
-  }
-  const silent = how === "set of keys" ? { silent: true } : {};
-  const session = new Session({ ...options, ...silent }, modules);
-  return async (key) => {
-    if (options.etags !== undefined && !(await propose(key, options, modules))) return false;
-    const told = await session.get(key);
-    if (told?.version !== undefined) found.push(key);
-    return told !== undefined;
-  };
+  const collection =
+    how === "counters"
+      ? new AtomicCounter(options, modules)
+      : new MergedKey(options, modules, how === "elements" ? ELEMENTS : COUNTS);
+  return (key) => collection.read(key);
 }
 
-/**
- * Makes the replicas of a strong key converge. A write whose condition never holds changes nothing,
- * but sends the key's current state to every replica.
- */
-async function propose(
-  key: string,
-  { bucket, timeoutMs }: SessionOptions,
-  { endpoints: [endpoint] }: At,
-): Promise<boolean> {
-  try {
-    await endpoint?.client.put(key, "", { bucket, timeoutMs, ifMatch: '"none"' });
-    return false;
-  } catch (error) {
-    if (error instanceof KvError) return error.code === "condition-unmet";
-    throw error;
-  }
-}
-
-async function untilDone(read: () => Promise<boolean>): Promise<boolean> {
-  for (let tries = 0; tries < TRIES_MAX; tries++) {
+async function untilDone(read: () => Promise<boolean>, signal?: AbortSignal): Promise<boolean> {
+  for (let tries = 0; tries < TRIES_MAX && signal?.aborted !== true; tries++) {
     if (await read()) return true;
     await sleep(PAUSE_MS);
   }

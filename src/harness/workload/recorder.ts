@@ -16,12 +16,15 @@ export const REPLICAS_FILE = "replicas.jsonl";
 export const FAULTS_FILE = "faults.jsonl";
 export const RESULTS_FILE = "results.json";
 
+const ERRORS_MAX = 20;
+
 /** The run's single clock, and the history file to which each operation is written when it ends. */
 export class Recorder {
   readonly #file: string;
   readonly #begun = process.hrtime.bigint();
   /** Keys to which something was written. */
   readonly written = new Set<string>();
+  readonly #errors = new Map<string, string>();
   #processes = 0;
   #ended = 0;
 
@@ -42,6 +45,15 @@ export class Recorder {
   /** Operations so far. */
   get ended(): number {
     return this.#ended;
+  }
+
+  /** The first message of each error code, which the history lacks. It explains a run in which nothing succeeded. */
+  get errors(): ReadonlyMap<string, string> {
+    return this.#errors;
+  }
+
+  noteError(code: string, message: string): void {
+    if (this.#errors.size < ERRORS_MAX && !this.#errors.has(code)) this.#errors.set(code, message);
   }
 
   add(operation: AnyOperation): void {

@@ -15,6 +15,6 @@ export function valueOf(version: string, bytes: number): Buffer {
 export function versionOf(value: Uint8Array): string {
   const bytes = Buffer.from(value);
   const version = bytes.subarray(0, Math.max(0, bytes.indexOf("\n"))).toString("latin1");
-  const whole = version !== "" && valueOf(version, bytes.byteLength).equals(bytes);
-  return whole ? version : `damaged: ${bytes.toString("base64")}`;
+  const isIntact = version !== "" && valueOf(version, bytes.byteLength).equals(bytes);
+  return isIntact ? version : `damaged: ${bytes.toString("base64")}`;
 }

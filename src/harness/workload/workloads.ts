@@ -1,7 +1,11 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Mode } from "../../core/buckets/bucket.ts";
+import type { Store } from "../driver/driver.ts";
+import { AtomicCounter } from "./atomic-counter.ts";
+import type { ClientModules, ClientOptions } from "./client-process.ts";
+import { LockHolder } from "./lock-holder.ts";
 import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
-import type { Endpoint, SessionModules, SessionOptions } from "./session.ts";
 
 /** The number of keys in use at a time: few enough that clients contend. */
 const HOT_KEYS = 4;
@@ -11,9 +15,11 @@ const HOT_KEYS = 4;
 const OPERATIONS_A_KEY_MAX = 800;
 /** Name of the set that is kept in many keys. */
 export const SET = "set";
-export const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 } as const;
+const HOLD_MS_MAX = 30;
+/** The share of the leases on the first hot key that are left to expire. The other keys stay busy meanwhile. */
+const ABANDONED_SHARE = 0.05;
 
-export interface WorkloadModules extends SessionModules {
+export interface WorkloadModules extends ClientModules {
   /** The number of operations that all clients have started so far. */
   readonly turn: () => number;
 }
@@ -24,11 +30,14 @@ type Step = () => Promise<boolean>;
 export interface Workload {
   readonly name: string;
   readonly doc: string;
+  /** The mode of its bucket, in Quorate. */
   readonly mode: Mode;
+  /** The optional methods of a connection that it calls. */
+  readonly needs?: readonly ("compareAndSet" | "increment" | "acquire" | "release")[];
   /** Makes a client of the workload. */
-  readonly client: (options: SessionOptions, modules: WorkloadModules) => Step;
+  readonly client: (options: ClientOptions, modules: WorkloadModules) => Step;
   /** How keys are read in the end, through each node at R = N. */
-  readonly readBack: "registers" | "set of keys" | "elements" | "counts";
+  readonly readBack: "registers" | "set of keys" | "elements" | "counts" | "counters";
 }
 
 /** A mix of puts, deletes and gets of hot keys. */
@@ -38,16 +47,16 @@ function mix(shares: { readonly put: number; readonly delete: number }): Workloa
     const { rng } = modules;
     return () => {
       const key = hotKey(modules);
-      const drawn = rng.fraction();
-      if (drawn < shares.put) return session.put(key);
-      if (drawn < shares.put + shares.delete) return session.delete(key);
-      return isTold(session.get(key));
+      const choice = rng.fraction();
+      if (choice < shares.put) return session.put(key);
+      if (choice < shares.put + shares.delete && canDelete(modules)) return session.delete(key);
+      return hasResponse(session.get(key));
     };
   };
 }
 
 /** Writes and reads one key, reads and writes another, and reads the first again, each time through a random node. */
-function chain(options: SessionOptions, modules: WorkloadModules): Step {
+function chain(options: ClientOptions, modules: WorkloadModules): Step {
   const session = new Session(options, modules);
   return async () => {
     const [a, b] = [hotKey(modules), hotKey(modules)];
@@ -55,7 +64,7 @@ function chain(options: SessionOptions, modules: WorkloadModules): Step {
     await session.get(a);
     await session.get(b);
     await session.put(b);
-    return isTold(session.get(a));
+    return hasResponse(session.get(a));
   };
 }
 
@@ -66,12 +75,33 @@ function informed(shares: { readonly delete: number }): Workload["client"] {
     const { rng } = modules;
     return async () => {
       const key = hotKey(modules);
-      const told = await session.get(key);
-      if (told === undefined || rng.fraction() < 0.4) return told !== undefined;
-      const seen = rng.fraction() < 0.1 ? undefined : told;
-      const isDelete = rng.fraction() < shares.delete;
+      const observed = await session.get(key);
+      if (observed === undefined || rng.fraction() < 0.4) return observed !== undefined;
+      const seen = rng.fraction() < 0.1 ? undefined : observed;
+      const isDelete = rng.fraction() < shares.delete && canDelete(modules);
       return isDelete ? session.delete(key, seen) : session.put(key, seen);
     };
+  };
+}
+
+function increments(options: ClientOptions, modules: WorkloadModules): Step {
+  const counter = new AtomicCounter(options, modules);
+  return () =>
+    modules.rng.fraction() < 0.7 ? counter.add(hotSet(modules)) : counter.read(hotSet(modules));
+}
+
+/** Acquires a lock, holds it briefly, and usually releases it. */
+function locking(options: ClientOptions, modules: WorkloadModules): Step {
+  const holder = new LockHolder(options, modules);
+  const { rng } = modules;
+  return async () => {
+    // Locks keep their keys, so that tokens are compared over the entire run.
+    const nth = rng.below(HOT_KEYS);
+    const lease = await holder.acquire(`lock-${nth}`);
+    if (typeof lease === "string") return lease === "held";
+    if (nth === 0 && rng.fraction() < ABANDONED_SHARE) return true;
+    await sleep(rng.fraction() * HOLD_MS_MAX);
+    return holder.release(lease);
   };
 }
 
@@ -140,34 +170,65 @@ const ALL: readonly Workload[] = [
     name: "cas-register",
     doc: "writes and deletes by compare-and-set with the ETag of a read, and a few unconditional ones",
     mode: "strong",
+    needs: ["compareAndSet"],
     client: informed({ delete: 0.15 }),
+    readBack: "registers",
+  },
+  {
+    name: "atomic-counter",
+    doc: "atomic increments and reads of a counter",
+    mode: "strong",
+    needs: ["increment"],
+    client: increments,
+    readBack: "counters",
+  },
+  {
+    name: "lock",
+    doc: "locks with leases and fencing tokens, a few of which are left to expire",
+    mode: "strong",
+    needs: ["acquire", "release"],
+    client: locking,
+    // It reports no key as written: a lease expires, so there is nothing to read back.
     readBack: "registers",
   },
 ];
 
 export const WORKLOADS: ReadonlyMap<string, Workload> = new Map(ALL.map((it) => [it.name, it]));
 
-/** @returns the workload's bucket, created through the first node. */
-export async function createBucket(
-  { mode }: Workload,
-  [first]: readonly Endpoint[],
-  { follow, ...sizes }: Pick<SessionOptions, "n" | "r" | "w"> & { readonly follow: boolean },
-): Promise<string> {
-  if (first === undefined) throw new Error("there are nodes");
-  const name = `jepsen-${mode}`;
-  const { n, ...quorums } = sizes;
-  const chosen = mode === "strong" ? {} : quorums;
-  await first.client.putBucket(name, {
-    mode,
-    n,
-    ...chosen,
-    ...(mode === "siblings" && SIBLINGS),
-    ...(follow && { changes: "on" }),
-  });
-  return name;
+/** The workloads that run on any driver, under the names that `kv test run` gives them. */
+export const TEST_WORKLOADS: ReadonlyMap<string, Workload> = new Map(
+  Object.entries({
+    register: "register",
+    cas: "cas-register",
+    set: "set",
+    counter: "atomic-counter",
+    lock: "lock",
+  }).flatMap(([name, source]) =>
+    ALL.filter((it) => it.name === source).map((it) => [name, { ...it, name }] as const),
+  ),
+);
+
+/** @throws if a connection lacks a method that the workload calls */
+export function requireSupport(
+  { name, needs = [] }: Workload,
+  { connections }: Pick<Store, "connections">,
+): void {
+  if (connections.length === 0) throw new Error("the driver opened no connections");
+  const missing = (["get", "put", ...needs] as const).filter((method) =>
+    connections.some((it) => it.versioned === undefined && typeof it[method] !== "function"),
+  );
+  if (missing.length === 0) return;
+  throw new Error(
+    `the workload ${name} needs ${missing.join(" and ")}, which the driver's connections lack`,
+  );
 }
 
-async function isTold(get: Promise<unknown>): Promise<boolean> {
+/** Only Quorate's reads say which delete they found, and the checkers need that. */
+function canDelete({ store }: WorkloadModules): boolean {
+  return store.bucket !== undefined;
+}
+
+async function hasResponse(get: Promise<unknown>): Promise<boolean> {
   return (await get) !== undefined;
 }
 

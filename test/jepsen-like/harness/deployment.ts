@@ -14,7 +14,7 @@ import { Network } from "../nemesis/network.ts";
 import { Proxies } from "../../../src/harness/links/proxies.ts";
 import { WallClocks } from "../nemesis/wall-clocks.ts";
 import type { Need } from "../nemesis/fault.ts";
-import type { Endpoint } from "../../../src/harness/workload/session.ts";
+import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
 import { addMember } from "./add-member.ts";
 import { DrawnReleases } from "./releases.ts";
 import { Passing } from "./passing.ts";

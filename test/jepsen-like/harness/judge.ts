@@ -7,7 +7,11 @@ import type { AnyOperation, Finding, History } from "../../../src/checker/histor
 import { liveness } from "../../../src/checker/guarantees/liveness.ts";
 import { processHealth } from "../../../src/checker/guarantees/process-health.ts";
 import type { NodeEvents } from "../../../src/checker/guarantees/process-health.ts";
-import { FAULTS_FILE, HISTORY_FILE, REPLICAS_FILE } from "../../../src/harness/workload/recorder.ts";
+import {
+  FAULTS_FILE,
+  HISTORY_FILE,
+  REPLICAS_FILE,
+} from "../../../src/harness/workload/recorder.ts";
 import type { FaultSpan } from "../../../src/harness/workload/recorder.ts";
 import { anomaliesOf } from "../../../src/harness/report/report.ts";
 import type { Report } from "../../../src/harness/report/report.ts";
@@ -53,7 +57,7 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
     liveness(operationsOf(history), {
       responseLimit: ANSWER_NS_MAX,
       calm: facts.calm === null ? [] : [facts.calm],
-      excused: ["condition-unmet"],
+      excused: ["condition-unmet", "lock-held"],
     }),
     processHealth(eventsOf(folder, options, facts)),
     ...(facts.followed === undefined ? [] : [followers(facts.followed)]),

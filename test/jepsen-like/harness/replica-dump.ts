@@ -12,8 +12,8 @@ import { decodeRecord } from "../../../src/core/version/record.ts";
 import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
-import { isKnown } from "../../../src/harness/workload/identity.ts";
-import { deletedBy, seen } from "../../../src/harness/workload/session.ts";
+import { deletedBy, isKnown } from "../../../src/harness/workload/identity.ts";
+import { seen } from "../../../src/harness/drivers/quorate-connection.ts";
 import { versionOf } from "../../../src/harness/workload/value.ts";
 
 const DIGEST_LETTERS = 16;

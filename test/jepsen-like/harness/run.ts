@@ -8,23 +8,27 @@ import { firstClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { Layout } from "../../../src/core/layout/layout.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { QuiescentPeriod } from "../../../src/checker/guarantees/liveness.ts";
-import { Etags } from "../../../src/harness/workload/etags.ts";
+import { createBucket, storeOf } from "../../../src/harness/drivers/quorate.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
 import { Follower } from "../workload/subscriber.ts";
 import type { FollowedRun } from "../workload/subscriber.ts";
-import { createBucket, SIBLINGS, WORKLOADS } from "../../../src/harness/workload/workloads.ts";
+import { WORKLOADS } from "../../../src/harness/workload/workloads.ts";
 import { deploy } from "./deployment.ts";
 import type { Deployment } from "./deployment.ts";
 import { Load } from "../../../src/harness/workload/load.ts";
 import { faultsNamed } from "./needs.ts";
 import { readBack } from "../../../src/harness/workload/read-back.ts";
-import { FAULTS_FILE, HISTORY_FILE, Recorder, REPLICAS_FILE } from "../../../src/harness/workload/recorder.ts";
+import {
+  FAULTS_FILE,
+  HISTORY_FILE,
+  Recorder,
+  REPLICAS_FILE,
+} from "../../../src/harness/workload/recorder.ts";
 import { dumpReplica, withoutAbsent } from "./replica-dump.ts";
 import type { RunOptions } from "./run-options.ts";
 
 export const TIMEOUT_MS = 2_000;
-const VALUE_BYTES = 100;
 /**
  * How long the clients continue after the faults have ended and the cluster has reported that it is
  * healthy.
@@ -86,24 +90,27 @@ export async function runOnce(
   const recorder = new Recorder(folder);
   const exits = recordExits(nodes, recorder);
   const { n, r, w } = options;
-  const sizes = { n, r, w };
-  const bucket = await createBucket(workload, endpoints, {
-    ...sizes,
+  const [first] = endpoints;
+  if (first === undefined) throw new Error("there are no nodes");
+  const { mode } = workload;
+  const bucket = `jepsen-${mode}`;
+  const created = await createBucket(first.client, {
+    name: bucket,
+    mode,
+    n,
+    ...(mode !== "strong" && { r, w }),
+    timeoutMs: TIMEOUT_MS,
     follow: options.follow === true,
   });
-  const session = {
-    bucket,
-    ...sizes,
-    timeoutMs: TIMEOUT_MS,
-    valueBytes: VALUE_BYTES,
-    ...(workload.mode === "siblings" && { siblings: SIBLINGS }),
-    ...(workload.mode === "strong" && { etags: new Etags() }),
-  };
-  const load = new Load(workload, session, {
-    recorder,
-    endpoints: deployment.asked,
-    rng: rng.fork("load"),
-  });
+  const load = new Load(
+    workload,
+    { timeoutMs: TIMEOUT_MS },
+    {
+      recorder,
+      store: storeOf(created, deployment.asked),
+      rng: rng.fork("load"),
+    },
+  );
   using follower =
     options.follow === true
       ? new Follower({ bucket, endpoints: deployment.asked, rng: rng.fork("follower") })
@@ -131,7 +138,8 @@ export async function runOnce(
   } finally {
     await load.stop();
   }
-  const unread = recovered ? await readBack(workload, session, { endpoints, recorder }) : [];
+  const store = storeOf(created, endpoints);
+  const unread = recovered ? await readBack(workload, { store, recorder }) : [];
   const followed = recovered ? await follower?.end() : undefined;
   for (const node of nodes) await node.stop();
   await dumpAll(deployment, { bucket, n, recorder, folder });

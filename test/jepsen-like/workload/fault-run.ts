@@ -7,6 +7,8 @@ import { isOfCollection } from "../../../src/checker/history.ts";
 import type { Operation } from "../../../src/checker/history.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { storeOf } from "../../../src/harness/drivers/quorate.ts";
+import { Etags } from "../../../src/harness/workload/etags.ts";
 import { Session } from "../../../src/harness/workload/session.ts";
 import { Stalls } from "./stalls.ts";
 
@@ -14,12 +16,11 @@ const CLIENTS = 64;
 /** A request that takes longer is noticeable to users. */
 const SLOW_MS = 1_000;
 const KEYS = 1_000;
-const REQUESTS = {
-  bucket: "default",
-  n: 3,
-  r: 2,
-  w: 2,
-  timeoutMs: 5_000,
+const TIMEOUT_MS = 5_000;
+const BUCKET = {
+  name: "default",
+  settings: { mode: "lww", n: 3, r: 2, w: 2 },
+  timeoutMs: TIMEOUT_MS,
   valueBytes: 1_024,
 } as const;
 /**
@@ -106,6 +107,7 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
     written: new Set<string>(),
     now: () => performance.now(),
     newProcess: () => processes++,
+    noteError: () => undefined,
     add: (operation: Parameters<typeof isOfCollection>[0]) =>
       void (isOfCollection(operation) || seen.push(operation)),
   };
@@ -113,8 +115,12 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
     const url = urls[nth % urls.length] ?? "";
     const client = new KvClient({ endpoints: [url], attemptsMax: 1, connectionsMax: 1 });
     const rng = new SeededRng(`fault/${nth}`);
-    const endpoints = [{ node: url, client }];
-    return { client, rng, session: new Session(REQUESTS, { recorder, endpoints, rng }) };
+    const store = storeOf({ ...BUCKET, etags: new Etags() }, [{ node: url, client }]);
+    return {
+      client,
+      rng,
+      session: new Session({ timeoutMs: TIMEOUT_MS }, { recorder, store, rng }),
+    };
   });
   // A client reuses the write ids of the same-named client of the previous run, but for different
   // keys.

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { Follower } from "../../jepsen-like/workload/subscriber.ts";
-import type { Endpoint } from "../../../src/harness/workload/session.ts";
+import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
 
 test("a follower that is disposed of stops following, although nobody has ended it", () => {
   const signals: AbortSignal[] = [];

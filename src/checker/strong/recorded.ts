@@ -1,0 +1,122 @@
+import { isOfLock } from "../collection-operation.ts";
+import type { CollectionOperation, LockOperation } from "../collection-operation.ts";
+import { Evidence } from "../evidence.ts";
+import type { Checker, Finding, History, Violation } from "../history.ts";
+import type { CounterAttempt, LockAttempt, StrongAttempt } from "../strong-attempt.ts";
+import { wording } from "../wording.ts";
+import { counterOrder } from "./counter-order.ts";
+import { fencingTokens } from "./fencing-tokens.ts";
+import { mutualExclusion } from "./locks.ts";
+
+/**
+ * The share of a lease in which nobody else may acquire the lock. The rest allows for the store's clocks, which may run
+ * at another rate than the history's, differ between nodes, or count whole seconds. Their offset from the history's
+ * clock is irrelevant, because a lease cannot begin before its acquire was called.
+ */
+const LEASE_SHARE_CHECKED = 0.5;
+
+/** The checkers for the atomic counters and the locks of a history file, from any store. */
+export function coordinationCheckers({ collections = [] }: History): readonly Checker[] {
+  return [
+    ...(collections.some(hasResult) ? [atomicCounter] : []),
+    ...(collections.some(isOfLock) ? [lockTokens, lockExclusion] : []),
+  ];
+}
+
+/**
+ * No two increments return the same value, the values of increments and reads respect real time, and increments of
+ * unknown outcome explain every gap. A counter that only grows is its own fencing token, so the checkers of tokens
+ * apply. A counter with an addition that is not positive is skipped.
+ */
+function atomicCounter({ collections = [] }: History): Finding {
+  const keys = new Set(collections.filter(hasResult).map(({ key }) => key));
+  for (const { kind, key, value } of collections) {
+    if (kind === "add" && !(typeof value === "number" && value > 0)) keys.delete(key);
+  }
+  const sources = new Map<CounterAttempt, CollectionOperation>();
+  for (const [i, operation] of collections.entries()) {
+    if (keys.has(operation.key)) sources.set(counterAttempt(operation, i), operation);
+  }
+  const attempts = [...sources.keys()];
+  const evidence = new Evidence("atomic-counter");
+  evidence.examine(attempts.filter(({ outcome }) => outcome === "ok").length);
+  const report = (problem: string, { violations }: Finding<StrongAttempt>): void => {
+    for (const violation of violations) {
+      const operations = sourcesOf(violation, sources);
+      const sentence = (): string => `${problem}: ${operations.map(wording).join(", then ")}.`;
+      evidence.violation(violation.key, operations, sentence);
+    }
+  };
+  report("The counter repeated a value or went back", fencingTokens(attempts));
+  report("The increments do not add up to this value", counterOrder(attempts));
+  return evidence.finding();
+}
+
+function hasResult(operation: CollectionOperation): boolean {
+  return operation.kind === "add" && operation.result !== undefined;
+}
+
+function counterAttempt(operation: CollectionOperation, index: number): CounterAttempt {
+  const { client, key, call, end, outcome } = operation;
+  const common = { client, key, call, end, outcome };
+  if (operation.kind === "add") {
+    const { result } = operation;
+    const increment = { writeId: String(index), delta: Number(operation.value) };
+    // Without a result its place in the order is unknown, as if it had no response.
+    const known = outcome === "ok" && result === undefined ? "unknown" : outcome;
+    return {
+      ...common,
+      ...increment,
+      kind: "increment",
+      outcome: known,
+      token: result,
+      value: result,
+    };
+  }
+  const { value } = operation;
+  if (typeof value !== "number") return { ...common, kind: "get" };
+  return {
+    ...common,
+    kind: "get",
+    ...(value === 0 ? { found: "absent" } : { found: value, value }),
+  };
+}
+
+/** Each holder of a lock gets a higher token than all earlier holders. */
+function lockTokens(history: History): Finding {
+  return checkLocksWith(history, fencingTokens);
+}
+
+/** Nobody acquires a lock while another's lease certainly lasts. Without an acquisition the verdict is `unknown`. */
+function lockExclusion(history: History): Finding {
+  const finding = checkLocksWith(history, (it) => mutualExclusion(it, { earlyMs: 0 }));
+  return finding.examined === 0 ? { ...finding, verdict: "unknown" } : finding;
+}
+
+function checkLocksWith(
+  { collections = [] }: History,
+  check: (attempts: readonly LockAttempt[]) => Finding<StrongAttempt>,
+): Finding {
+  const sources = new Map(collections.filter(isOfLock).map((it) => [lockAttempt(it), it]));
+  const finding = check([...sources.keys()]);
+  const violations = finding.violations.map((it) => ({
+    ...it,
+    operations: sourcesOf(it, sources),
+  }));
+  return { ...finding, violations };
+}
+
+/** Times and the TTL stay in the history's unit. A release ends the claim when it is called, whatever its outcome. */
+function lockAttempt(operation: LockOperation): LockAttempt {
+  const { kind, client, key, call, end, outcome, value: lease, token, ttl = 0 } = operation;
+  const common = { kind, client, key, call, end, outcome, lease };
+  if (kind === "release") return common;
+  return { ...common, writeId: lease, token, ttlMs: ttl * LEASE_SHARE_CHECKED };
+}
+
+function sourcesOf(
+  { operations }: Violation<StrongAttempt>,
+  sources: ReadonlyMap<StrongAttempt, CollectionOperation>,
+): readonly CollectionOperation[] {
+  return operations.flatMap((attempt) => sources.get(attempt) ?? []);
+}

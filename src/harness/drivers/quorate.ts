@@ -1,0 +1,116 @@
+import { hasCode, KvClient } from "../../client/client.ts";
+import type { ClientCredentials } from "../../client/options.ts";
+import type { Mode } from "../../core/buckets/bucket.ts";
+import type { Driver, Store, Target } from "../driver/driver.ts";
+import { Etags } from "../workload/etags.ts";
+import { TEST_WORKLOADS } from "../workload/workloads.ts";
+import { quorateConnection } from "./quorate-connection.ts";
+import type { Endpoint, TestBucket } from "./quorate-connection.ts";
+
+const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 } as const;
+const VALUE_BYTES = 100;
+/** Long enough for a majority to form again after the last fault was healed. */
+const ADMIN_LIMITS = { timeoutMs: 20_000, attemptTimeoutMs: 5_000, attemptsMax: 20 } as const;
+
+/** By default the cluster chooses: N is 3, or all members if there are fewer, and R and W are majorities. */
+interface Sizes {
+  readonly n?: number | undefined;
+  readonly r?: number | undefined;
+  readonly w?: number | undefined;
+}
+
+export interface QuorateOptions extends Sizes {
+  readonly credentials?: ClientCredentials | undefined;
+}
+
+/** Tests a Quorate cluster in a scratch bucket, which `open` creates and `cleanUp` removes. */
+export function quorateDriver(options: QuorateOptions = {}): Driver {
+  return { name: "quorate", open: (target) => open(target, options) };
+}
+
+async function open(target: Target, { credentials, ...sizes }: QuorateOptions): Promise<Store> {
+  const { endpoints: urls, namespace: name, timeoutMs } = target;
+  const mode = TEST_WORKLOADS.get(target.workload)?.mode;
+  if (mode === undefined) throw new Error(`there is no workload '${target.workload}'`);
+  const admin = new KvClient({ ...credentials, ...ADMIN_LIMITS, endpoints: urls });
+  const clients = [admin];
+  const close = async (): Promise<void> =>
+    void (await Promise.all(clients.map((it) => it.close())));
+  try {
+    const endpoints = await endpointsOf(urls, { timeoutMs }, (url) => {
+      // One attempt, because a retry would hide exactly what a run looks for.
+      const client = new KvClient({ ...credentials, endpoints: [url], attemptsMax: 1 });
+      clients.push(client);
+      return client;
+    });
+    const bucket = await createBucket(admin, { ...sizes, name, mode, timeoutMs });
+    return { ...storeOf(bucket, endpoints), cleanUp: () => removeBucket(admin, name), close };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}
+
+/** Names each endpoint after its node. @throws if none of them responds */
+async function endpointsOf(
+  urls: readonly string[],
+  options: { readonly timeoutMs: number },
+  connect: (url: string) => KvClient,
+): Promise<readonly Endpoint[]> {
+  const errors: unknown[] = [];
+  const endpoints = await Promise.all(
+    urls.map(async (url) => {
+      const client = connect(url);
+      const status = await client
+        .cluster(url, options)
+        .catch((it: unknown) => void errors.push(it));
+      return { node: status?.node ?? url, client };
+    }),
+  );
+  if (errors.length === urls.length) throw errors[0];
+  return endpoints;
+}
+
+interface NewBucket extends Sizes {
+  readonly name: string;
+  readonly mode: Mode;
+  /** For requests that do not bring their own. */
+  readonly timeoutMs: number;
+  /** Enables the change feed. */
+  readonly follow?: boolean;
+}
+
+/** @throws KvError if the bucket exists, which then stays as it is */
+export async function createBucket(
+  client: KvClient,
+  { name, mode, timeoutMs, follow = false, ...sizes }: NewBucket,
+): Promise<TestBucket> {
+  const siblings = mode === "siblings" ? SIBLINGS : undefined;
+  const chosen = Object.fromEntries(Object.entries(sizes).filter(([, it]) => it !== undefined));
+  const properties = { mode, ...chosen, ...siblings, ...(follow && { changes: "on" }) };
+  const { n, r, w } = await client.putBucket(name, properties, { expect: "absent" });
+  const settings = { mode, n, r, w, ...(siblings && { siblings }) };
+  return { name, settings, timeoutMs, valueBytes: VALUE_BYTES, etags: new Etags() };
+}
+
+/** The bucket as seen through these endpoints. Their list may grow. */
+export function storeOf(
+  bucket: TestBucket,
+  endpoints: readonly Endpoint[],
+): Pick<Store, "bucket" | "connections"> {
+  return {
+    bucket: bucket.settings,
+    get connections() {
+      return endpoints.map((endpoint) => quorateConnection(endpoint, bucket));
+    },
+  };
+}
+
+async function removeBucket(client: KvClient, name: string): Promise<void> {
+  try {
+    await client.removeBucket(name);
+  } catch (error) {
+    // An earlier attempt has removed it.
+    if (!hasCode(error, "bucket-not-found")) throw error;
+  }
+}
