@@ -1,6 +1,6 @@
-import type { CollectionOperation } from "../../checker/collection-operation.ts";
-import type { CollectionSizes } from "../../checker/collection-operation.ts";
-import { excerpt, KvError, messageOf } from "../../core/errors.ts";
+import { inspect } from "node:util";
+import type { CollectionOperation, CollectionSizes } from "../../checker/collection-operation.ts";
+import { KvError, messageOf } from "../../core/errors.ts";
 import type { SeededRng } from "../../testing/seeded-rng.ts";
 import type { Connection, Store } from "../driver/driver.ts";
 import { OperationError } from "../driver/versioned.ts";
@@ -9,6 +9,7 @@ import type { Recorder } from "./recorder.ts";
 
 /** A driver gets this long beyond the timeout to report its own, more precise error. */
 const GRACE_MS = 1_000;
+const RESULT_LETTERS_MAX = 100;
 /** A store without quorums is held to what a single copy guarantees. */
 const SINGLE_COPY: BucketSettings = { mode: "strong", n: 1, r: 1, w: 1 };
 
@@ -92,7 +93,7 @@ export function versionedOf({ versioned }: Connection): Versioned {
 
 /** For a result that breaks the driver's contract. It proves nothing about the store. */
 export function invalidResult(method: string, expected: string, result: unknown): OperationError {
-  const found = excerpt(typeof result === "bigint" ? `${result}n` : `${JSON.stringify(result)}`);
+  const found = inspect(result, { breakLength: Infinity }).slice(0, RESULT_LETTERS_MAX);
   const message = `the driver's ${method} must return ${expected}, not ${found}`;
   return new OperationError(message, { code: "invalid-result", outcome: "unknown" });
 }

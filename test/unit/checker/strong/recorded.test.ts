@@ -1,0 +1,85 @@
+import { expect, test } from "vitest";
+import { checkAll } from "../../../../src/checker/check-all.ts";
+import { checkersFor } from "../../../../src/checker/checkers-for.ts";
+import { parseHistory } from "../../../../src/checker/lines/history-lines.ts";
+
+/** An operation from `call` to `call + 5`. */
+function line(call: number, fields: object): string {
+  const common = { process: call, key: "k", type: "ok", node: null, error: null };
+  return JSON.stringify({ ...common, call, return: call + 5, ...fields });
+}
+
+const UNKNOWN = { type: "info", return: null };
+const increment = (call: number, result: number): string =>
+  line(call, { op: "add", value: 1, result });
+const unknownIncrement = (call: number): string => line(call, { op: "add", value: 1, ...UNKNOWN });
+const acquire = (call: number, value: string, token: number): string =>
+  line(call, { op: "acquire", value, token, ttl: 1_000 });
+const unknownRelease = (call: number, value: string): string =>
+  line(call, { op: "release", value, ...UNKNOWN });
+
+function failing(lines: readonly string[]): readonly string[] {
+  const parsed = parseHistory(lines);
+  if (parsed.kind === "malformed") return parsed.lines.map(({ problem }) => problem);
+  return checkAll(parsed.history, checkersFor(parsed.history))
+    .filter(({ verdict }) => verdict !== "true")
+    .map(({ checker, verdict }) => `${checker} ${verdict}`);
+}
+
+const COUNTER = ["atomic-counter false"];
+const EXCLUSION = ["mutual-exclusion false"];
+
+test.each<[string, string[], string[]]>([
+  ["concurrent increments in either order", [increment(0, 2), increment(1, 1)], []],
+  ["concurrent increments with one result", [increment(0, 1), increment(1, 1)], COUNTER],
+  ["results against real time", [increment(0, 2), increment(10, 1)], COUNTER],
+  [
+    "a gap that an unknown increment explains",
+    [unknownIncrement(0), increment(10, 1), increment(20, 3)],
+    [],
+  ],
+  ["a gap before the unknown increment", [increment(0, 2), unknownIncrement(10)], COUNTER],
+  [
+    "two gaps and one unknown increment",
+    [unknownIncrement(0), increment(10, 2), increment(20, 4)],
+    COUNTER,
+  ],
+  [
+    "a second holder in the first half of a lease",
+    [acquire(0, "a", 1), acquire(490, "b", 2)],
+    EXCLUSION,
+  ],
+  ["a second holder in the second half of a lease", [acquire(0, "a", 1), acquire(500, "b", 2)], []],
+  [
+    "a second holder after a release of unknown outcome",
+    [acquire(0, "a", 1), unknownRelease(10, "a"), acquire(20, "b", 2)],
+    [],
+  ],
+  [
+    "a second holder after another owner's release",
+    [acquire(0, "a", 1), unknownRelease(10, "c"), acquire(20, "b", 2)],
+    EXCLUSION,
+  ],
+  [
+    "a reused token after an expiry",
+    [acquire(0, "a", 1), acquire(2_000, "b", 1)],
+    ["fencing-tokens false"],
+  ],
+  [
+    "a lock that was never acquired",
+    [line(0, { op: "acquire", value: "a", ttl: 9, ...UNKNOWN })],
+    ["mutual-exclusion unknown"],
+  ],
+  [
+    "an acquire without its token",
+    [line(0, { op: "acquire", value: "a", ttl: 9 })],
+    ["an acquire has a token if and only if its type is ok"],
+  ],
+  [
+    "a result without a response",
+    [line(0, { op: "add", value: 1, result: 1, ...UNKNOWN })],
+    ["result needs type ok"],
+  ],
+])("%s", (_, lines, expected) => {
+  expect(failing(lines)).toEqual(expected);
+});

@@ -1,0 +1,144 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterEach, expect, test, vi } from "vitest";
+import { checkAll } from "../../../../src/checker/check-all.ts";
+import { checkersFor } from "../../../../src/checker/checkers-for.ts";
+import type { AnyOperation, Finding } from "../../../../src/checker/history.ts";
+import { parseHistory } from "../../../../src/checker/lines/history-lines.ts";
+import { operationLine } from "../../../../src/checker/lines/operation-line.ts";
+import type { Connection } from "../../../../src/harness/driver/driver.ts";
+import { AtomicCounter } from "../../../../src/harness/workload/atomic-counter.ts";
+import type { ClientModules } from "../../../../src/harness/workload/client-process.ts";
+import { Load } from "../../../../src/harness/workload/load.ts";
+import { LockHolder } from "../../../../src/harness/workload/lock-holder.ts";
+import { readBack } from "../../../../src/harness/workload/read-back.ts";
+import { Session } from "../../../../src/harness/workload/session.ts";
+import { requireSupport, TEST_WORKLOADS } from "../../../../src/harness/workload/workloads.ts";
+import type { Workload } from "../../../../src/harness/workload/workloads.ts";
+import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { MemoryStore } from "./memory-store.ts";
+import type { Bug } from "./memory-store.ts";
+
+const OPERATIONS = 600;
+const TICK_NS = 10_000_000;
+const OPTIONS = { timeoutMs: 60_000, clients: 20 };
+const EMPTY: Connection = {
+  node: "n1",
+  get: () => Promise.resolve(undefined),
+  put: () => Promise.resolve(),
+};
+
+/** Its clock advances when it is read, so that no verdict depends on the machine's speed. */
+class MemoryRecorder {
+  readonly written = new Set<string>();
+  readonly operations: AnyOperation[] = [];
+  readonly errors: string[] = [];
+  time = 0;
+  #processes = 0;
+  readonly now = (): number => (this.time += TICK_NS);
+  readonly newProcess = (): number => this.#processes++;
+  readonly add = (operation: AnyOperation): void => void this.operations.push(operation);
+  readonly noteError = (_: string, message: string): void => void this.errors.push(message);
+}
+
+function modulesOf(connection: Connection): ClientModules & { recorder: MemoryRecorder } {
+  const store = { connections: [connection] };
+  return { store, recorder: new MemoryRecorder(), rng: new SeededRng("client") };
+}
+
+function workloadNamed(name: string): Workload {
+  const workload = TEST_WORKLOADS.get(name);
+  if (workload === undefined) throw new Error(`there is no workload ${name}`);
+  return workload;
+}
+
+/** @returns the findings that are not `true`, from the lines of the run's history */
+async function run(name: string, bug?: Bug): Promise<readonly Finding[]> {
+  const workload = workloadNamed(name);
+  const recorder = new MemoryRecorder();
+  const memory = new MemoryStore(() => recorder.time / 1e6, bug);
+  const store = { connections: [memory.connection("n1"), memory.connection("n2")] };
+  requireSupport(workload, store);
+  const load = new Load(workload, OPTIONS, { store, recorder, rng: new SeededRng(name) });
+  while (recorder.operations.length < OPERATIONS) await sleep(10);
+  await load.stop();
+  memory.isReliable = true;
+  expect(await readBack(workload, { store, recorder })).toEqual([]);
+  expect(new Set(recorder.operations.map(({ outcome }) => outcome)).size).toBe(3);
+  const parsed = parseHistory(recorder.operations.map(operationLine));
+  if (parsed.kind !== "history") throw new Error(JSON.stringify(parsed.lines));
+  const findings = checkAll(parsed.history, checkersFor(parsed.history));
+  expect(findings.some(({ examined }) => examined > 0)).toBe(true);
+  return findings.filter(({ verdict }) => verdict !== "true");
+}
+
+vi.setConfig({ testTimeout: 60_000 });
+afterEach(() => void vi.useRealTimers());
+
+test.concurrent.each([...TEST_WORKLOADS.keys()])(
+  "a correct store passes %s despite lost and late messages",
+  async (name) => expect(await run(name)).toEqual([]),
+);
+
+test.concurrent.each<[Bug, string, string]>([
+  ["stale read", "register", "linearizable-register"],
+  ["lost write", "register", "linearizable-register"],
+  ["unchecked condition", "cas", "linearizable-register"],
+  ["lost write", "set", "set-full"],
+  ["double increment", "counter", "atomic-counter"],
+  ["lost increment", "counter", "atomic-counter"],
+  ["stale read", "counter", "atomic-counter"],
+  ["two holders", "lock", "mutual-exclusion"],
+  ["reused token", "lock", "fencing-tokens"],
+])("the bug '%s' fails %s in %s", async (bug, name, checker) => {
+  const finding = (await run(name, bug)).find((it) => it.checker === checker);
+  expect(finding?.verdict).toBe("false");
+  expect(finding?.violations[0]?.operations.length).toBeGreaterThan(0);
+});
+
+test("a workload is refused if the driver lacks a method that it needs", () => {
+  const store = { connections: [EMPTY] };
+  expect(() => requireSupport(workloadNamed("lock"), store)).toThrow("needs acquire and release");
+  expect(() => requireSupport(workloadNamed("set"), store)).not.toThrow();
+  expect(() => requireSupport(workloadNamed("set"), { connections: [] })).toThrow("no connections");
+});
+
+test("a call that hangs has an unknown outcome, and its client continues as a new process", async () => {
+  vi.useFakeTimers();
+  const modules = modulesOf({ ...EMPTY, put: () => new Promise(() => undefined) });
+  const session = new Session({ timeoutMs: 2_000 }, modules);
+  const put = session.put("key");
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect(await put).toBe(false);
+  await session.get("key");
+  expect(modules.recorder.operations).toMatchObject([
+    { client: 0, outcome: "unknown", error: "timeout", end: undefined },
+    { client: 1, outcome: "ok" },
+  ]);
+});
+
+test("a result that breaks the driver's contract is an unknown outcome, not evidence", async () => {
+  const returning = (result: unknown) => () => Promise.resolve(result as never);
+  const modules = modulesOf({
+    ...EMPTY,
+    get: returning("a bare string"),
+    compareAndSet: returning({ swapped: false }),
+    increment: returning("7"),
+    acquire: returning({ token: 2n }),
+  });
+  await new Session(OPTIONS, modules).get("key");
+  await new Session(OPTIONS, modules).put("key", {});
+  await new AtomicCounter(OPTIONS, modules).add("key");
+  await new LockHolder(OPTIONS, modules).acquire("key");
+  const { operations, errors } = modules.recorder;
+  const invalid = { outcome: "unknown", error: "invalid-result" };
+  expect(operations).toMatchObject([invalid, invalid, invalid, invalid]);
+  expect(errors[2]).toMatch(/increment must return an integer, not .*7/);
+});
+
+test("an interrupted read-back reports what it left unread, and no element as lost", async () => {
+  const modules = modulesOf(EMPTY);
+  modules.recorder.written.add("element-1");
+  const unread = await readBack(workloadNamed("set"), { ...modules, signal: AbortSignal.abort() });
+  expect(unread).toEqual(["element-1 through n1"]);
+  expect(modules.recorder.operations).toEqual([]);
+});
