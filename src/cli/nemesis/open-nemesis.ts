@@ -4,6 +4,7 @@ import type { ClusterControl } from "../../harness/nemesis/cluster-control.ts";
 import { InvalidNemesis, NemesisError } from "../../harness/nemesis/fault-actions.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { credentialsOf } from "../open-client.ts";
+import { shellWord } from "../output/quoting.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { EndpointFlags } from "../settings/global-flags.ts";
 import type { Shell } from "../shell.ts";
@@ -30,6 +31,11 @@ export async function openNemesis(
       ? [nemesis, ...connectionArguments(flags, control.endpoints ?? options.endpoints)]
       : [resolve(nemesis)];
   return { control, healArguments: ["test", "heal", "--nemesis", ...where] };
+}
+
+/** As a user would type it. */
+export function kvCommand(words: readonly string[]): string {
+  return ["kv", ...words].map(shellWord).join(" ");
 }
 
 /** The flags with which another `kv` command reaches the same cluster. */

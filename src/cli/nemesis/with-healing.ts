@@ -3,9 +3,8 @@ import process from "node:process";
 import { messageOf } from "../../core/errors.ts";
 import { CliError, EXIT, Interrupted } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
-import { shellWord } from "../output/quoting.ts";
 import type { Shell } from "../shell.ts";
-import { asCliError } from "./open-nemesis.ts";
+import { asCliError, kvCommand } from "./open-nemesis.ts";
 import type { OpenNemesis } from "./open-nemesis.ts";
 
 const ENDING: ReadonlySet<NodeJS.Signals> = new Set(["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"]);
@@ -22,7 +21,7 @@ export async function withHealing<T>(
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   shell.signal.throwIfAborted();
-  const healCommand = ["kv", ...healArguments].map(shellWord).join(" ");
+  const healCommand = kvCommand(healArguments);
   const interruption = new AbortController();
   let abandon: (reason: Interrupted) => void = () => {};
   const abandoned = new Promise<never>((_, reject) => (abandon = reject));

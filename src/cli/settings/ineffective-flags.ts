@@ -11,7 +11,7 @@ const FOR_TLS = ["ca", "cert", "key"];
 /** A user who passes these to `kv serve` would wrongly believe that the node encrypts or authenticates. */
 const FOR_SAFETY = [...FOR_TLS, "tokenFile"];
 const WITHOUT_NODES = new Set(["serve", "dev", "version", "user", "check", "completion"]);
-const OF_FILES = ["backup ls", "backup verify"];
+const OF_FILES = ["backup ls", "backup verify", "test report"];
 
 /**
  * Returns a warning about flags on the command line that have no effect on this command.

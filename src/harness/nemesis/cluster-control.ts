@@ -97,8 +97,9 @@ export function clusterControl(actions: FaultActions): ClusterControl {
     },
     reset: () =>
       enqueue(() => {
-        // Undone in reverse: a node is resumed and started before its network is touched.
-        active = faults.flatMap((fault) => nodes.map((node) => ({ fault, node })));
+        // Undone in reverse. Starts come last, because they may wait until the node reaches its peers.
+        const all = (["kill", "partition", "pause"] as const).filter((it) => faults.includes(it));
+        active = all.flatMap((fault) => nodes.map((node) => ({ fault, node })));
         return undoAll();
       }),
   };

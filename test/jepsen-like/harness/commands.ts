@@ -3,6 +3,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { summary } from "../../../src/checker/summary.ts";
 import { REPORT_FILE } from "../../../src/harness/report/write-report.ts";
+import { reportDeadRun, reportingDeath } from "./dead-run.ts";
 import { examine, lacking } from "./doctor.ts";
 import { judge, readResults } from "./judge.ts";
 import type { Judged } from "./judge.ts";
@@ -21,7 +22,7 @@ export async function runAndJudge(options: RunOptions, out: string): Promise<boo
   const began = new Date().toISOString();
   const folder = join(out, `${began.replaceAll(":", "-").replace(/\..*/, "")}-${nameOf(options)}`);
   mkdirSync(folder, { recursive: true });
-  const ran = await runOnce(options, needs, folder);
+  const ran = await reportingDeath(folder, options, () => runOnce(options, needs, folder));
   const judged = judge(folder, options, {
     commit: commitText(),
     began,
@@ -32,7 +33,11 @@ export async function runAndJudge(options: RunOptions, out: string): Promise<boo
 
 /** Checks an earlier run again, from its files alone. */
 export function checkAgain(folder: string): boolean {
-  const { options, commit, began, ...ran } = readResults(folder);
+  const { options, commit, began, incomplete, ...ran } = readResults(folder);
+  if (incomplete !== undefined) {
+    console.log(reportDeadRun(folder, options, incomplete));
+    return false;
+  }
   const { recovered, calm, exits, unread, changes, followed } = ran;
   const facts = { commit, began, recovered, calm, exits, unread, changes, followed };
   return printVerdict(folder, judge(folder, options, facts));

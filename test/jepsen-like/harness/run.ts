@@ -19,12 +19,7 @@ import type { Deployment } from "./deployment.ts";
 import { Load } from "../../../src/harness/workload/load.ts";
 import { faultsNamed } from "./needs.ts";
 import { readBack } from "../../../src/harness/workload/read-back.ts";
-import {
-  FAULTS_FILE,
-  HISTORY_FILE,
-  Recorder,
-  REPLICAS_FILE,
-} from "../../../src/harness/workload/recorder.ts";
+import { HISTORY_FILE, Recorder, REPLICAS_FILE } from "../../../src/harness/workload/recorder.ts";
 import { dumpReplica, withoutAbsent } from "./replica-dump.ts";
 import type { RunOptions } from "./run-options.ts";
 
@@ -122,7 +117,7 @@ export async function runOnce(
         : listAll(endpoints, { bucket, r: n }),
     );
   const context = { ...deployment, isSound, rng: rng.fork("nemesis"), w };
-  const nemesis = new Nemesis(faultsNamed(options.faults), context, recorder);
+  const nemesis = new Nemesis(faultsNamed(options.faults), context, { recorder, folder });
   const joined = joinLater(deployment, options);
   let recovered = false;
   let calm: QuiescentPeriod | null = null;
@@ -143,10 +138,6 @@ export async function runOnce(
   const followed = recovered ? await follower?.end() : undefined;
   for (const node of nodes) await node.stop();
   await dumpAll(deployment, { bucket, n, recorder, folder });
-  writeLines(
-    join(folder, FAULTS_FILE),
-    nemesis.spans.map((span) => JSON.stringify(span)),
-  );
   for (const { id } of nodes) {
     await copyFile(join(cluster.folder, `${id}.log`), join(folder, `${id}.log`));
   }

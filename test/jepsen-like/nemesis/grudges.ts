@@ -1,3 +1,4 @@
+import { shuffled } from "../../../src/harness/nemesis/shuffled.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { Link } from "../../../src/harness/links/links.ts";
 
@@ -65,15 +66,6 @@ export function between(ones: Ids, others: Ids): readonly Link[] {
       { from: b, to: a },
     ]),
   );
-}
-
-export function shuffled<T>(items: readonly T[], rng: SeededRng): readonly T[] {
-  const mixed = [...items];
-  for (let i = mixed.length - 1; i > 0; i--) {
-    const j = rng.below(i + 1);
-    [mixed[i], mixed[j]] = [mixed[j] as T, mixed[i] as T];
-  }
-  return mixed;
 }
 
 function names(ids: Ids): string {

@@ -6,7 +6,7 @@ import { Supervisor } from "../../support/processes/supervisor.ts";
 import { flipOneBitInEachTable } from "./bit-rot.ts";
 import { diskOf, idsOf, someNodes } from "./fault.ts";
 import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
-import { shuffled } from "./grudges.ts";
+import { shuffled } from "../../../src/harness/nemesis/shuffled.ts";
 import { failFsyncs, slowFsyncs } from "./fsync.ts";
 import { cutPower } from "./loop-disk.ts";
 

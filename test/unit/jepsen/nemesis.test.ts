@@ -26,8 +26,9 @@ test("a node that has yet to join is started again, and nobody waits for it to b
         return { what: "both", down: [member, outsider], end() {} };
       },
     };
-    const recorder = new Recorder(temporaryFolder());
-    const begun: Nemesis = new Nemesis([kill], context as unknown as FaultContext, recorder);
+    const folder = temporaryFolder();
+    const modules = { recorder: new Recorder(folder), folder };
+    const begun: Nemesis = new Nemesis([kill], context as unknown as FaultContext, modules);
   });
   await nemesis.stop();
   expect(done).toEqual(["n1 was waited for", "n4 was started"]);

@@ -2,8 +2,10 @@ import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { addTestHeal } from "./test-heal.ts";
+import { addTestReport } from "./test-report.ts";
+import { addTestRun } from "./test-run.ts";
 
-const COMMANDS = [addTestHeal];
+const COMMANDS = [addTestRun, addTestHeal, addTestReport];
 
 export function addTestCommands(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const group = program
@@ -12,6 +14,6 @@ export function addTestCommands(program: KvCommand, shell: Shell, wrapAction: Ac
     .description(
       "Tests a running cluster from the outside, as its clients see it. docs/operate/testing.md is the guide.",
     )
-    .examples("kv test heal --nemesis dev");
+    .examples("kv test run --nemesis dev");
   for (const add of COMMANDS) add(group, shell, wrapAction);
 }

@@ -1,0 +1,156 @@
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import process from "node:process";
+import { KvError, messageOf } from "../../core/errors.ts";
+import type { Store } from "../../harness/driver/driver.ts";
+import { saveRun } from "../../harness/run/check-run.ts";
+import { runTest, TIMEOUT_MS } from "../../harness/run/run-test.ts";
+import type { TestEnding } from "../../harness/run/run-test.ts";
+import { withinSeconds } from "../../harness/run/time-limit.ts";
+import { requireSupport } from "../../harness/workload/workloads.ts";
+import { CliError, EXIT, Interrupted } from "../exit-code.ts";
+import { fileError } from "../files/file-error.ts";
+import { withHealing } from "../nemesis/with-healing.ts";
+import type { Output } from "../output/output.ts";
+import type { Shell } from "../shell.ts";
+import { planTest } from "./plan.ts";
+import type { Plan } from "./plan.ts";
+import { reportRun } from "./report-run.ts";
+import type { RunFlags } from "./run-flags.ts";
+
+/** The time limit for a driver to open its store, or to clean up. */
+const DRIVER_SECONDS_MAX = 45;
+const CLOSE_SECONDS_MAX = 5;
+
+interface Modules {
+  readonly shell: Shell;
+  readonly output: Output;
+}
+
+/** `kv test run`. @returns the exit code */
+export async function testCluster(flags: RunFlags, modules: Modules): Promise<number> {
+  const plan = await planTest(flags, modules.shell);
+  // A driver that lacks an error listener throws when its node dies. That must not skip the report and the clean-up.
+  const crashed = new AbortController();
+  const onCrash = (error: unknown): void =>
+    crashed.abort(new Error(`uncaught exception: ${messageOf(error)}`));
+  const store = await openStore(plan, flags);
+  process.on("uncaughtException", onCrash);
+  try {
+    prepare(plan, store, flags);
+    await announce(plan, store, modules.output);
+    return await runAndReport(plan, flags, { ...modules, store, crashed: crashed.signal });
+  } finally {
+    await cleanUp(plan, flags, { store, output: modules.output });
+    process.off("uncaughtException", onCrash);
+  }
+}
+
+async function openStore({ driver, endpoints, run }: Plan, flags: RunFlags): Promise<Store> {
+  const target = {
+    endpoints,
+    namespace: run.namespace,
+    workload: flags.workload,
+    timeoutMs: TIMEOUT_MS,
+    options: Object.fromEntries(flags.driverOption ?? []),
+  };
+  try {
+    return await withinSeconds(DRIVER_SECONDS_MAX, () => driver.open(target));
+  } catch (error) {
+    if (error instanceof KvError) throw error;
+    const message = `the driver ${driver.name} could not open the store: ${messageOf(error)}`;
+    throw new CliError(EXIT.internal, message);
+  }
+}
+
+/** Fails before the test rather than after it. */
+function prepare({ options, run }: Plan, store: Store, { junit }: RunFlags): void {
+  try {
+    requireSupport(options.workload, store);
+  } catch (error) {
+    throw new CliError(EXIT.usage, messageOf(error));
+  }
+  let path = junit ?? "";
+  try {
+    if (junit !== undefined) {
+      mkdirSync(dirname(junit), { recursive: true });
+      // Also, an earlier run's results must not pass for those of a run that is killed.
+      writeFileSync(junit, "");
+    }
+    path = options.folder;
+    mkdirSync(path, { recursive: true });
+    saveRun(path, run);
+  } catch (error) {
+    throw fileError("write", path, error);
+  }
+}
+
+async function announce(plan: Plan, { bucket }: Store, output: Output): Promise<void> {
+  const { options, endpoints, run, nemesis } = plan;
+  const where =
+    bucket === undefined
+      ? `under the prefix ${run.namespace}`
+      : `in the bucket ${run.namespace} (${bucket.mode}, N=${bucket.n} R=${bucket.r} W=${bucket.w})`;
+  const through = endpoints.length === 1 ? "1 endpoint" : `${endpoints.length} endpoints`;
+  await output.note(`${options.clients} clients, ${through}, ${options.seconds} s ${where}`);
+  await output.note(`recording to ${options.folder}`);
+  if (nemesis === undefined)
+    await output.note("no faults will be injected: --nemesis is not given");
+}
+
+async function runAndReport(
+  { options, nemesis, run }: Plan,
+  { junit }: RunFlags,
+  modules: Modules & { readonly store: Store; readonly crashed: AbortSignal },
+): Promise<number> {
+  const { shell, output, store, crashed } = modules;
+  const onProgress = (text: string): void => void output.note(text).catch(() => undefined);
+  const early = new AbortController();
+  let ending: TestEnding | undefined;
+  let failure: unknown;
+  const test = async (interruption: AbortSignal): Promise<void> => {
+    const interrupt = (): void => {
+      failure = interruption.reason;
+      early.abort(new Error(`interrupted by ${messageOf(failure)}`));
+    };
+    if (interruption.aborted) interrupt();
+    interruption.addEventListener("abort", interrupt);
+    const signal = AbortSignal.any([early.signal, crashed]);
+    ending = await runTest(options, { store, control: nemesis?.control, signal, onProgress });
+  };
+  try {
+    await (nemesis === undefined ? test(shell.signal) : withHealing(nemesis, modules, test));
+  } catch (error) {
+    failure = error;
+  }
+  // Printed first: a cluster that is not healed is more urgent than the report, which may fail too.
+  const isUnhealed = failure !== undefined && !(failure instanceof Interrupted);
+  if (isUnhealed) await output.error(failure);
+  const ended = { ...run, ending };
+  try {
+    saveRun(options.folder, ended);
+  } catch (error) {
+    throw fileError("write", options.folder, error);
+  }
+  const verdict = await reportRun(options.folder, ended, { junit, output });
+  if (isUnhealed) return EXIT.internal;
+  if (verdict !== "false" && failure instanceof Interrupted) return EXIT.interrupted;
+  return verdict === "true" ? EXIT.ok : EXIT.checkFailed;
+}
+
+async function cleanUp(
+  { run: { namespace, removal } }: Plan,
+  { keep = false }: RunFlags,
+  { store, output }: { readonly store: Store; readonly output: Output },
+): Promise<void> {
+  try {
+    if (!keep) await withinSeconds(DRIVER_SECONDS_MAX, () => store.cleanUp());
+  } catch (error) {
+    await output.warn(
+      `${namespace} was not removed (${messageOf(error)}). To remove it: ${removal}`,
+    );
+  }
+  // The process is about to exit, which closes every connection anyway.
+  await withinSeconds(CLOSE_SECONDS_MAX, () => store.close()).catch(() => undefined);
+  if (keep) await output.note(`kept ${namespace}. To remove it: ${removal}`);
+}

@@ -1,0 +1,140 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { messageOf } from "../../core/errors.ts";
+import { SeededRng } from "../../testing/seeded-rng.ts";
+import type { Store } from "../driver/driver.ts";
+import type { ClusterControl } from "../nemesis/cluster-control.ts";
+import type { FaultKind } from "../nemesis/fault-actions.ts";
+import { FaultScheduler, TIMING } from "../nemesis/scheduler.ts";
+import type { Schedule } from "../nemesis/scheduler.ts";
+import { shuffled } from "../nemesis/shuffled.ts";
+import { Load } from "../workload/load.ts";
+import { readBack } from "../workload/read-back.ts";
+import { Recorder } from "../workload/recorder.ts";
+import type { Workload } from "../workload/workloads.ts";
+
+/** The timeout of one operation. */
+export const TIMEOUT_MS = 2_000;
+/** How long the clients continue after the last fault: a node that has just returned is the most likely to be stale. */
+const RECOVERY_MS = 3_000;
+const PROGRESS_MS = 5_000;
+
+export interface TestOptions {
+  readonly workload: Workload;
+  readonly seconds: number;
+  readonly clients: number;
+  readonly seed: string;
+  readonly faults: readonly FaultKind[];
+  /** undefined: each fault lasts a random time. */
+  readonly faultSeconds: number | undefined;
+  readonly folder: string;
+}
+
+export interface TestModules {
+  readonly store: Store;
+  /** undefined: no faults. */
+  readonly control: ClusterControl | undefined;
+  /** Ends the test early. */
+  readonly signal: AbortSignal;
+  readonly onProgress: (text: string) => void;
+}
+
+/** How a test ended. By then every operation is in its history file. */
+export interface TestEnding {
+  /** Why it ended early, if it did. */
+  readonly incomplete?: string | undefined;
+  /** The first message of each error code that the clients received. */
+  readonly errors: Readonly<Record<string, string>>;
+}
+
+/** Runs the clients under faults, heals, and reads every key back. Writes the history and the faults. */
+export async function runTest(options: TestOptions, modules: TestModules): Promise<TestEnding> {
+  const { workload, clients, folder } = options;
+  const { store, signal, onProgress } = modules;
+  const recorder = new Recorder(folder);
+  const rng = new SeededRng(options.seed);
+  const progress = (text: string): void =>
+    onProgress(`${(recorder.now() / 1e9).toFixed(1).padStart(5)} s  ${text}`);
+  const load = new Load(
+    workload,
+    { timeoutMs: TIMEOUT_MS, clients },
+    { store, recorder, rng: rng.fork("load") },
+  );
+  const ticker = setInterval(() => progress(`${recorder.ended} operations`), PROGRESS_MS);
+  let incomplete: string | undefined;
+  try {
+    await injectFaults(options, { ...modules, recorder, rng, onProgress: progress }).finally(() =>
+      load.stop(),
+    );
+    signal.throwIfAborted();
+    progress("reading every key back through each endpoint");
+    const [unread] = await readBack(workload, { store, recorder, signal });
+    signal.throwIfAborted();
+    if (unread !== undefined) incomplete = `the final read of ${unread} failed`;
+  } catch (error) {
+    incomplete = messageOf(signal.aborted ? signal.reason : error);
+  } finally {
+    clearInterval(ticker);
+  }
+  return { incomplete, errors: Object.fromEntries(recorder.errors) };
+}
+
+interface FaultModules extends TestModules {
+  readonly recorder: Recorder;
+  readonly rng: SeededRng;
+}
+
+async function injectFaults(options: TestOptions, modules: FaultModules): Promise<void> {
+  const { control, signal, recorder } = modules;
+  const durationMs = options.seconds * 1_000;
+  if (control === undefined) return sleep(durationMs, undefined, { signal });
+  const rng = modules.rng.fork("nemesis");
+  const schedule = scheduleOf(options, control, { ...modules, rng });
+  const scheduler = new FaultScheduler(schedule, { rng, recorder, folder: options.folder });
+  const over = new AbortController();
+  try {
+    const time = sleep(durationMs, undefined, { signal: AbortSignal.any([signal, over.signal]) });
+    await Promise.race([time, scheduler.finished]).finally(() => scheduler.stop());
+  } finally {
+    over.abort();
+    // A failed injection or heal has left its fault active.
+    await control.healAll();
+    scheduler.recordHealed();
+  }
+  await sleep(RECOVERY_MS, undefined, { signal });
+}
+
+function scheduleOf(
+  { faults, faultSeconds, seconds }: TestOptions,
+  control: ClusterControl,
+  { rng, onProgress }: FaultModules,
+): Schedule<{ readonly what: string }> {
+  // A fault hits every node once before it hits any again, so that a short test reaches the leader too.
+  const begin = async (fault: FaultKind, left: string[]) => {
+    if (left.length === 0) left.push(...shuffled(control.nodes, rng));
+    const node = left.pop() ?? "";
+    const others = control.nodes.filter((other) => other !== node);
+    const what = fault === "partition" ? `${node} | ${others.join(" ")}` : node;
+    onProgress(`${fault} ${what}`);
+    await control.inject(fault, node);
+    return { what };
+  };
+  return {
+    ...TIMING,
+    ...(faultSeconds !== undefined && {
+      faultMsMin: faultSeconds * 1_000,
+      faultMsMax: faultSeconds * 1_000,
+    }),
+    // Even the shortest test gets a fault.
+    pauseMsMax: Math.min(TIMING.pauseMsMax, (seconds * 1_000) / 4),
+    // A user's command need not work on a node that is already dead or paused.
+    pairShare: 0,
+    faults: faults.map((name) => {
+      const left: string[] = [];
+      return { name, begin: () => begin(name, left) };
+    }),
+    async end() {
+      await control.healAll();
+      onProgress("healed");
+    },
+  };
+}
