@@ -1,4 +1,4 @@
-import { hasCode, KvClient } from "../../client/client.ts";
+import { hasCode, KvClient, KvError } from "../../client/client.ts";
 import type { ClientCredentials } from "../../client/options.ts";
 import type { Mode } from "../../core/buckets/bucket.ts";
 import type { Driver, Store, Target } from "../driver/driver.ts";
@@ -85,12 +85,26 @@ export async function createBucket(
   client: KvClient,
   { name, mode, timeoutMs, follow = false, ...sizes }: NewBucket,
 ): Promise<TestBucket> {
+  // Creating a bucket is idempotent, so it would succeed on an existing one with the same properties.
+  if (await exists(client, name)) {
+    throw new KvError("bucket-exists", `bucket '${name}' exists, and a test uses only a new one`);
+  }
   const siblings = mode === "siblings" ? SIBLINGS : undefined;
   const chosen = Object.fromEntries(Object.entries(sizes).filter(([, it]) => it !== undefined));
   const properties = { mode, ...chosen, ...siblings, ...(follow && { changes: "on" }) };
   const { n, r, w } = await client.putBucket(name, properties, { expect: "absent" });
   const settings = { mode, n, r, w, ...(siblings && { siblings }) };
   return { name, settings, timeoutMs, valueBytes: VALUE_BYTES, etags: new Etags() };
+}
+
+async function exists(client: KvClient, name: string): Promise<boolean> {
+  try {
+    await client.bucket(name);
+    return true;
+  } catch (error) {
+    if (hasCode(error, "bucket-not-found")) return false;
+    throw error;
+  }
 }
 
 /** The bucket as seen through these endpoints. Their list may grow. */
