@@ -113,9 +113,9 @@ export function wordBytes(text: string, advice: string): Uint8Array {
   throw new CliError(EXIT.usage, `'${text}' was not UTF-8 on the command line`, advice);
 }
 
-const QUORUMS = "a number, one, quorum or all (default: the bucket's)";
+export const QUORUMS = "a number, one, quorum or all (default: the bucket's)";
 
-function quorum(text: string): QuorumChoice {
+export function quorum(text: string): QuorumChoice {
   if (text === "one" || text === "quorum" || text === "all") return text;
   if (/^[1-9]\d{0,3}$/.test(text)) return Number(text);
   throw new InvalidArgumentError(

@@ -2,28 +2,18 @@ import type { BucketEffect } from "./report.ts";
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
 import { hasProperty, newBucket } from "../core/buckets/bucket-properties.ts";
 import { majority } from "../core/buckets/bucket.ts";
-import { dependsOnConfig } from "../core/layout/replica-set.ts";
 import type { Bucket } from "../core/layout/replica-set.ts";
 import type { Layout } from "../core/layout/layout.ts";
 import { LATE_PEER } from "../core/membership/failure-detector.ts";
-import { queryQuorumMin } from "../core/buckets/query-quorum-size.ts";
 import { supportsPlans } from "./plan-support.ts";
 import { layoutOf } from "./placement.ts";
 import { newestOf } from "./progress.ts";
+import { readObstacle, writeObstacle } from "./quorum-sides.ts";
+import type { Absent } from "./quorum-sides.ts";
 
 type BucketStatus = ClusterStatus["buckets"][number];
 
 type Counts = Pick<BucketEffect, "unreadable" | "unwritable" | "lost">;
-
-/** Members that are fully or partly unavailable, grouped by what they cannot do. */
-export interface Absent {
-  /** Unreachable, as seen by the queried node that reaches the most members. */
-  readonly down: ReadonlySet<string>;
-  /** Resyncing: they serve no reads in at least some partitions. */
-  readonly unread: ReadonlySet<string>;
-  /** Read-only: they accept no writes. */
-  readonly full: ReadonlySet<string>;
-}
 
 type MemberStatus = ClusterStatus["members"][number];
 
@@ -113,28 +103,25 @@ export function availabilityOf(
   { mode, n, next, r, w }: Sizes,
   { absent, layout, status }: Situation,
 ): readonly PartitionAvailability[] {
-  const { down, full, unread } = absent;
-  const hasMajority = !isInMinority(status, layout, absent);
+  const conditions = { mode, absent, hasMajority: !isInMinority(status, layout, absent) };
   const properties: Bucket = { ...newBucket({}, n), n, r, w, next };
   return Array.from({ length: layout.partitionCount }, (_, partition) => {
-    // While a partition moves it has more than N replicas, and each quorum is larger by the same number.
-    const { extra, list, ...least } = layout.replicaSet(partition, properties);
-    const readersLeast = hasProperty(mode, "r") ? 1 : least.r;
-    const up = list.filter((id) => !down.has(id));
-    const reading = up.filter((id) => !unread.has(id)).length - extra;
-    const writing = up.filter((id) => !full.has(id)).length - extra;
-    const isQuorumUsable = (size: number): boolean => hasMajority || !dependsOnConfig(size, least);
-    const isReadBy = (size: number): boolean => reading >= size && isQuorumUsable(size);
+    const replicas = layout.replicaSet(partition, properties);
+    const readersLeast = hasProperty(mode, "r") ? 1 : replicas.r;
     return {
-      isReadable: isReadBy(least.r),
-      isWritable: writing >= least.w && reading >= queryQuorumMin(least) && isQuorumUsable(least.w),
-      isLost: !isReadBy(readersLeast),
+      isReadable: readObstacle(replicas, replicas.r, conditions) === undefined,
+      isWritable: writeObstacle(replicas, replicas.w, conditions) === undefined,
+      isLost: readObstacle(replicas, readersLeast, conditions) !== undefined,
     };
   });
 }
 
 /** Whether too few members are up to confirm the newest cluster configuration. A cluster of two needs no confirmation. */
-function isInMinority(status: ClusterStatus, { fullMembers }: Layout, { down }: Absent): boolean {
+export function isInMinority(
+  status: ClusterStatus,
+  { fullMembers }: Layout,
+  { down }: Absent,
+): boolean {
   const up = fullMembers.filter(({ id }) => !down.has(id));
   return (
     supportsPlans(status) && fullMembers.length > 2 && up.length < majority(fullMembers.length)

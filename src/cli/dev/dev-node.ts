@@ -45,16 +45,23 @@ export function planNodes(
   });
 }
 
-/** Written at each start, because the ports may have changed. */
+/**
+ * Written at each start, because the ports may have changed.
+ *
+ * @param dial the address of a member in a node's peer list, given the address on which the member listens
+ */
 export async function writeConfigs(
   nodes: readonly DevNode[],
   directory: DevDirectory,
   { clusterId }: DevIdentity,
+  dial = (_from: string, _to: string, address: string): string => address,
 ): Promise<void> {
-  const peers = nodes
-    .flatMap(({ id, member }) => (member ? [`${id}=${addressText(member.peerListen)}`] : []))
-    .join(",");
   for (const { configFile, id, listen, member, pidFile } of nodes) {
+    const peers = nodes
+      .flatMap((to) =>
+        to.member ? [`${to.id}=${dial(id, to.id, addressText(to.member.peerListen))}`] : [],
+      )
+      .join(",");
     const own: Partial<Record<OptionName, string>> =
       member === undefined
         ? { role: "coordinator" }

@@ -22,11 +22,7 @@ export function ineffectiveFlags(command: Command): string | undefined {
   const names = chainOf(command).map((one) => one.name());
   const [name = "", group = ""] = names;
   const path = names.toReversed().slice(1).join(" ");
-  const typed = (flags: readonly string[]): string =>
-    flags
-      .filter((flag) => command.getOptionValueSourceWithGlobals(flag) === "cli")
-      .map(flagOf)
-      .join(", ");
+  const typed = (flags: readonly string[]): string => typedFlags(command, flags);
   if (names.some((one) => WITHOUT_NODES.has(one)) || OF_FILES.includes(path)) {
     const ineffective = typed(CONNECTION);
     if (ineffective === "") return undefined;
@@ -50,6 +46,18 @@ export function ineffectiveFlags(command: Command): string | undefined {
   return ineffective === "" || !isPlain
     ? undefined
     : `${ineffective} has no effect: no endpoint begins with https://, so nothing is encrypted`;
+}
+
+/** The flags on the command line that select a cluster, separated by commas. */
+export function typedConnectionFlags(command: Command): string {
+  return typedFlags(command, CONNECTION);
+}
+
+function typedFlags(command: Command, flags: readonly string[]): string {
+  return flags
+    .filter((flag) => command.getOptionValueSourceWithGlobals(flag) === "cli")
+    .map(flagOf)
+    .join(", ");
 }
 
 function flagOf(name: string): string {

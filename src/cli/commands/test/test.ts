@@ -2,10 +2,12 @@ import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { addTestHeal } from "./test-heal.ts";
+import { addTestMatrix } from "./test-matrix.ts";
+import { addTestQuorum } from "./test-quorum.ts";
 import { addTestReport } from "./test-report.ts";
 import { addTestRun } from "./test-run.ts";
 
-const COMMANDS = [addTestRun, addTestHeal, addTestReport];
+const COMMANDS = [addTestRun, addTestQuorum, addTestMatrix, addTestHeal, addTestReport];
 
 export function addTestCommands(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const group = program

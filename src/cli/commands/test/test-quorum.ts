@@ -1,0 +1,60 @@
+import type { Command } from "commander";
+import type { QuorumChoice } from "../../../client/calls/call-options.ts";
+import type { ActionWrapper } from "../../action-wrapper.ts";
+import { CliError, EXIT } from "../../exit-code.ts";
+import { addKeyArgument, keyOf, quorum, QUORUMS } from "../../key-options.ts";
+import type { KeyFlags } from "../../key-options.ts";
+import type { KvCommand } from "../../kv-command.ts";
+import type { Shell } from "../../shell.ts";
+
+/** The default timeout of each request. If a replica hangs, an inspection takes this long. */
+const TIMEOUT_MS = 3_000;
+
+interface QuorumFlags extends KeyFlags {
+  readonly prefix?: string;
+  readonly r?: QuorumChoice;
+  readonly w?: QuorumChoice;
+}
+
+export function addTestQuorum(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+  const command = group
+    .command("quorum")
+    .summary("check which replicas agree, and whether R and W can be met")
+    .description(
+      "Queries every replica of a key, or of each key with a prefix. Prints which replicas agree, are stale or are " +
+        "unreachable, and whether reads and writes can meet their quorums. Without a key or prefix, it checks the " +
+        "quorums of all partitions of the bucket and compares no keys. It writes and repairs nothing. " +
+        "Exit code 0: R and W can be met, and all replicas are up and agree. 9: R and W can be met, but a replica " +
+        "is stale, unreachable, read-only or resyncing. 5: R or W cannot be met. 8: no endpoint responded.",
+    );
+  addKeyArgument(command, "[KEY]")
+    .option("--prefix <PREFIX>", "check every key that starts with this; '' checks all keys")
+    .option("-r, --r <COUNT>", `the R to check: ${QUORUMS}`, quorum)
+    .option("-w, --w <COUNT>", `the W to check: ${QUORUMS}`, quorum)
+    .examples(
+      "kv test quorum                   # can every partition be read and written?",
+      "kv test quorum greeting",
+      "kv test quorum greeting --r all --w 1",
+      "kv test quorum --prefix user/ -b profiles -o jsonl",
+    )
+    .action(
+      wrapAction(async (output, text: string | undefined, _flags: unknown, self: Command) => {
+        const flags = self.optsWithGlobals<QuorumFlags>();
+        const { bucket, keyEncoding, r, w, timeout: timeoutMs = TIMEOUT_MS } = flags;
+        if (text !== undefined && flags.prefix !== undefined) {
+          throw new CliError(EXIT.usage, "give a KEY or --prefix, not both");
+        }
+        const [key, prefix] = [text, flags.prefix].map((word) =>
+          word === undefined ? undefined : keyOf(word, keyEncoding),
+        );
+        const { checkQuorum } = await import("../../quorum/check-quorum.ts");
+        const request = { bucket, key, prefix, r, w };
+        return checkQuorum(output, {
+          ...request,
+          connection: flags,
+          timeoutMs,
+          signal: shell.signal,
+        });
+      }),
+    );
+}

@@ -1,0 +1,77 @@
+/**
+ * What docs/CONSISTENCY.md predicts for three replicas, one of which is partitioned from the others. The rules are
+ * restated here instead of imported from core/quorum, so that a bug there does not change the prediction too.
+ */
+export const N = 3;
+
+export const SIDES = ["majority", "minority"] as const;
+export type Side = (typeof SIDES)[number];
+
+const REACHABLE: Readonly<Record<Side, number>> = { majority: N - 1, minority: 1 };
+
+export interface Pair {
+  readonly r: number;
+  readonly w: number;
+}
+
+export const PAIRS: readonly Pair[] = Array.from({ length: N * N }, (_, at) => ({
+  r: Math.floor(at / N) + 1,
+  w: (at % N) + 1,
+}));
+
+/** What happens to a bucket with one R and W. Its JSON form is stable. */
+export interface Behaviour {
+  readonly majorityReads: boolean;
+  readonly majorityWrites: boolean;
+  readonly minorityReads: boolean;
+  readonly minorityWrites: boolean;
+  /** A read returned an older value than a write that was acknowledged before the read began. */
+  readonly staleReads: boolean;
+  /** Both sides acknowledged a write to one key, and last-write-wins discarded one of the two. */
+  readonly supersededWrites: boolean;
+  /** After healing, a read of all replicas found neither an acknowledged write nor one that superseded it. */
+  readonly lostWrites: boolean;
+}
+
+/** Anomalies are true where the settings allow them. */
+export function predict(pair: Pair): Behaviour {
+  const { r, w } = pair;
+  const overlaps = r + w > N;
+  // Overlapping quorums need the configuration lease, which only the majority can renew.
+  const serves = (side: Side, needed: number): boolean =>
+    REACHABLE[side] >= needed && (side === "majority" || !overlaps);
+  // Their writes also need the timestamp query phase to reach as many replicas as a read.
+  const writeNeeds = overlaps ? Math.max(r, w) : w;
+  return {
+    majorityReads: serves("majority", r),
+    majorityWrites: serves("majority", writeNeeds),
+    minorityReads: serves("minority", r),
+    minorityWrites: serves("minority", writeNeeds),
+    staleReads: !overlaps,
+    supersededWrites: SIDES.every((side) => serves(side, writeNeeds)),
+    lostWrites: false,
+  };
+}
+
+/** Whether the majority can read only keys on which its replicas agree, because a blocking repair needs more of them. */
+export function readsNeedAgreement({ r, w }: Pair): boolean {
+  // A read of one replica sees no disagreement.
+  if (r === 1 || r > REACHABLE.majority) return false;
+  return Math.max(r, w, N - r + 1) > REACHABLE.majority;
+}
+
+const ANOMALIES: ReadonlySet<keyof Behaviour> = new Set([
+  "staleReads",
+  "supersededWrites",
+  "lostWrites",
+] as const);
+
+/** Availability must be as predicted. An allowed anomaly may be absent, but a forbidden one must be. */
+export function contradictionsOf(
+  observed: Behaviour,
+  predicted: Behaviour,
+): readonly (keyof Behaviour)[] {
+  return (Object.keys(predicted) as (keyof Behaviour)[]).filter(
+    (name) => observed[name] !== predicted[name] && (observed[name] || !ANOMALIES.has(name)),
+  );
+}

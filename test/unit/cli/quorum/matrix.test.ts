@@ -1,0 +1,131 @@
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { Probe } from "../../../../src/cli/quorum/matrix/probe.ts";
+import type { ProbeClient } from "../../../../src/cli/quorum/matrix/probe.ts";
+import {
+  contradictionsOf,
+  PAIRS,
+  predict,
+  readsNeedAgreement,
+} from "../../../../src/cli/quorum/matrix/theory.ts";
+import type { Pair, Side } from "../../../../src/cli/quorum/matrix/theory.ts";
+import { KvError } from "../../../../src/core/errors.ts";
+import type { ErrorCode } from "../../../../src/core/errors.ts";
+import { FakeNode } from "../../../support/fakes/fake-node.ts";
+import { kv } from "../../../support/processes/shell.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
+
+test("theory predicts the trade-offs of docs/CONSISTENCY.md (N=3)", () => {
+  const where = (holds: (pair: Pair) => boolean): string =>
+    PAIRS.filter(holds)
+      .map(({ r, w }) => `${r}${w}`)
+      .join(" ");
+  expect(where((pair) => predict(pair).majorityReads)).toBe("11 12 13 21 22 23");
+  expect(where((pair) => predict(pair).majorityWrites)).toBe("11 12 21 22");
+  expect(where((pair) => predict(pair).minorityReads)).toBe("11 12");
+  expect(where((pair) => predict(pair).minorityWrites)).toBe("11 21");
+  expect(where((pair) => predict(pair).staleReads)).toBe("11 12 21");
+  expect(where((pair) => predict(pair).supersededWrites)).toBe("11 21");
+  expect(where((pair) => predict(pair).lostWrites)).toBe("");
+  expect(where(readsNeedAgreement)).toBe("23");
+});
+
+test("an allowed anomaly may be absent, but availability must be as predicted", () => {
+  const predicted = predict({ r: 1, w: 1 });
+  const observed = { ...predicted, staleReads: false, minorityReads: false };
+  expect(contradictionsOf(observed, predicted)).toEqual(["minorityReads"]);
+});
+
+interface Store {
+  /** The error of every request on the minority side. */
+  readonly minorityError?: ErrorCode;
+  /** What the heal does with the minority's writes. */
+  readonly heal: "merges" | "discards";
+}
+
+/** Runs the scenario against two maps, which are one except during the partition. */
+async function observe({ heal, minorityError }: Store) {
+  const shared = new Map<string, string>();
+  let minorityWrites: Map<string, string> | undefined;
+  let atPartition = new Map<string, string>();
+  const clientOf = (side: Side): ProbeClient => {
+    const isolatedWrites = (): Map<string, string> | undefined => {
+      if (side === "majority" || minorityWrites === undefined) return undefined;
+      if (minorityError !== undefined) throw new KvError(minorityError, "too few replicas");
+      return minorityWrites;
+    };
+    return {
+      locate: async (key: string) => ({
+        preferenceList: key.endsWith("-2") ? [{ node: "n3" }] : [],
+      }),
+      put: async (key: string, value: string) => (isolatedWrites() ?? shared).set(key, value),
+      async get(key: string) {
+        const own = isolatedWrites();
+        return { text: () => (own ? (own.get(key) ?? atPartition.get(key)) : shared.get(key)) };
+      },
+    } as unknown as ProbeClient;
+  };
+  const clients = { majority: clientOf("majority"), minority: clientOf("minority") };
+  const probe = new Probe({}, { clients, retry: (request) => request() });
+  await probe.prepare("n3");
+  atPartition = new Map(shared);
+  minorityWrites = new Map();
+  await probe.probe();
+  if (heal === "merges") for (const [key, value] of minorityWrites) shared.set(key, value);
+  minorityWrites = undefined;
+  return { ...(await probe.verify()), keys: [...shared.keys()] };
+}
+
+describe("the scenario", () => {
+  test("uses only keys of which the isolated node is a replica", async () => {
+    const { keys } = await observe({ heal: "merges" });
+    expect(keys).toEqual(["untouched-2", "majority-2", "minority-2", "both-2"]);
+  });
+
+  test("reports a write that last-write-wins discards as superseded, not lost", async () => {
+    expect((await observe({ heal: "merges" })).behaviour).toEqual(predict({ r: 1, w: 1 }));
+  });
+
+  test("reports an acknowledged write that is missing after the heal as lost", async () => {
+    const { behaviour, evidence } = await observe({ heal: "discards" });
+    expect(contradictionsOf(behaviour, predict({ r: 1, w: 1 }))).toEqual(["lostWrites"]);
+    expect(evidence.lostWrites).toMatch(/minority side wrote 'minority'.* return 'initial'/);
+  });
+
+  test("catches a store that ignores R=2 W=2", async () => {
+    const { behaviour } = await observe({ heal: "merges" });
+    expect(contradictionsOf(behaviour, predict({ r: 2, w: 2 }))).toEqual([
+      "minorityReads",
+      "minorityWrites",
+      "staleReads",
+      "supersededWrites",
+    ]);
+  });
+
+  test("counts a lack of replicas as unavailable, and fails on any other error", async () => {
+    const { behaviour } = await observe({ heal: "merges", minorityError: "write-unavailable" });
+    expect(behaviour).toEqual(predict({ r: 2, w: 2 }));
+    await expect(observe({ heal: "merges", minorityError: "forbidden" })).rejects.toThrow(KvError);
+  });
+});
+
+describe("kv test matrix refuses, before it sends a request,", () => {
+  test.for<[string, object | undefined, string]>([
+    ["--endpoints without --nemesis", undefined, "--endpoints needs --nemesis FILE"],
+    ["a nemesis without partitions", { nodes: ["a"], kill: ":", start: ":" }, "cannot partition"],
+    [
+      "a nemesis with other nodes than the endpoints",
+      { nodes: ["a", "b", "c"], partition: ":", heal: ":" },
+      "names 3 nodes, but --endpoints has 1",
+    ],
+  ])("%s", async ([, nemesis, message]) => {
+    await using node = await FakeNode.open(() => "reset");
+    const file = join(temporaryFolder(), "nemesis.json");
+    await writeFile(file, JSON.stringify(nemesis ?? {}));
+    const flags = nemesis === undefined ? [] : ["--nemesis", file];
+    const { exitCode, stderr } = await kv(["test", "matrix", "-e", node.url, ...flags]);
+    expect(stderr).toContain(message);
+    expect([exitCode, node.requests]).toEqual([2, []]);
+  });
+});

@@ -1,0 +1,220 @@
+import { describe, expect, test } from "vitest";
+import type { ClusterStatus } from "../../../../src/client/client.ts";
+import { parseAddress } from "../../../../src/core/address.ts";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import { epochHashText, Layout } from "../../../../src/core/layout/layout.ts";
+import { FakeNode, found } from "../../../support/fakes/fake-node.ts";
+import type { Reply, SeenRequest } from "../../../support/fakes/fake-node.ts";
+import { statusOf } from "../../../support/processes/cluster-status.ts";
+import { kv } from "../../../support/processes/shell.ts";
+
+const IDS = ["n1", "n2", "n3"];
+const address = parseAddress("127.0.0.1:1");
+const { epoch } = new Layout({
+  number: 1,
+  members: IDS.map((id) => ({ id: parseNodeId(id), zone: undefined, address })),
+});
+
+type State = "up" | "down" | "hung" | "read-only" | "resyncing";
+/** What a replica holds; 2 and `deleted` are the newest. */
+type Held = 1 | 2 | "deleted" | "nothing";
+
+interface World {
+  readonly states?: readonly State[];
+  readonly bucket?: { readonly mode?: string; readonly r?: number; readonly w?: number };
+  readonly keys?: Readonly<Record<string, readonly Held[]>>;
+  readonly reads?: readonly object[];
+}
+
+function status(node: string, { bucket, states = [] }: World): ClusterStatus {
+  const state = states[IDS.indexOf(node)];
+  const sizes = { mode: "lww", n: 3, r: 2, w: 2, ...bucket };
+  const usual = statusOf(node);
+  return statusOf(node, {
+    version: "0.6.0",
+    upgrade: { release: "0.6.0", final: "0.6.0", identity: "i", awaited: null, finalAt: null },
+    epochHash: epochHashText(epoch),
+    state: state === "read-only" ? state : "ready",
+    resync: state === "resyncing" ? { cause: "lost", partitions: 256, awaited: [] } : null,
+    members: usual.members.map((member, at) =>
+      states[at] === "down" ? { ...member, state: "unreachable" } : member,
+    ),
+    buckets: [{ name: "default", durability: "sync", valueBytesMax: 1, ...sizes }],
+  });
+}
+
+function explanation(key: string, { keys = {}, reads = [], states = [] }: World): object {
+  const held = keys[key] ?? [2, 2, 2];
+  const newest = held.includes("deleted") ? "deleted" : 2;
+  const reasons: Partial<Record<State, string>> = {
+    down: "not-sent",
+    resyncing: "resynchronising",
+  };
+  const replicas = IDS.map((node, at) => {
+    const reason = reasons[states[at] ?? "up"];
+    if (reason !== undefined) return { node, answer: "refused", reason, record: null };
+    const ok = { node, answer: "ok", reason: null };
+    if (held[at] === "nothing") return { ...ok, relation: "absent", record: null };
+    const version = {
+      dot: String(held[at]),
+      time: "2026-01-01T00:00:00.000Z",
+      counter: held[at] === 1 ? 1 : 2,
+      tombstone: held[at] === "deleted",
+      contentType: null,
+      contentEncoding: null,
+      expiresAt: null,
+      expiredBy: [],
+    };
+    const relation = held[at] === newest ? "equal" : "behind";
+    return { ...ok, relation, record: { versions: [version] } };
+  });
+  const placement = { node: "n1", partition: 7, epoch: 1, n: 3, preferenceList: [] };
+  return { ...placement, newest: [String(newest)], replicas, reads };
+}
+
+/** Pages of two keys, merged from the first R replicas as a node would. */
+function listing(query: URLSearchParams, { keys = {} }: World): object {
+  const r = Number(query.get("r") ?? 2);
+  const live = Object.entries(keys)
+    .map(([key, held]) => [key, held.slice(0, r)] as const)
+    .filter(([, held]) => !held.includes("deleted") && held.some((one) => one !== "nothing"))
+    .map(([key]) => ({ key }));
+  const from = Number(query.get("cursor") ?? 0);
+  return {
+    keys: live.slice(from, from + 2),
+    cursor: from + 2 < live.length ? `${from + 2}` : null,
+  };
+}
+
+function respond({ path, query }: SeenRequest, world: World): Reply {
+  const json = (body: object): Reply => found(JSON.stringify(body));
+  if (path === "/readyz") return found("ok");
+  if (path === "/v1/cluster") return json(status("n1", world));
+  if (path === "/v1/nodes") {
+    const nodes = IDS.map((node, at) =>
+      ["down", "hung"].includes(world.states?.[at] ?? "up")
+        ? { node, state: "unreachable", status: null }
+        : { node, state: "ready", status: status(node, world) },
+    );
+    return json({ nodes });
+  }
+  const key = Buffer.from(path.split("/").at(-1) ?? "", "base64url").toString();
+  return json(query.has("explain") ? explanation(key, world) : listing(query, world));
+}
+
+async function quorum(world: World, ...words: readonly string[]) {
+  await using node = await FakeNode.open((request) => respond(request, world));
+  const { exitCode, stdout, stderr } = await kv(["test", "quorum", "-e", node.url, ...words]);
+  return { exitCode, stdout: stdout.toString(), stderr, requests: node.requests };
+}
+
+describe.for([[], ["k"]])("the quorums, with the arguments %j (N=3)", (words) => {
+  const STRONG = { mode: "strong" };
+  test.for<[string, World["bucket"], string, boolean, boolean, number]>([
+    ["up up up", {}, "", true, true, 0],
+    ["up up down", {}, "", true, true, 9],
+    ["up up down", {}, "--r all", false, true, 5],
+    ["up up down", {}, "--w 3", true, false, 5],
+    ["up down down", {}, "", false, false, 5],
+    ["up down down", {}, "--r 1 --w one", true, true, 9],
+    ["up read-only down", {}, "", true, false, 5],
+    ["up resyncing read-only", {}, "", true, true, 9],
+    ["up resyncing read-only", STRONG, "", true, false, 5],
+    // The timestamp query phase fails, although W replicas accept writes.
+    ["up resyncing down", {}, "", false, false, 5],
+    ["up up down", { r: 3, w: 1 }, "", false, false, 5],
+    // One replica would do, but the configuration lease needs a majority.
+    ["up down down", { r: 1, w: 3 }, "", false, false, 5],
+  ])("%s %j %s: read %s, write %s, exit code %i", async (row) => {
+    const [states, bucket = {}, flags, read, write, exitCode] = row;
+    const world = { states: states.split(" ") as State[], bucket };
+    const ran = await quorum(world, ...words, "-o", "json", ...flags.split(" ").filter(Boolean));
+    expect(JSON.parse(ran.stdout)).toMatchObject({ read: { met: read }, write: { met: write } });
+    expect(ran.exitCode).toBe(exitCode);
+  });
+});
+
+test("a member that sends no report counts as unreachable before the failure detector says so", async () => {
+  const { stdout, exitCode } = await quorum({ states: ["up", "up", "hung"] });
+  expect(stdout).toMatch(/^n3 +unreachable +no +no +256$/m);
+  expect(exitCode).toBe(9);
+});
+
+describe("a key", () => {
+  test("shows who agrees, who is stale and who lacks it", async () => {
+    const { stdout, exitCode } = await quorum({ keys: { k: [2, 1, "nothing"] } }, "k");
+    expect(stdout).toMatch(/^n1 .* agrees\nn2 .* stale\nn3 .* nothing +missing$/m);
+    expect(exitCode).toBe(9);
+  });
+
+  test("a replica that has collected a tombstone agrees with those that have not", async () => {
+    const ran = await quorum({ keys: { k: ["deleted", "deleted", "nothing"] } }, "k");
+    expect(ran.exitCode).toBe(0);
+  });
+
+  test("cannot be read if its blocking repair would fail", async () => {
+    const reads = [{ r: 2, results: [{ outcome: "read-unconfirmed" }] }];
+    const { stdout, exitCode } = await quorum({ keys: { k: [2, 1, 1] }, reads }, "k");
+    expect(stdout).toMatch(/^read quorum: +cannot be met: .*read repair$/m);
+    expect(exitCode).toBe(5);
+  });
+});
+
+describe("a prefix", () => {
+  const keys: World["keys"] = {
+    a: [2, 2, 2],
+    b: ["nothing", "nothing", 2],
+    c: [1, "deleted", "deleted"],
+    d: [2, 1, 2],
+    e: [2, 2, 2],
+  };
+
+  test("finds a key on one replica and a missed delete, with requests that repair nothing", async () => {
+    const { stdout, exitCode, requests } = await quorum({ keys }, "--prefix", "");
+    expect(stdout.match(/^'.*/gm)).toEqual([
+      "'b': n1 missing, n2 missing, n3 agrees",
+      "'c': n1 stale, n2 agrees, n3 agrees",
+      "'d': n1 agrees, n2 stale, n3 agrees",
+    ]);
+    expect(stdout).toContain("5 checked, 3 differing");
+    expect(exitCode).toBe(9);
+    const mayRepair = ({ method, path, query }: SeenRequest): boolean =>
+      method !== "GET" ||
+      query.has("values") ||
+      (/^\/v1\/kv.*[^/]$/.test(path) && !query.has("explain"));
+    expect(requests.filter(mayRepair)).toEqual([]);
+  });
+
+  test("lists from the replicas that are up, and says what that can miss", async () => {
+    const ran = await quorum({ keys, states: ["up", "up", "down"] }, "--prefix", "", "-o", "jsonl");
+    const lines = ran.stdout.trim().split("\n");
+    expect(lines.map((line): unknown => JSON.parse(line))).toMatchObject([
+      { kind: "key", key: "c" },
+      { kind: "key", key: "d" },
+      { kind: "summary", listedFrom: 2, keys: { checked: 4, incomplete: 4 }, verdict: "degraded" },
+    ]);
+    expect(ran.stderr).toContain("listed from 2 of 3 replicas");
+  });
+
+  test("compares no keys of a strong bucket without a majority", async () => {
+    const world: World = { keys, states: ["up", "down", "down"], bucket: { mode: "strong" } };
+    const { stderr, exitCode } = await quorum(world, "--prefix", "");
+    expect(stderr).toContain("no keys were compared");
+    expect(exitCode).toBe(5);
+  });
+});
+
+test.for<[string, string, number, string]>([
+  ["k --prefix p", "lww", 2, "not both"],
+  ["--r 4", "lww", 2, "--r 4 is above N=3"],
+  ["--w 1", "strong", 2, "takes no --r or --w"],
+  ["-b other", "lww", 3, "bucket 'other'"],
+])("`%s` on a bucket of mode %s exits with %i", async ([words, mode, exitCode, message]) => {
+  const ran = await quorum({ bucket: { mode } }, ...words.split(" "));
+  expect(ran).toMatchObject({ exitCode, stdout: "", stderr: expect.stringContaining(message) });
+});
+
+test("exits with 8 if no endpoint responds", async () => {
+  await using node = await FakeNode.open(() => "reset");
+  expect((await kv(["test", "quorum", "-e", node.url])).exitCode).toBe(8);
+});
