@@ -40,9 +40,13 @@ function atomicCounter({ collections = [] }: History): Finding {
   const attempts = [...sources.keys()];
   const evidence = new Evidence("atomic-counter");
   evidence.examine(attempts.filter(({ outcome }) => outcome === "ok").length);
+  // A repeated value breaks several rules at once.
+  const reported = new Set<CollectionOperation>();
   const report = (problem: string, { violations }: Finding<StrongAttempt>): void => {
     for (const violation of violations) {
       const operations = sourcesOf(violation, sources);
+      if (operations.every((it) => reported.has(it))) continue;
+      for (const it of operations) reported.add(it);
       const sentence = (): string => `${problem}: ${operations.map(wording).join(", then ")}.`;
       evidence.violation(violation.key, operations, sentence);
     }

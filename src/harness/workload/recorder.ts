@@ -14,7 +14,6 @@ export interface FaultSpan {
 export const HISTORY_FILE = "history.jsonl";
 export const REPLICAS_FILE = "replicas.jsonl";
 export const FAULTS_FILE = "faults.jsonl";
-export const RESULTS_FILE = "results.json";
 
 const ERRORS_MAX = 20;
 

@@ -83,3 +83,12 @@ test.each<[string, string[], string[]]>([
 ])("%s", (_, lines, expected) => {
   expect(failing(lines)).toEqual(expected);
 });
+
+test("a repeated result is reported once, with both increments", () => {
+  const parsed = parseHistory([increment(0, 1), increment(10, 1)]);
+  if (parsed.kind !== "history") throw new Error("the lines are well-formed");
+  const findings = checkAll(parsed.history, checkersFor(parsed.history));
+  expect(findings.flatMap(({ violations }) => violations)).toMatchObject([
+    { operations: parsed.history.collections },
+  ]);
+});
