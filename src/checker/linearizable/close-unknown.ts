@@ -1,4 +1,5 @@
 import type { Operation } from "../history.ts";
+import type { SearchOptions } from "./wgl.ts";
 
 /**
  * Drops or closes the writes of unknown outcome, which a linearizability search would otherwise try
@@ -17,11 +18,14 @@ import type { Operation } from "../history.ts";
  * Gets without a response and `not-applied` writes are dropped (`outcome-honesty` checks the
  * latter). The version that a failed conditional write found is kept, as a read of the key.
  */
-export function closeUnknown(operations: readonly Operation[]): readonly Operation[] {
+export function closeUnknown(
+  operations: readonly Operation[],
+  { plainValues = false }: SearchOptions = {},
+): readonly Operation[] {
   const byKey = new Map<string, Sightings>();
   for (const operation of operations) {
     let sightings = byKey.get(operation.key);
-    if (sightings === undefined) byKey.set(operation.key, (sightings = new Sightings()));
+    if (sightings === undefined) byKey.set(operation.key, (sightings = new Sightings(plainValues)));
     sightings.note(operation);
   }
   return operations.flatMap((operation) => closed(operation, byKey.get(operation.key)));
@@ -55,13 +59,18 @@ interface Sighting {
 /** What is known of all versions of one key. */
 class Sightings {
   readonly #versions = new Map<string, Sighting>();
+  readonly #plainValues: boolean;
   #isAbsenceSeen = false;
+
+  constructor(plainValues: boolean) {
+    this.#plainValues = plainValues;
+  }
 
   note(operation: Operation): void {
     const { kind, version, outcome, end = Infinity, condition, found } = operation;
     if (found !== undefined) this.#see(found.version, end);
     if (kind === "get") {
-      if (outcome === "ok" && version !== undefined) this.#see(version, end);
+      if (outcome === "ok" && (version !== undefined || this.#plainValues)) this.#see(version, end);
       return;
     }
     if (outcome === "not-applied") return;

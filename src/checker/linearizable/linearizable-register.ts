@@ -6,11 +6,19 @@ import { indexed } from "../indexed/indexed-history.ts";
 import type { KeyHistory } from "../indexed/key-history.ts";
 import { isAmbiguous } from "../indexed/version-history.ts";
 import type { VersionHistory } from "../indexed/version-history.ts";
-import { linearize } from "./wgl.ts";
+import { localConflict, minimalConflict } from "./minimal-conflict.ts";
+import { observedBy } from "./subhistories.ts";
+import { linearize, STEPS_MAX } from "./wgl.ts";
 import type { SearchOptions } from "./wgl.ts";
 import { quoted, wording } from "../wording.ts";
 import { conflictsOf, emptyZone, widen } from "../indexed/zones.ts";
 import type { Conflict, Zone } from "../indexed/zones.ts";
+
+/** A sentence names at most this many operations; the violation has all of them. */
+const NAMED_MAX = 6;
+/** With plain values, a key's step limit is this divided by its operations: each step may store a set of them. */
+const PLAIN_SEARCH_BITS = 4e9;
+const PLAIN_STEPS_MAX = 3_000_000;
 
 /**
  * Each key is a linearizable register: all its operations, of all clients, fit one order that respects
@@ -22,14 +30,34 @@ import type { Conflict, Zone } from "../indexed/zones.ts";
  * also written once: the retries were deduplicated. If attempts share a version and no timestamp is known, each may
  * have taken effect, so a bounded search (`wgl.ts`) decides, or gives up with `unknown`. The search is also used for
  * conditional writes, because conditions constrain the order beyond real time.
+ *
+ * A violation holds a minimal set of conflicting operations, with the writes that they read (`minimal-conflict.ts`).
  */
 export function linearizableRegister(history: History, options: SearchOptions = {}): Finding {
   const evidence = new Evidence("linearizable-register");
   for (const key of indexed(history).keys.values()) {
     evidence.examine(key.operations.length);
     if (isConditional(key) || [...key.versions.values()].some(isAmbiguous)) {
-      searchOrder(key, options, evidence);
+      searchOrder(key.key, operationsOf(key), { options, evidence });
     } else checkZones(key, evidence);
+  }
+  return evidence.finding();
+}
+
+/** The same check for a history whose writes are identified only by their values, which may repeat. */
+export function linearizableValues({ operations }: History): Finding {
+  const evidence = new Evidence("linearizable-register");
+  evidence.examine(operations.length);
+  const byKey = new Map<string, Operation[]>();
+  for (const operation of operations) {
+    const ofKey = byKey.get(operation.key) ?? [];
+    ofKey.push(operation);
+    byKey.set(operation.key, ofKey);
+  }
+  for (const [key, ofKey] of byKey) {
+    const affordable = Math.min(PLAIN_STEPS_MAX, Math.floor(PLAIN_SEARCH_BITS / ofKey.length));
+    const options = { plainValues: true, stepsMax: Math.max(STEPS_MAX, affordable) };
+    searchOrder(key, ofKey, { options, evidence });
   }
   return evidence.finding();
 }
@@ -77,13 +105,30 @@ function zoneOf(version: VersionHistory): Zone {
 }
 
 function noOrder(key: KeyHistory, { one, other }: Conflict, evidence: Evidence): void {
-  evidence.violation(
-    key.key,
-    [one.firstEnded, other.lastCalled, other.firstEnded, one.lastCalled],
-    () =>
-      `Neither ${quoted(one.version)} nor ${quoted(other.version)} can have been written first: ` +
-      `${leads(one, other)}, and ${leads(other, one)}.`,
+  if (evidence.isFull) return;
+  const candidates = [one, other].flatMap(({ version: id, firstEnded, lastCalled }) => {
+    const version = id === undefined ? key.nothing : key.version(id);
+    const reads = [...new Set([firstEnded, lastCalled])].flatMap((it) =>
+      it?.kind === "get" ? [it] : [],
+    );
+    return [...singleWrite(version), ...reads];
+  });
+  const { operations } = minimalConflict(candidates, {});
+  const [first, second] = [zoneIn(operations, one.version), zoneIn(operations, other.version)];
+  evidence.violation(key.key, operations, () =>
+    conflictsOf([first, second]).length === 0
+      ? unplaceable(operations)
+      : `Neither ${quoted(one.version)} nor ${quoted(other.version)} can have been written first: ` +
+        `${leads(first, second)}, and ${leads(second, first)}.`,
   );
+}
+
+/** The zone that a version has among these operations alone. */
+function zoneIn(operations: readonly Operation[], version: string | undefined): Zone {
+  const zone = emptyZone(version);
+  if (version === undefined) zone.firstEnd = -Infinity;
+  for (const operation of operations) if (operation.version === version) widen(zone, operation);
+  return zone;
 }
 
 function leads(one: Zone, other: Zone): string {
@@ -91,11 +136,39 @@ function leads(one: Zone, other: Zone): string {
   return `${wording(one.firstEnded)} ended before ${wording(other.lastCalled)} was called`;
 }
 
-function searchOrder(key: KeyHistory, options: SearchOptions, evidence: Evidence): void {
-  const { verdict, stuck } = linearize(closeUnknown(operationsOf(key)), options);
-  if (verdict === "unknown") evidence.undecided();
-  if (verdict !== "false") return;
-  evidence.violation(key.key, [stuck], () => `No linearization can place ${wording(stuck)}.`);
+function searchOrder(
+  key: string,
+  all: readonly Operation[],
+  { options, evidence }: { options: SearchOptions; evidence: Evidence },
+): void {
+  const { verdict } = linearize(closeUnknown(all, options), options);
+  if (verdict === "true" || evidence.isFull) return;
+  // Other keys reach the step limit rarely, because their timestamps suggest an order.
+  if (verdict === "unknown" && options.plainValues !== true) return evidence.undecided();
+  const conflict =
+    verdict === "false" ? minimalConflict(all, options) : localConflict(all, options);
+  if (conflict === undefined) return evidence.undecided();
+  const { operations, isMinimal } = conflict;
+  const caveat = isMinimal ? "" : " The search for a smaller set reached its step limit.";
+  evidence.violation(key, operations, () => `${unplaceable(operations)}${caveat}`);
+}
+
+function unplaceable(operations: readonly Operation[]): string {
+  const last = lastObserver(operations);
+  const others = operations.filter((it) => it !== last);
+  if (others.length === 0)
+    return `No linearization can place ${wording(last)}: no write explains it.`;
+  const named = others.slice(-NAMED_MAX).map(wording);
+  if (others.length > NAMED_MAX) named.unshift(`${others.length - NAMED_MAX} earlier operations`);
+  return `No linearization can place ${wording(last)} together with ${named.join(" and ")}.`;
+}
+
+/** The read or conditional write that ended last: with its response, the operations became a conflict. */
+export function lastObserver(operations: readonly Operation[]): Operation | undefined {
+  return operations
+    .filter((it) => observedBy(it) !== undefined && it.outcome !== "unknown")
+    .toSorted((a, b) => (a.end ?? a.call) - (b.end ?? b.call))
+    .at(-1);
 }
 
 /**
@@ -105,21 +178,28 @@ function searchOrder(key: KeyHistory, options: SearchOptions, evidence: Evidence
 function operationsOf(key: KeyHistory): readonly Operation[] {
   const writes = [...key.versions.values()].flatMap((version) => {
     if (isAmbiguous(version)) return version.attempts.map(asWrite);
-    const { written, call, ackedAt } = version;
-    if (written === undefined) return [];
-    const isAcked = ackedAt < Infinity;
-    const end = isAcked ? ackedAt : undefined;
-    const outcome = isAcked ? "ok" : "unknown";
-    const { expiresAt } = version.ackedBy ?? written;
-    const { stamp } = version;
-    const write = { ...asWrite(written), call, end, outcome, stamp, expiresAt } as const;
+    // A write that had no effect is evidence if its version was seen nevertheless.
+    if (version.written === undefined)
+      return version.attempts.filter((it) => it.found === undefined);
     // They get no version: their only observable effect is that the key held nothing.
     const earlier = evictedAttempts(version, key).map((it) => ({ ...it, version: undefined }));
-    return [write, ...earlier.map(asWrite)];
+    return [...singleWrite(version), ...earlier.map(asWrite)];
   });
   const reads = key.reads.map(({ operation }) => operation);
   const looks = key.unmet.map((it): Operation => ({ ...it, outcome: "not-applied" }));
   return [...writes, ...reads, ...looks];
+}
+
+/** All attempts at a version that was written once, as one write. */
+function singleWrite(version: VersionHistory): readonly Operation[] {
+  const { written, call, ackedAt } = version;
+  if (written === undefined) return [];
+  const isAcked = ackedAt < Infinity;
+  const end = isAcked ? ackedAt : undefined;
+  const outcome = isAcked ? "ok" : "unknown";
+  const { expiresAt } = version.ackedBy ?? written;
+  const { stamp } = version;
+  return [{ ...asWrite(written), call, end, outcome, stamp, expiresAt }];
 }
 
 /** The write without `found`, which becomes a separate read-only operation. */

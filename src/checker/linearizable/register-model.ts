@@ -31,9 +31,15 @@ export class RegisterModel {
   readonly #missed = new Set<RegisterValue>();
   readonly #numbers = new Map<string, RegisterValue>();
 
+  readonly #plainValues: boolean;
+
   /** @param clockAhead how far the clock of any node was ahead of the history's */
-  constructor(operations: readonly Operation[], clockAhead: number) {
+  constructor(
+    operations: readonly Operation[],
+    { clockAhead, plainValues }: { clockAhead: number; plainValues: boolean },
+  ) {
     this.#operations = operations;
+    this.#plainValues = plainValues;
     this.#written = Int32Array.from(operations, (operation, index) => {
       const { version } = operation;
       // A write without a version was never read, so it gets a number of its own.
@@ -55,6 +61,17 @@ export class RegisterModel {
   isLook(index: number): boolean {
     const { kind, found } = this.#operations[index] ?? {};
     return kind === "get" || found !== undefined;
+  }
+
+  /** Whether the operation requires that the key holds this. */
+  requires(index: number, value: RegisterValue): boolean {
+    return this.needsAbsence(index) ? this.isAbsent(value) : this.#expected[index] === value;
+  }
+
+  /** Equal for writes that require the same and write the same. */
+  effectOf(index: number): string {
+    const written = this.versionOf(index);
+    return `${this.#expected[index]} ${this.isAbsent(written) ? NOTHING : written}`;
   }
 
   /** Whether the operation requires, or reports, that the key holds no version. */
@@ -126,6 +143,7 @@ export class RegisterModel {
   }
 
   #expectedBy({ kind, version, condition, found }: Operation): RegisterValue {
+    if (kind === "get" && version === undefined && this.#plainValues) return NO_VERSION;
     if (kind === "get") return version === undefined ? NOTHING : this.#numberOf(version);
     // The write failed its condition although the key held exactly the required version.
     if (found !== undefined && found.version === condition?.version) return IMPOSSIBLE;

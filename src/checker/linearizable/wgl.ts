@@ -14,14 +14,17 @@ export interface SearchOptions {
    * than this allows.
    */
   readonly clockAhead?: number;
+  /**
+   * Versions are plain values, as in Jepsen's histories: writes of one value are separate writes
+   * rather than retries, and a get finds nothing after a delete.
+   */
+  readonly plainValues?: boolean;
 }
 
 export interface Linearization {
   readonly verdict: Verdict;
   /** Calls and returns that were looked at for the next operation. */
   readonly steps: number;
-  /** If the verdict is `false`: the operation that could not be placed in the order that came furthest. */
-  readonly stuck: Operation | undefined;
 }
 
 /**
@@ -40,6 +43,9 @@ export interface Linearization {
  * - a write of unknown outcome that no operation saw can only explain why a key held nothing. Any of them
  *   explains it equally well, so the search tries just one, right before it is needed.
  *
+ * With plain values, many writes of unknown outcome can explain one read. Such a write is then chosen only right before
+ * an operation that requires its value, and of those with the same effect only the first that is left.
+ *
  * Operations that touch at one instant are concurrent.
  *
  * If timestamps are known, the writes are first tried in timestamp order. For a correct store
@@ -48,15 +54,15 @@ export interface Linearization {
  */
 export function linearize(
   operations: readonly Operation[],
-  { stepsMax = STEPS_MAX, clockAhead = Infinity }: SearchOptions = {},
+  { stepsMax = STEPS_MAX, clockAhead = Infinity, plainValues = false }: SearchOptions = {},
 ): Linearization {
-  const model = new RegisterModel(operations, clockAhead);
+  const model = new RegisterModel(operations, { clockAhead, plainValues });
   const stamped = model.stamped();
   if (stamped.length > 1) {
-    const byTimestamps = new Search(operations, { model, stamped }).run(stepsMax);
+    const byTimestamps = new Search(operations, { model, stamped, plainValues }).run(stepsMax);
     if (byTimestamps.verdict === "true") return byTimestamps;
   }
-  return new Search(operations, { model, stamped: [] }).run(stepsMax);
+  return new Search(operations, { model, stamped: [], plainValues }).run(stepsMax);
 }
 
 /** One choice of the search, and what the register held before it. */
@@ -76,7 +82,9 @@ interface Place {
 }
 
 class Search {
-  readonly #operations: readonly Operation[];
+  readonly #plainValues: boolean;
+  /** With plain values: each open write, with the one before it that has the same effect. */
+  readonly #twins = new Map<number, number | undefined>();
   readonly #model: RegisterModel;
   /** How many of the chosen writes are attempts at each version. */
   readonly #written: Int32Array;
@@ -92,14 +100,16 @@ class Search {
   readonly #chosenAt = new Map<number, Place>();
   #stepsLeft = 0;
   #value: RegisterValue = NOTHING;
-  #furthest = -1;
-  #stuck: Operation | undefined;
 
   constructor(
     operations: readonly Operation[],
-    { model, stamped }: { model: RegisterModel; stamped: readonly number[] },
+    {
+      model,
+      stamped,
+      plainValues,
+    }: { model: RegisterModel; stamped: readonly number[]; plainValues: boolean },
   ) {
-    this.#operations = operations;
+    this.#plainValues = plainValues;
     this.#model = model;
     this.#written = new Int32Array(this.#model.size);
     this.#isChosen = new Uint8Array(operations.length);
@@ -108,7 +118,13 @@ class Search {
     this.#unseen = new Set(unseen);
     this.#interchangeable = new Queue(unseen.filter((index) => !model.isConditional(index)));
     this.#stamped = new Queue(stamped);
-    this.#seen = new Configurations(operations.length);
+    const optional = plainValues ? this.#timeline.open : [];
+    this.#seen = new Configurations(operations.length, optional);
+    const lastByEffect = new Map<string, number>();
+    for (const index of optional) {
+      this.#twins.set(index, lastByEffect.get(model.effectOf(index)));
+      lastByEffect.set(model.effectOf(index), index);
+    }
   }
 
   run(stepsMax: number): Linearization {
@@ -116,13 +132,13 @@ class Search {
     let place: Place | undefined = this.#start();
     while (place !== undefined && place.event !== Timeline.END) {
       this.#stepsLeft -= 1;
-      if (this.#stepsLeft < 0) return { verdict: "unknown", steps: stepsMax + 1, stuck: undefined };
+      if (this.#stepsLeft < 0) return { verdict: "unknown", steps: stepsMax + 1 };
       place = this.#chooseAt(place) ? this.#start() : this.#after(place);
     }
     const steps = stepsMax - this.#stepsLeft;
     // No return is left: what remains are writes that may never have taken effect.
-    if (place !== undefined) return { verdict: "true", steps, stuck: undefined };
-    return { verdict: "false", steps, stuck: this.#stuck };
+    if (place !== undefined) return { verdict: "true", steps };
+    return { verdict: "false", steps };
   }
 
   #start(): Place {
@@ -139,7 +155,6 @@ class Search {
   #after({ event }: Place): Place | undefined {
     const timeline = this.#timeline;
     if (!timeline.isReturn(event)) return { event: timeline.next(event), open: 0 };
-    this.#noteStuck(timeline.operationOf(event));
     const last = this.#goBack();
     if (last === undefined) return undefined;
     const before = this.#chosenAt.get(last);
@@ -171,13 +186,18 @@ class Search {
 
   #isWorthwhile(index: number): boolean {
     if (!this.#interchangeable.mayTake(index) || !this.#stamped.mayTake(index)) return false;
-    if (this.#unseen.has(index)) return !this.#model.mayBeAbsent(this.#value);
     const last = this.#chosen.at(-1)?.index;
+    const twin = this.#twins.get(index);
+    if (twin !== undefined && this.#isChosen[twin] === 0) return false;
+    if (last !== undefined && this.#twins.has(last) && !this.#model.requires(index, this.#value))
+      return false;
+    if (this.#unseen.has(index)) return !this.#model.mayBeAbsent(this.#value);
     return last === undefined || !this.#unseen.has(last) || this.#model.needsAbsence(index);
   }
 
   /** A write that returns now without having taken effect need not do so if another attempt has. */
   #repeat(index: number): boolean {
+    if (this.#plainValues) return false;
     const isWritten = (this.#written[this.#model.versionOf(index)] ?? 0) > 0;
     if (this.#model.isLook(index) || !isWritten || !this.#seen.add(index, this.#value))
       return false;
@@ -211,12 +231,6 @@ class Search {
       if (!choice.isLast) return choice.index;
     }
     return undefined;
-  }
-
-  #noteStuck(index: number): void {
-    if (this.#chosen.length <= this.#furthest) return;
-    this.#furthest = this.#chosen.length;
-    this.#stuck = this.#operations[index];
   }
 }
 

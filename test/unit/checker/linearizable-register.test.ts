@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { closeUnknown } from "../../../src/checker/linearizable/close-unknown.ts";
 import type { History, Operation, Verdict } from "../../../src/checker/history.ts";
 import { linearizableRegister } from "../../../src/checker/linearizable/linearizable-register.ts";
+import { minimalConflict } from "../../../src/checker/linearizable/minimal-conflict.ts";
 import { linearize } from "../../../src/checker/linearizable/wgl.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { isLinearizable } from "./support/brute-force.ts";
@@ -224,8 +225,11 @@ describe("the search", () => {
 
   test("names the operation that no order can place", () => {
     const stale = get("a", 4, 5);
-    const result = linearize([put("a", 0, 1), put("b", 2, 3), stale, get("b", 6, 7)]);
-    expect(result.stuck).toBe(stale);
+    const { operations } = minimalConflict(
+      [put("a", 0, 1), put("b", 2, 3), stale, get("b", 6, 7)],
+      {},
+    );
+    expect(operations).toEqual([put("a", 0, 1), put("b", 2, 3), stale]);
   });
 
   test("does not try one set of operations with one version left behind twice", () => {
@@ -257,12 +261,12 @@ describe("the search", () => {
 });
 
 describe("evidence", () => {
-  test("of two versions that cannot be ordered: the four operations that say so", () => {
+  test("of two versions that cannot be ordered: the reads that say so, and their writes", () => {
     const [a, b, early, late] = [put("a", 0), put("b", 0), get("a", 1, 2), get("a", 5, 6)];
     const between = get("b", 3, 4);
     const { violations } = linearizableRegister(history([a, b, early, between, late]));
     expect(violations).toHaveLength(1);
-    expect(violations[0]?.operations).toEqual([early, between, late]);
+    expect(violations[0]?.operations).toEqual([a, b, early, between, late]);
     expect(violations[0]?.sentence).toBe(
       'Neither "a" nor "b" can have been written first: get of "a" by client 0 [1, 2] ended before ' +
         'get of "b" by client 0 [3, 4] was called, and get of "b" by client 0 [3, 4] ended before ' +

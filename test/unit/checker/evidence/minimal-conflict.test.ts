@@ -1,0 +1,148 @@
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import type { Finding, Operation } from "../../../../src/checker/history.ts";
+import {
+  linearizableRegister,
+  linearizableValues,
+} from "../../../../src/checker/linearizable/linearizable-register.ts";
+import {
+  localConflict,
+  minimalConflict,
+} from "../../../../src/checker/linearizable/minimal-conflict.ts";
+import { forAll } from "../../core/support/for-all.ts";
+import { isLinearizable } from "../support/brute-force.ts";
+import { conditionalHistory, withOneAnswerChanged } from "../support/conditional-histories.ts";
+import { get, history, put } from "../support/operations.ts";
+import { anyHistory, withOneReadChanged } from "../support/register-histories.ts";
+import { isRegisterOfValues, plainHistory } from "../support/plain-values.ts";
+import { closeUnknown } from "../../../../src/checker/linearizable/close-unknown.ts";
+import { Subhistories } from "../../../../src/checker/linearizable/subhistories.ts";
+import { linearize } from "../../../../src/checker/linearizable/wgl.ts";
+
+const on = (version: string | undefined) => ({ condition: { version, stamp: undefined } });
+const setsOf = ({ violations }: Finding) =>
+  violations.map(({ operations }) => operations as readonly Operation[]);
+const seenBy = (it: Operation) => (it.kind === "get" ? it : (it.found ?? it.condition))?.version;
+
+/** Without the reads and conditions whose write is in the history, but not in the set. */
+function selfContained(set: readonly Operation[], all: readonly Operation[]): readonly Operation[] {
+  const writes = (operations: readonly Operation[], version: string | undefined): boolean =>
+    operations.some((it) => it.kind !== "get" && it.version === version);
+  return set.flatMap((it) => {
+    if (writes(set, seenBy(it)) || !writes(all, seenBy(it))) return [it];
+    return it.kind === "get" || it.found !== undefined ? [] : [{ ...it, condition: undefined }];
+  });
+}
+
+function expectMinimal(all: readonly Operation[]): number {
+  const sets = setsOf(linearizableRegister(history(all)));
+  for (const set of sets) {
+    expect(isLinearizable(selfContained(set, all))).toBe(false);
+    expect(selfContained(set, all), "every read comes with its write").toHaveLength(set.length);
+    for (const removed of set) {
+      expect(
+        isLinearizable(
+          selfContained(
+            set.filter((it) => it !== removed),
+            all,
+          ),
+        ),
+      ).toBe(true);
+    }
+  }
+  return sets.length;
+}
+
+describe("the operations of a violation conflict by brute force, and no longer do without any one", () => {
+  test("in the zone test", () => {
+    const sizes = { operationsMax: 30, keys: 1 };
+    let sets = 0;
+    forAll([fc.oneof(anyHistory(sizes), withOneReadChanged(sizes))], ({ operations }) => {
+      sets += expectMinimal(operations);
+    });
+    expect(sets).toBeGreaterThan(30);
+  });
+
+  test("in the search", () => {
+    let sets = 0;
+    forAll([withOneReadChanged({ operationsMax: 30, keys: 1 })], ({ operations }) => {
+      // One conditional write makes the checker search.
+      sets += expectMinimal(
+        [put("first", -2, -1, on(undefined)), ...operations].map((it) => ({
+          ...it,
+          stamp: undefined,
+        })),
+      );
+    });
+    expect(sets).toBeGreaterThan(10);
+  });
+});
+
+describe("a conflict in a part of a history proves one in the history", () => {
+  const mask = fc.array(fc.nat(3), { minLength: 40, maxLength: 40 });
+  function expectLinearizablePart(
+    all: readonly Operation[],
+    keep: readonly number[],
+    plainValues: boolean,
+  ): void {
+    const part = new Subhistories(all, { plainValues }).of(all.filter((_, i) => keep[i] !== 0));
+    expect(linearize(closeUnknown(part, { plainValues }), { plainValues }).verdict).toBe("true");
+  }
+
+  test("with conditions, deletes and expiry", () => {
+    forAll([conditionalHistory(20), mask], ({ operations }, keep) => {
+      expectLinearizablePart(
+        operations.filter((it) => it.outcome !== "unknown" || it.found === undefined),
+        keep,
+        false,
+      );
+    });
+  });
+
+  test("with repeated values", () => {
+    forAll([plainHistory(30, { wrongReads: false }), mask], (all, keep) =>
+      expectLinearizablePart(all, keep, true),
+    );
+  });
+});
+
+test("the sets of conditional writes, and of repeated values, conflict by brute force", () => {
+  forAll([withOneAnswerChanged(6)], (seen) => {
+    for (const set of setsOf(linearizableRegister(seen))) expect(isLinearizable(set)).toBe(false);
+  });
+  forAll([plainHistory(12, { wrongReads: true })], (all) => {
+    for (const set of setsOf(linearizableValues(history(all))))
+      expect(isRegisterOfValues(set)).toBe(false);
+  });
+});
+
+describe("a stale read after a chain of 300 conditional writes", () => {
+  const chain = Array.from({ length: 300 }, (_, i) =>
+    put(`v${i}`, 2 * i, 2 * i + 1, on(i === 0 ? undefined : `v${i - 1}`)),
+  );
+  const all = [...chain, get("v298", 600, 601)];
+
+  test("is shown with the write that it read and the one that replaced it", () => {
+    const [set = []] = setsOf(linearizableRegister(history(all)));
+    expect(set.map(({ kind, version }) => `${kind} ${version}`)).toEqual([
+      "put v298",
+      "put v299",
+      "get v298",
+    ]);
+  });
+
+  test("is found among its neighbours, without a search of the entire key", () => {
+    expect(localConflict(all, {})?.operations).toEqual(all.slice(-3));
+    expect(localConflict(chain, {})).toBeUndefined();
+  });
+
+  test("keeps more operations, and says so, if the step limit is reached", () => {
+    const { operations, isMinimal } = minimalConflict(all, {}, 500);
+    expect([isMinimal, operations.length > 3]).toEqual([false, true]);
+  });
+});
+
+test("of repeated values, the last write of the stale value is shown", () => {
+  const all = [put("1", 0, 1), put("2", 2, 3), put("1", 4, 5), put("2", 6, 7), get("1", 8, 9)];
+  expect(setsOf(linearizableValues(history(all)))).toEqual([all.slice(2)]);
+});
