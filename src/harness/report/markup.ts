@@ -31,6 +31,7 @@ svg text{font:12px system-ui,sans-serif;fill:#222}svg .title{font-weight:600}rec
 export function htmlPage(title: string, parts: readonly string[]): string {
   return [
     `<!doctype html><html lang="en"><head><meta charset="utf-8"><title>${escapeMarkup(title)}</title>`,
+    `<meta name="viewport" content="width=device-width, initial-scale=1">`,
     `<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">`,
     `<style>${STYLE}</style></head><body><h1>${escapeMarkup(title)}</h1>`,
     ...parts,

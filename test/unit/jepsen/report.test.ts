@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { DRAWN_OF_CHECKER_MAX, reportPage } from "../../../src/harness/report/page.ts";
+import { junitXml } from "../../../src/harness/report/junit.ts";
 import { get, put } from "../checker/support/operations.ts";
 import { judged, SECOND } from "./support/run-folder.ts";
 
@@ -16,22 +17,33 @@ describe("the report of a run", () => {
     const operations = [...WRITES, staleRead(5)];
     const page = reportPage(judged({ operations, faults: [CUT, LATER] }));
     expect(page).toContain("<h1>register-kill-r2w2-seed1: violated</h1>");
+    expect(page).toContain("by client 5 [5.0000 s, 5.0000 s");
     const [, evidence = ""] =
-      /<h2>regular: k<\/h2>.*?<table class="evidence">(.*?)<\/table>/s.exec(page) ?? [];
-    const bars = [...evidence.matchAll(/<td>([^<]*)<\/td><td>[^<]*<\/td><td[^>]*><i/g)];
-    expect(bars.map(([, what]) => what)).toEqual([
-      CUT.what,
-      "put a at any node",
-      "put b at any node",
-      "get a at any node",
+      /<h3>regular: k<\/h3>.*?<table class="evidence">(.*?)<\/table>/s.exec(page) ?? [];
+    const bars = [...evidence.matchAll(/<span>([^<]*)<\/span><\/b><i class="([^"]*)"/g)];
+    expect(bars.map(([, label, classes]) => [label, classes])).toEqual([
+      [CUT.what, "fault"],
+      ["put a", "ok source"],
+      ["put b", "ok"],
+      ["✗ get → a", "ok offender"],
     ]);
   });
 
   test(`draws ${DRAWN_OF_CHECKER_MAX} of 5 violations of a checker and says where the others are`, () => {
     const operations = [...WRITES, ...[5, 6, 7, 8, 9].map(staleRead)];
     const page = reportPage(judged({ operations }));
-    expect(page.match(/<h2>regular: /g)).toHaveLength(DRAWN_OF_CHECKER_MAX);
-    expect(page).toContain("<p>2 more of regular in results.json</p>");
+    expect(page.match(/<h3>regular: /g)).toHaveLength(DRAWN_OF_CHECKER_MAX);
+    expect(page).toContain("<p>2 more of regular in the JSON results</p>");
+  });
+
+  test("an incomplete run does not pass, and its reason stays text in HTML and XML", () => {
+    const report = { ...judged({}), incomplete: "<driver> crashed\0" };
+    expect(reportPage(report)).toContain(": undecided (incomplete)</h1>");
+    expect(reportPage(report)).not.toContain("<driver>");
+    expect(junitXml(report)).toContain(
+      '<error message="The run is incomplete: &#60;driver&#62; crashed\\u0000">',
+    );
+    expect(junitXml(judged({}))).toContain('failures="0" errors="0"');
   });
 
   test("does not say passed of a checker that examined nothing", () => {
