@@ -114,6 +114,8 @@ class Parser {
     const type = reader.textOrNone("type");
     if (type === "replica") return this.#replica(reader);
     if (type === "record") return this.#record(reader);
+    // An operation of another tool may name its process differently.
+    if (["op", "key", "value"].some((name) => reader.has(name))) return this.#operation(reader);
     this.#refuse("a line must have a process (an operation), or be of type replica or record");
   }
 

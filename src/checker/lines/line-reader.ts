@@ -1,9 +1,10 @@
 type Fields = { readonly [name: string]: unknown };
 
-/** Reads and validates the fields of one JSON object, and keeps the first error. */
+/** Reads and validates the fields of one JSON object, and keeps the first error and all missing fields. */
 export class LineReader {
   readonly #fields: Fields;
   readonly #read = new Set<string>();
+  readonly #missing: string[] = [];
   #problem: string | undefined;
 
   private constructor(fields: Fields) {
@@ -21,11 +22,13 @@ export class LineReader {
     return isObject(parsed) ? new LineReader(parsed) : undefined;
   }
 
-  /** The line's first error. A field that was never read counts as an unknown field. */
+  /** All missing fields, or else the line's first error. A field that was never read counts as an unknown field. */
   problem(): string | undefined {
-    if (this.#problem !== undefined) return this.#problem;
-    const unknown = Object.keys(this.#fields).find((name) => !this.#read.has(name));
-    return unknown === undefined ? undefined : `unknown field ${JSON.stringify(unknown)}`;
+    const unread = Object.keys(this.#fields).filter((name) => !this.#read.has(name));
+    const unknown = listed("unknown", unread);
+    if (this.#missing.length === 0) return this.#problem ?? unknown[0];
+    // A missing field is often there under another name.
+    return [...listed("missing", this.#missing), ...unknown].join("; ");
   }
 
   /** Whether the field is there, whatever it is. It still has to be read. */
@@ -148,9 +151,17 @@ export class LineReader {
   }
 
   #wrong<T>(name: string, expected: string, standIn: T): T {
+    if (!this.has(name)) this.#missing.push(name);
     this.#problem ??= `${name} must be ${expected}`;
     return standIn;
   }
+}
+
+function listed(adjective: string, names: readonly string[]): readonly string[] {
+  const list = names.map((name) => JSON.stringify(name)).join(", ");
+  return names.length === 0
+    ? []
+    : [`${adjective} ${names.length === 1 ? "field" : "fields"} ${list}`];
 }
 
 /**

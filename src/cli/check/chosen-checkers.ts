@@ -1,6 +1,9 @@
 import { checkersFor } from "../../checker/checkers-for.ts";
 import type { Checker, History } from "../../checker/history.ts";
-import { linearizableRegister } from "../../checker/linearizable/linearizable-register.ts";
+import {
+  linearizableRegister,
+  linearizableValues,
+} from "../../checker/linearizable/linearizable-register.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
 const NOTHING: History = { operations: [], replicas: [] };
@@ -49,6 +52,18 @@ export function chosenCheckers(
       `Checkers for it: ${known}`,
     );
   });
+}
+
+/** The only checker for a Jepsen history, because the others need unique versions. */
+export function valuesChecker(names: readonly string[] = []): Checker {
+  const [name, checker] = named(linearizableValues);
+  const other = names.find((it) => it !== name);
+  if (other === undefined) return checker;
+  throw new CliError(
+    EXIT.usage,
+    `'${other}' is not a checker for this history`,
+    `Checkers for it: ${name}`,
+  );
 }
 
 /** Whether nothing in a history of registers says which mode its bucket has. */

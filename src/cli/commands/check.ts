@@ -1,16 +1,20 @@
+import { basename } from "node:path";
 import { InvalidArgumentError } from "commander";
 import type { Command } from "commander";
 import { asIfStrict } from "../../checker/collections/as-if-strict.ts";
 import { checkAll, passed } from "../../checker/check-all.ts";
 import { findingFields } from "../../checker/lines/finding-fields.ts";
-import type { Finding, Verdict } from "../../checker/history.ts";
+import type { Finding } from "../../checker/history.ts";
 import { summary } from "../../checker/summary.ts";
-import { chosenCheckers, isOfUnknownMode } from "../check/chosen-checkers.ts";
+import { chosenCheckers, isOfUnknownMode, valuesChecker } from "../check/chosen-checkers.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
-import { readHistory } from "../check/history-file.ts";
+import { historyOfKey, readHistory } from "../check/history-file.ts";
+import { refuseOverwrite, writeOutputs } from "../check/outputs.ts";
+import { verdictOf } from "../../harness/report/report.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Output } from "../output/output.ts";
+import { shellWord } from "../output/quoting.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
@@ -18,22 +22,32 @@ interface CheckFlags extends GlobalFlags {
   readonly replicas?: string;
   readonly checkers?: readonly string[];
   readonly asIfStrict?: boolean;
+  readonly onlyKey?: string;
+  readonly report?: string;
+  readonly junit?: string;
+  readonly edn?: string;
 }
 
 export function addCheck(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = program
     .command("check")
-    .argument("<FILE>", "the history, one JSON object per line, - for stdin")
+    .argument("<FILE>", "the history, as JSON Lines or Jepsen's EDN, - for stdin")
     .summary("check a saved history for consistency violations")
     .description(DESCRIPTION)
     .option("--replicas <FILE>", "the replicas' final records, if they are not in FILE")
     .option("--checkers <NAME,…>", "run only these checkers", namesOf)
     .option("--as-if-strict", "check as if every request had used majorities and sync")
+    .option("--only-key <KEY>", "check and write only this key")
+    .option("--report <FILE>", "write an HTML report that draws the violations", fileOf)
+    .option("--junit <FILE>", "write the verdicts as JUnit XML", fileOf)
+    .option("--edn <FILE>", "write the history as Jepsen's EDN, for other checkers", fileOf)
     .examples(
       "kv check history.jsonl",
       "kv check history.jsonl --replicas replicas.jsonl",
       "kv check history.jsonl --checkers regular,linearizable-register",
       "kv check history.jsonl --as-if-strict -o json",
+      "kv check history.edn --report report.html --junit junit.xml",
+      "kv check history.jsonl --only-key k1 --edn k1.edn",
     );
   command.action(
     wrapAction(async (output, file: string, _flags: unknown, self: Command) => {
@@ -42,11 +56,22 @@ export function addCheck(program: KvCommand, shell: Shell, wrapAction: ActionWra
         throw new CliError(EXIT.usage, "the history and the replicas cannot both come from stdin");
       }
       const files = replicas === undefined ? [file] : [file, replicas];
-      const seen = await readHistory(files, { output, shell });
+      await refuseOverwrite(files, flags);
+      const { plainValues, ...read } = await readHistory(files, { output, shell });
+      const seen =
+        flags.onlyKey === undefined ? read.history : historyOfKey(read.history, flags.onlyKey);
       const history = flags.asIfStrict === true ? asIfStrict(seen) : seen;
-      const findings = checkAll(history, chosenCheckers(history, checkers));
+      const findings = plainValues
+        ? [valuesChecker(checkers)(history)]
+        : checkAll(history, chosenCheckers(history, checkers));
       await print(findings, output);
-      if (seen.replicas.length === 0) {
+      const command = commandOf(file, self.optsWithGlobals<CheckFlags>());
+      const name = file === "-" ? "stdin" : basename(file);
+      await writeOutputs(
+        { ...read, name, command, history, findings },
+        { files: flags, plainValues },
+      );
+      if (seen.replicas.length === 0 && !plainValues) {
         await output.note(
           "without dumps of the replicas, a lost write that was never read cannot be detected",
         );
@@ -90,8 +115,30 @@ Replicas have lines of their own:
    "tombstone": false, "digest": "9f3c"}
 In the file, each operation and each record is on one line.
 
+A Jepsen history of registers is recognised by its content, and is checked for linearizability:
+  {:process 0, :type :invoke, :f :cas, :value [1 2], :time 12000}
+  {:process 0, :type :ok, :f :cas, :value [1 2], :time 15000}
+:f is :read, :write or :cas. Values may repeat, and may be [key value] tuples.
+
 Exit code 0: every guarantee held. 9: a guarantee was violated, or a checker could not decide.
 2: the file has malformed lines; they are reported, and nothing is checked.`;
+
+function fileOf(file: string): string {
+  if (file === "-" || file === "")
+    throw new InvalidArgumentError("name a file: stdout carries the verdicts");
+  return file;
+}
+
+/** The command that repeats the check, for the report. */
+function commandOf(file: string, { replicas, checkers, onlyKey, asIfStrict }: CheckFlags): string {
+  const values = Object.entries({ replicas, checkers: checkers?.join(","), "only-key": onlyKey });
+  const flags = values.flatMap(([name, value]) =>
+    value === undefined ? [] : [`--${name}`, value],
+  );
+  return ["kv", "check", file, ...flags, ...(asIfStrict === true ? ["--as-if-strict"] : [])]
+    .map(shellWord)
+    .join(" ");
+}
 
 function namesOf(list: string): readonly string[] {
   const names = list.split(",").map((name) => name.trim());
@@ -101,16 +148,11 @@ function namesOf(list: string): readonly string[] {
 
 function print(findings: readonly Finding[], output: Output): Promise<void> {
   const shown = findings.map(findingFields);
-  const all = { passed: passed(findings), verdict: verdictOf(findings), findings: shown };
+  const all = { passed: passed(findings), verdict: verdictOf({ findings }), findings: shown };
   return output.list(all, shown, () => {
     const { green, red } = output.colors;
     const lines = summary(findings).split("\n");
     const result = (passed(findings) ? green : red)(lines.pop() ?? "");
     return output.data(`${[...lines, result].join("\n")}\n`);
   });
-}
-
-function verdictOf(findings: readonly Finding[]): Verdict {
-  if (findings.some(({ verdict }) => verdict === "false")) return "false";
-  return passed(findings) ? "true" : "unknown";
 }

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
@@ -93,9 +93,9 @@ describe("the exit code", () => {
     expect(exitCode).toBe(2);
     expect(stdout.toString()).toBe("");
     expect(stderr.split("\n")).toEqual([
-      `kv: ${operations}, line 3: op must be one of put, delete, get, add, read`,
+      `kv: ${operations}, line 3: op must be one of put, delete, get, add, read, acquire, release`,
       `kv: ${operations}, line 4: no JSON object`,
-      `kv: ${replicas}, line 1: node must be a string`,
+      `kv: ${replicas}, line 1: missing field "node"`,
       "kv: 3 malformed lines: nothing was checked",
       "  `kv help check` describes the format.",
       "",
@@ -255,5 +255,39 @@ describe("flags", () => {
         },
       ],
     });
+  });
+});
+
+describe("histories of other tools", () => {
+  test("all missing fields are named once, however many lines lack them", async () => {
+    const line = '{"client":1,"key":"k","op":"put","value":"a","call":1,"return":2,"type":"ok"}';
+    const file = saved("foreign.jsonl", Array<string>(500).fill(line));
+    const { exitCode, stderr } = await kv(["check", file]);
+    expect(exitCode).toBe(2);
+    expect(stderr.split("\n").slice(0, 2)).toEqual([
+      `kv: ${file}, line 1 and 499 more: missing fields "process", "node", "error", "n", "r", "w", "durability"; unknown field "client"`,
+      "kv: 500 malformed lines: nothing was checked",
+    ]);
+  });
+
+  test("one key written as EDN shows the same violation, in a report and in JUnit XML", async () => {
+    const [edn, html, xml] = [join(folder, "k.edn"), join(folder, "k.html"), join(folder, "k.xml")];
+    const operations = [...STALE.operations, put("x", 0, 1, { key: "other" })];
+    await checked(history(operations), "--only-key", "k", "--edn", edn);
+    expect(readFileSync(edn, "utf8")).not.toContain("other");
+    const { exitCode, stdout } = await kv(["check", edn, "--report", html, "--junit", xml]);
+    expect(exitCode).toBe(9);
+    expect(stdout.toString()).toContain('No linearization can place get of "a"');
+    expect(readFileSync(html, "utf8")).toContain("✗ get → a");
+    expect(readFileSync(xml, "utf8")).toContain('name="linearizable-register"><failure');
+  });
+
+  test("no output overwrites the history, and sets are not written as EDN", async () => {
+    const file = saved("precious.jsonl", historyLines({ ...STALE, collections: [add("x", 0, 1)] }));
+    const before = readFileSync(file, "utf8");
+    expect(await kv(["check", file, "--report", file])).toMatchObject({ exitCode: 2 });
+    expect(readFileSync(file, "utf8")).toBe(before);
+    const { stderr } = await kv(["check", file, "--edn", join(folder, "sets.edn")]);
+    expect(stderr).toContain("has no sets, counters or locks");
   });
 });

@@ -1,0 +1,65 @@
+import { realpath, writeFile } from "node:fs/promises";
+import { resolve } from "node:path";
+import type { Report } from "../../harness/report/report.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { fileError } from "../files/file-error.ts";
+
+/** The files that `kv check` writes on request. */
+interface OutputFiles {
+  readonly report?: string;
+  readonly junit?: string;
+  readonly edn?: string;
+}
+
+/** A history may be the only record of a rare bug, so no output may replace it, or another output. */
+export async function refuseOverwrite(
+  inputs: readonly string[],
+  { report, junit, edn }: OutputFiles,
+): Promise<void> {
+  const pathOf = (file: string): Promise<string> => realpath(file).catch(() => resolve(file));
+  const taken = new Set(await Promise.all(inputs.map(pathOf)));
+  for (const [flag, file] of Object.entries({ report, junit, edn })) {
+    if (file === undefined) continue;
+    const path = await pathOf(file);
+    if (taken.has(path)) {
+      throw new CliError(
+        EXIT.usage,
+        `--${flag} would overwrite ${file}, which this command also uses`,
+      );
+    }
+    taken.add(path);
+  }
+}
+
+export async function writeOutputs(
+  report: Report,
+  { files, plainValues }: { readonly files: OutputFiles; readonly plainValues: boolean },
+): Promise<void> {
+  if (files.report !== undefined) {
+    const { reportPage } = await import("../../harness/report/page.ts");
+    await save(files.report, reportPage(report));
+  }
+  if (files.junit !== undefined) {
+    const { junitXml } = await import("../../harness/report/junit.ts");
+    await save(files.junit, junitXml(report));
+  }
+  if (files.edn !== undefined) {
+    const { ednObstacle, jepsenLines } = await import("../../checker/edn/write-edn.ts");
+    const obstacle = ednObstacle(report.history);
+    if (obstacle !== undefined) {
+      throw new CliError(
+        EXIT.usage,
+        `${files.edn} was not written: Jepsen's register model has no ${obstacle}`,
+      );
+    }
+    await save(files.edn, `${jepsenLines(report.history, { plainValues }).join("\n")}\n`);
+  }
+}
+
+async function save(file: string, text: string): Promise<void> {
+  try {
+    await writeFile(file, text);
+  } catch (error) {
+    throw fileError("write", file, error);
+  }
+}

@@ -1,0 +1,134 @@
+import { describe, expect, test } from "vitest";
+import { parseJepsenHistory } from "../../../../src/checker/edn/read-edn.ts";
+import { jepsenLines } from "../../../../src/checker/edn/write-edn.ts";
+import type { Operation } from "../../../../src/checker/history.ts";
+import { linearizableValues } from "../../../../src/checker/linearizable/linearizable-register.ts";
+import { forAll } from "../../core/support/for-all.ts";
+import { get, history, put, refused, remove } from "../support/operations.ts";
+import { isRegisterOfValues, plainHistory } from "../support/plain-values.ts";
+import { atomicHistory } from "../support/register-histories.ts";
+
+const verdictOf = (text: string): string =>
+  linearizableValues(parseJepsenHistory(text).history).verdict;
+const exported = (operations: readonly Operation[], plainValues = false): string =>
+  jepsenLines(history(operations), { plainValues }).join("\n");
+const entry = (process: number, type: string, f: string, value: string): string =>
+  `{:process ${process}, :type :${type}, :f :${f}, :value ${value}}`;
+const done = (f: string, value: string, type = "ok"): readonly string[] => [
+  entry(0, "invoke", f, value),
+  entry(0, type, f, value),
+];
+const STALE = [...done("write", "1"), ...done("cas", "[1 2]"), ...done("read", "1")];
+
+describe("reading", () => {
+  test.each([
+    ["one map per line", STALE.join("\n")],
+    ["a vector with a comment", `; a comment ]\n[${STALE.join("\n ")}]`],
+    ["a list", `(${STALE.join(" ")})`],
+    ["tagged records", STALE.map((it) => `#jepsen.history.Op${it}`).join("\n")],
+  ])("%s", (_, text) => {
+    const { history: read, untimed } = parseJepsenHistory(text);
+    expect(read.operations).toMatchObject([
+      { kind: "put", version: "1", call: 1, end: 2, outcome: "ok" },
+      { kind: "put", version: "2", condition: { version: "1" } },
+      { kind: "get", version: "1" },
+    ]);
+    expect([untimed, verdictOf(text)]).toEqual([true, "false"]);
+  });
+
+  test("a second write of a value is no retry: it must take effect", () => {
+    const writes = ["1", "2", "1"].flatMap((it) => done("write", it));
+    expect(verdictOf([...writes, ...done("read", "2")].join("\n"))).toBe("false");
+    expect(verdictOf([...writes, ...done("read", "1")].join("\n"))).toBe("true");
+  });
+
+  test('tuples are keys, and 1 is not "1"', () => {
+    const keyed = [
+      ...done("write", "[:a 1]"),
+      ...done("write", "[:b 2]"),
+      ...done("cas", "[:a [1 3]]"),
+    ];
+    expect(verdictOf([...keyed, ...done("read", "[:b 2]")].join("\n"))).toBe("true");
+    expect(verdictOf([...keyed, ...done("read", '[:b "2"]')].join("\n"))).toBe("false");
+  });
+
+  test("the order of the entries decides, not their times, and a nemesis makes faults", () => {
+    const nemesis = (f: string, value: string): string =>
+      `{:process :nemesis :type :info :f :${f} :value ${value}}`;
+    const lines = [
+      nemesis("start", "nil"),
+      nemesis("start", '"n1 | n2"'),
+      ...STALE,
+      nemesis("stop", "nil"),
+    ];
+    const text = lines.map((it) => it.replace("{", "{:time 100 ")).join("\n");
+    expect(verdictOf(text)).toBe("false");
+    expect(parseJepsenHistory(text).faults).toEqual([
+      { fault: "start", what: "n1 | n2", begin: 100, end: 108 },
+    ]);
+  });
+
+  test.each([
+    [STALE.join("\n").slice(0, -1), "not valid EDN, probably from line 6 on"],
+    [`[${STALE.join("\n")}`, "not valid EDN"],
+    [`${STALE[0]}]\n${STALE[1]}`, "not valid EDN"],
+    [
+      "{:type :invoke :value 1}\n{:type :ok}",
+      "missing :process (entry 1 and 1 more), :f (entry 1 and 1 more)",
+    ],
+    [`${STALE[0]} 7`, "entry 2 is not a map"],
+    [`${STALE[1]}`, "entry 1: process 0 has no :invoke to complete"],
+    [`${STALE[0]}${STALE[0]}`, "entry 2: process 0 has not completed entry 1"],
+    [done("add", "1").join(""), "entry 1: :f is :add"],
+    [done("cas", "1").join(""), "entry 1: :value must be [old new]"],
+    [done("write", "9007199254740993").join(""), "beyond 2^53"],
+  ])("refuses %s", (text, message) => {
+    expect(() => parseJepsenHistory(text)).toThrow(message);
+  });
+});
+
+test("with repeated values the verdict is that of brute force, also after writing and reading", () => {
+  const verdicts = new Map<string, number>();
+  forAll([plainHistory(11, { wrongReads: true })], (operations) => {
+    const verdict = String(isRegisterOfValues(operations));
+    verdicts.set(verdict, (verdicts.get(verdict) ?? 0) + 1);
+    expect(linearizableValues(history(operations)).verdict).toBe(verdict);
+    expect(verdictOf(exported(operations, true))).toBe(verdict);
+  });
+  expect(Math.min(verdicts.get("true") ?? 0, verdicts.get("false") ?? 0)).toBeGreaterThan(10);
+});
+
+describe("writing", () => {
+  test("a correct history stays correct", () => {
+    forAll([atomicHistory({ operationsMax: 40, keys: 2 })], ({ operations }) => {
+      if (operations.length > 0) expect(verdictOf(exported(operations))).toBe("true");
+    });
+  });
+
+  test("a retry that changed nothing does not become a violation", () => {
+    expect(
+      verdictOf(
+        exported([put("a", 0), get("a", 1, 2), put("b", 3, 4), put("a", 5, 6), get("b", 7, 8)]),
+      ),
+    ).toBe("true");
+  });
+
+  test("a delete writes nil, what a failed write found is a read, and :info ends a process", () => {
+    const found = {
+      condition: { version: "a", stamp: 1 },
+      found: { version: undefined, stamp: undefined },
+    };
+    const operations = [
+      remove("d", 0, 1, { outcome: "unknown", error: "timeout" }),
+      { ...refused("b", 2, 3), ...found },
+    ];
+    expect(exported(operations).split("\n")).toEqual([
+      "{:index 0, :time 0, :type :invoke, :process 0, :f :write, :value nil}",
+      '{:index 1, :time 1, :type :info, :process 0, :f :write, :value nil, :error "timeout"}',
+      '{:index 2, :time 2, :type :invoke, :process 1, :f :cas, :value ["a" "b"]}',
+      "{:index 3, :time 2, :type :invoke, :process 2, :f :read, :value nil}",
+      '{:index 4, :time 3, :type :fail, :process 1, :f :cas, :value ["a" "b"]}',
+      "{:index 5, :time 3, :type :ok, :process 2, :f :read, :value nil}",
+    ]);
+  });
+});
