@@ -1,6 +1,6 @@
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -44,7 +44,7 @@ describe.skipIf(!needsSmallDisks() || !needsNetwork())("the sweep before a run",
 });
 
 test.skipIf(!needsLoopDisks() || !needsNetwork())(
-  "a run that is interrupted leaves no process, mount or network",
+  "a run that is interrupted leaves a report, and no process, mount or network",
   async () => {
     const out = temporaryFolder();
     const faults = ["--faults", "partition,power", "--out", out];
@@ -62,5 +62,7 @@ test.skipIf(!needsLoopDisks() || !needsNetwork())(
     harness.kill("SIGINT");
     expect(await ended).toEqual([130, null]);
     expect(ofRun()).toEqual([]);
+    const [folder = ""] = readdirSync(out);
+    expect(readFileSync(join(out, folder, "report.html"), "utf8")).toContain("exited with 130");
   },
 );

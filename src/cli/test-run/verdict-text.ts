@@ -30,7 +30,7 @@ export function verdictText(report: Report, errors: Readonly<Record<string, stri
   const { findings, anomalies = [], faults, neverSeen = [], incomplete } = report;
   const { ok, fail, info } = countsOf(report.history);
   const verdict = verdictOf(report);
-  const allowed = verdict === "false" ? [] : described(anomalies);
+  const allowed = verdict === "false" ? [] : described(anomalies, faults);
   const undecided = findings.filter((finding) => finding.verdict === "unknown");
   const injected = faults.length === 1 ? "1 fault" : `${faults.length || "no"} faults`;
   const headlines = {
@@ -42,7 +42,7 @@ export function verdictText(report: Report, errors: Readonly<Record<string, stri
   return [
     `${ok} operations succeeded, ${fail} were rejected and ${info} have an unknown outcome; ${injected}.`,
     headlines[verdict],
-    ...described(findings),
+    ...described(findings, faults),
     ...(allowed.length === 0
       ? []
       : [
@@ -58,13 +58,19 @@ export function verdictText(report: Report, errors: Readonly<Record<string, stri
   ].join("\n");
 }
 
-/** A line for each violated checker, and one example. */
-function described(findings: readonly Finding[]): readonly string[] {
-  const violated = findings.filter(({ verdict }) => verdict === "false");
-  const example = violated[0]?.violations[0];
-  if (example === undefined) return [];
-  return [
-    ...violated.map(({ checker }) => `  - ${MEANINGS.get(checker) ?? "violations"} (${checker})`),
-    onOneLine(`For example, on key ${quoted(example.key)}: ${example.sentence}`),
-  ];
+/** A line for each violated checker, with an example that happened during a fault if there is one. */
+function described(findings: readonly Finding[], faults: Report["faults"]): readonly string[] {
+  return findings.flatMap(({ checker, violations }) => {
+    const examples = violations.map(({ key, operations }) => {
+      const at = operations.reduce((latest, { call }) => Math.max(latest, call), 0);
+      const fault = faults.find(({ begin, end }) => begin <= at && at <= (end ?? Infinity));
+      return { key, at, fault };
+    });
+    const example = examples.find(({ fault }) => fault !== undefined) ?? examples[0];
+    if (example === undefined) return [];
+    const { key, at, fault } = example;
+    const during = fault === undefined ? "" : `, during ${fault.fault} ${fault.what}`;
+    const where = `${quoted(key)} at ${(at / 1e9).toFixed(1)} s${during}`;
+    return onOneLine(`  - ${MEANINGS.get(checker) ?? "violations"} (${checker}), e.g. ${where}`);
+  });
 }

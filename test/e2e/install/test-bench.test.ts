@@ -1,0 +1,49 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { freeDevPort } from "../../support/processes/dev-run.ts";
+import { OtherProject } from "../../support/processes/installed.ts";
+import { kv, RealKv } from "../../support/processes/real-kv.ts";
+import { run } from "../../support/processes/run.ts";
+import { PROJECT } from "../../support/project.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+test("from the installed package, one command finds a stale read at R=W=1, and none at R=W=2", async () => {
+  const packs = temporaryFolder();
+  // The build is there already.
+  run("npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", packs, PROJECT);
+  const project = await OtherProject.with(...readdirSync(packs).map((name) => join(packs, name)));
+  onTestFinished(() => project[Symbol.asyncDispose]());
+  const port = await freeDevPort();
+  const installed = {
+    cwd: project.folder,
+    command: join(project.folder, "node_modules/.bin/kv"),
+    env: { KV_ENDPOINTS: `127.0.0.1:${port}` },
+  };
+  const dev = new RealKv(["dev", "--port", String(port)], installed);
+  onTestFinished(async () => {
+    dev.child.kill("SIGINT");
+    await dev.ended;
+  });
+  await dev.shows(/is ready[^]*Ctrl-C/);
+  const testAt = async (quorum: string) => {
+    const flags = ["--nemesis", "dev", "--r", quorum, "--w", quorum, "--time", "8"];
+    const { exitCode, stdout } = await kv(["test", "run", ...flags, "--as-if-strict"], installed);
+    return { exitCode, stdout: stdout.toString() };
+  };
+
+  const weak = await testAt("1");
+  expect(weak).toEqual({
+    exitCode: 9,
+    stdout: expect.stringMatching(/FAILED.*\n {2}- stale reads/),
+  });
+  const [, report = ""] = /^Report: (.*)$/m.exec(weak.stdout) ?? [];
+  expect(readFileSync(report, "utf8")).toMatch(/is stale[^]*kill/);
+
+  const stdout = expect.stringMatching(/\d faults?\.\nPASSED: every guarantee held\.\nReport/);
+  expect(await testAt("2")).toEqual({ exitCode: 0, stdout });
+
+  expect((await kv(["bucket", "ls"], installed)).stdout.toString()).not.toContain("kv-test");
+  const examples = readdirSync(join(project.folder, "node_modules/quorate/examples/nemesis"));
+  expect(examples).toEqual(readdirSync(join(PROJECT, "examples/nemesis")));
+});

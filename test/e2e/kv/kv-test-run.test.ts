@@ -1,0 +1,169 @@
+// How `kv test run` ends. The store is a driver in memory, and a fault is a file that exists.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { expect, test } from "vitest";
+import { kv, KV, RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+const DRIVER = `
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+export default {
+  name: "memory",
+  options: { bug: "what goes wrong" },
+  async open({ options: { bug } }) {
+    const values = new Map();
+    writeFileSync("namespace", "");
+    const put = async (key, value) => {
+      if (existsSync("fault")) {
+        if (bug === "loses") return;
+        if (bug === "exits") process.exit(7);
+        if (bug === "throws") setImmediate(() => { throw new Error("socket closed"); });
+      }
+      values.set(key, { value });
+    };
+    const cleanUp = async () => {
+      if (bug === "keeps") throw new Error("read-only");
+      rmSync("namespace");
+    };
+    return { connections: [{ node: "a", get: async (key) => values.get(key), put }], cleanUp, close: async () => {} };
+  },
+};`;
+const RUN = ["test", "run", "--driver", "./memory.mjs", "--clients", "2", "--out", "runs"];
+/** The first fault begins within 3 s, and lasts until the run is ended. */
+const LONG = [...RUN, "--nemesis", "nemesis.json", "--time", "600", "--fault-seconds", "600"];
+const SHORT = [...RUN, "--nemesis", "nemesis.json", "--time", "1"];
+
+function workspace(commands: object = {}) {
+  const cwd = temporaryFolder();
+  const nemesis = { nodes: ["a"], kill: "touch fault", start: "rm -f fault", ...commands };
+  writeFileSync(join(cwd, "memory.mjs"), DRIVER);
+  writeFileSync(join(cwd, "nemesis.json"), JSON.stringify(nemesis));
+  const has = (file: string): boolean => existsSync(join(cwd, file));
+  const folder = (): string => join(cwd, "runs", readdirSync(join(cwd, "runs"))[0] ?? "");
+  return {
+    cwd,
+    folder,
+    appears: (file: string) => waitFor(file, () => has(file) || undefined),
+    leftovers: () => ["fault", "namespace"].filter(has),
+    results: (): unknown => JSON.parse(readFileSync(join(folder(), "results.json"), "utf8")),
+  };
+}
+
+test("a run of 1 s injects a fault, and passes although nobody reads its output", async () => {
+  const { cwd, leftovers, results } = workspace();
+  const run = new RealKv(SHORT, { cwd });
+  run.child.stdout.destroy();
+  run.child.stderr.destroy();
+  expect((await run.ended).exitCode).toBe(0);
+  expect(results()).toMatchObject({ verdict: "true", faults: [{ fault: "kill", what: "a" }] });
+  expect(leftovers()).toEqual([]);
+});
+
+test("without a nemesis it says so, and a failed clean-up says what to remove", async () => {
+  const { cwd } = workspace();
+  const { exitCode, stderr } = await kv([...RUN, "--time", "1", "--driver-option", "bug=keeps"], {
+    cwd,
+  });
+  expect(exitCode).toBe(0);
+  expect(stderr).toMatch(/no faults will be injected[^]*not removed \(read-only\).*kv-test-\w+/);
+});
+
+test("lost writes exit with 9, in JSON and in JUnit XML", async () => {
+  const { cwd } = workspace();
+  const flags = ["--workload", "set", "--driver-option", "bug=loses", "--junit", "ci/junit.xml"];
+  writeFileSync(join(cwd, "fault"), "");
+  const { exitCode, stdout } = await kv([...SHORT, ...flags, "-o", "json"], { cwd });
+  expect([exitCode, JSON.parse(stdout.toString()).verdict]).toEqual([9, "false"]);
+  expect(readFileSync(join(cwd, "ci/junit.xml"), "utf8")).toContain("<failure");
+});
+
+test("SIGTERM heals, reports and cleans up", async () => {
+  const { cwd, appears, leftovers, results } = workspace();
+  const run = new RealKv(LONG, { cwd });
+  await appears("fault");
+  run.child.kill("SIGTERM");
+  expect((await run.ended).exitCode).toBe(130);
+  expect(results()).toMatchObject({ verdict: "unknown", incomplete: "interrupted by SIGTERM" });
+  expect(leftovers()).toEqual([]);
+});
+
+test("repeated Ctrl-C to the whole process group does not interrupt the heal command", async () => {
+  const start = "mkdir healing && until [ -e proceed ]; do sleep 0.05; done && rm fault";
+  const { cwd, appears, leftovers, results } = workspace({ start });
+  const child = spawn(KV, LONG, { cwd, detached: true, stdio: ["ignore", "ignore", "pipe"] });
+  const exited = once(child, "exit");
+  let stderr = "";
+  child.stderr.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
+  await appears("fault");
+  for (const count of [1, 2, 3]) {
+    process.kill(-Number(child.pid), "SIGINT");
+    await waitFor("its note", () => stderr.split("SIGINT: healing").length > count || undefined);
+    await appears("healing");
+  }
+  writeFileSync(join(cwd, "proceed"), "");
+  expect(await exited).toEqual([130, null]);
+  expect(results()).toMatchObject({ verdict: "unknown" });
+  expect(leftovers()).toEqual([]);
+});
+
+test("a fault command that fails ends the run, undecided and healed", async () => {
+  const { cwd, leftovers } = workspace({ kill: "touch fault; echo no such host >&2; exit 255" });
+  const { exitCode, stdout } = await kv(LONG, { cwd });
+  expect(exitCode).toBe(9);
+  expect(stdout.toString()).toMatch(
+    /UNDECIDED[^]*kill command for a exited with 255: no such host/,
+  );
+  expect(leftovers()).toEqual([]);
+});
+
+test("a heal command that fails exits with 1, and names the command to try again", async () => {
+  const { cwd, results } = workspace({ start: "echo denied >&2; false" });
+  const { exitCode, stderr } = await kv(SHORT, { cwd });
+  expect(exitCode).toBe(1);
+  expect(stderr).toMatch(
+    /not healed: could not undo the kill of a.*denied\n.*kv test heal --nemesis/,
+  );
+  expect(results()).toMatchObject({ verdict: "unknown", faults: [{ end: null }] });
+});
+
+test.for([
+  ["throws", 9, []],
+  ["exits", 7, ["namespace"]],
+] as const)("a driver that %s leaves no fault", async ([bug, exitCode, left]) => {
+  const { cwd, leftovers } = workspace();
+  const ended = await kv([...LONG, "--driver-option", `bug=${bug}`], { cwd });
+  expect([ended.exitCode, leftovers()]).toEqual([exitCode, left]);
+});
+
+test("after SIGKILL, kv test report names what is left, and kv test heal heals", async () => {
+  const { cwd, folder, leftovers, results } = workspace();
+  const run = new RealKv(LONG, { cwd });
+  await run.shows(/kill a/);
+  const faults = join(folder(), "faults.jsonl");
+  await waitFor("the fault", () => readFileSync(faults, "utf8").includes('"a"') || undefined);
+  run.child.kill("SIGKILL");
+  await run.ended;
+  const { exitCode, stderr } = await kv(["test", "report", folder()], { cwd });
+  expect(exitCode).toBe(9);
+  expect(stderr).toMatch(/To heal: kv test heal --nemesis .*\n.*may still exist/);
+  expect(results()).toMatchObject({ verdict: "unknown", faults: [{ what: "a", end: null }] });
+  rmSync(join(cwd, "namespace"));
+  expect(leftovers()).toEqual(["fault"]);
+  await kv(["test", "heal", "--nemesis", "nemesis.json"], { cwd });
+  expect(leftovers()).toEqual([]);
+});
+
+test.for([
+  [["--faults", "pause"], "has no pause, only kill"],
+  [["--r", "1"], "apply only to the driver quorate"],
+  [["--driver-option", "x=1"], "has no option x; it takes:\n  bug: what goes wrong"],
+  [["--workload", "lock"], "acquire"],
+] as const)("%j is refused, and leaves nothing", async ([flags, message]) => {
+  const { cwd, leftovers } = workspace();
+  const { exitCode, stderr } = await kv([...SHORT, ...flags], { cwd });
+  expect([exitCode, leftovers()]).toEqual([2, []]);
+  expect(stderr).toContain(message);
+});

@@ -1,0 +1,84 @@
+// Runs examples/nemesis with stand-ins for the programs that they call.
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { expect, test } from "vitest";
+import { loadClusterControl } from "../../../../src/harness/nemesis/cluster-control.ts";
+import { PROJECT } from "../../../support/project.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
+
+const LOG = 'echo "${0##*/} $*" >>"$STATE/log"';
+const THEN_NFT = 'case "$*" in *" nft -f -") nft ;; esac';
+const STAND_INS = {
+  docker: `case "$*" in
+    "compose ps --quiet --status paused "*) if [ -e "$STATE/$6" ]; then echo "id-$6"; fi ;;
+    "compose ps --quiet "*) echo "id-$4" ;;
+    "compose pause "*) ${LOG}; touch "$STATE/$3" ;;
+    "compose unpause "*) ${LOG}; rm "$STATE/$3" ;;
+    *) ${LOG}; ${THEN_NFT} ;;
+  esac`,
+  kubectl: `case $1 in
+    get) if [ -e "$STATE/$3" ]; then echo nemesis; fi ;;
+    debug) echo "kubectl debug $2" >>"$STATE/log"; [ ! -e "$STATE/$2" ] && touch "$STATE/$2" ;;
+    wait) ;;
+    *) ${LOG}; ${THEN_NFT} ;;
+  esac`,
+  ssh: 'while [ "$1" != -- ]; do shift; done; echo "ssh $2" >>"$STATE/log"; sh -c "$3"',
+  sudo: 'shift; "$STATE/$@"',
+  systemctl: LOG,
+  nft: `if grep -q "^delete table"; then echo "rules deleted"; else echo "rules added"; fi >>"$STATE/log"`,
+};
+
+async function example(name: string) {
+  const folder = temporaryFolder();
+  for (const [program, script] of Object.entries(STAND_INS)) {
+    writeFileSync(join(folder, program), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  }
+  const env = { PATH: `${folder}:${process.env["PATH"]}`, STATE: folder };
+  const file = join(PROJECT, "examples/nemesis", `${name}.json`);
+  const control = await loadClusterControl(file, { endpoints: [], env });
+  return { control, ran: () => readFileSync(join(folder, "log"), "utf8").trim().split("\n") };
+}
+
+const NFT_CONTAINER =
+  "docker run --rm -i --network container:id-kv1 --cap-add NET_ADMIN nicolaka/netshoot:v0.13 nft -f -";
+const NFT_EXEC = "kubectl exec -i quorate-0 --container nemesis -- nft -f -";
+const SSH = "ssh kv1.example.com";
+
+const EXPECTED = {
+  "docker-compose": [
+    [NFT_CONTAINER, "rules added", NFT_CONTAINER, "rules deleted"],
+    ["docker compose kill kv1", "docker compose start kv1"],
+    ["docker compose pause kv1", "docker compose unpause kv1"],
+  ],
+  kubectl: [
+    ["kubectl debug quorate-0", NFT_EXEC, "rules added", NFT_EXEC, "rules deleted"],
+    ["kubectl delete pod quorate-0 --now"],
+  ],
+  ssh: [
+    [SSH, "rules added", SSH, "rules deleted"],
+    [SSH, "systemctl kill --signal KILL quorate", "systemctl stop quorate"],
+    [SSH, "systemctl start quorate"],
+    [SSH, "systemctl kill --signal STOP quorate"],
+    [SSH, "systemctl is-active --quiet quorate", "systemctl kill --signal CONT quorate"],
+  ],
+};
+
+test.for(Object.entries(EXPECTED))("%s injects and undoes each fault", async ([name, expected]) => {
+  const { control, ran } = await example(name);
+  const [node = ""] = control.nodes;
+  for (const fault of control.faults) {
+    await control.inject(fault, node);
+    await control.healAll();
+  }
+  expect(ran()).toEqual(expected.flat());
+  // A second partition of the node, and inverses without their faults, succeed too.
+  await control.inject("partition", node);
+  await control.reset();
+});
+
+test("the Compose example names services of docker-compose.yml", async () => {
+  const compose = readFileSync(join(PROJECT, "docker-compose.yml"), "utf8");
+  const { control } = await example("docker-compose");
+  for (const node of control.nodes) expect(compose).toContain(`\n  ${node}:\n    <<: *node\n`);
+});

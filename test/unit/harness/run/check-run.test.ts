@@ -1,0 +1,49 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { operationLine } from "../../../../src/checker/lines/operation-line.ts";
+import { WORKLOAD_NAMES } from "../../../../src/cli/commands/test/test-run.ts";
+import { verdictOf } from "../../../../src/harness/report/report.ts";
+import { checkRun } from "../../../../src/harness/run/check-run.ts";
+import { TEST_WORKLOADS } from "../../../../src/harness/workload/workloads.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
+import { get, put } from "../../checker/support/operations.ts";
+
+const S = 1e9;
+const RUN = { name: "run", command: "kv test run", asIfStrict: false };
+const ENDED = { ...RUN, ending: { errors: {} } };
+
+function folderWith(operations: readonly Parameters<typeof operationLine>[0][], rest = ""): string {
+  const folder = temporaryFolder();
+  const lines = operations.map((operation) => `${operationLine(operation)}\n`);
+  writeFileSync(join(folder, "history.jsonl"), lines.join("") + rest);
+  return folder;
+}
+
+test("a killed run is not blamed for reading a write that was still in flight", () => {
+  const folder = folderWith(
+    [put("a", 1, 2), get("unrecorded", 9 * S, 10 * S)],
+    '{"process": 3, "k',
+  );
+  expect(verdictOf(checkRun(folder, RUN))).toBe("unknown");
+  expect(verdictOf(checkRun(folder, ENDED))).toBe("false");
+});
+
+test("a write that spans the cut-off of a killed run still explains an earlier read", () => {
+  const folder = folderWith([get("a", 4 * S, 5 * S, { client: 1 }), put("a", 3 * S, 10 * S)]);
+  expect(verdictOf(checkRun(folder, RUN))).toBe("unknown");
+});
+
+test("a violation before the last seconds of a killed run stands", () => {
+  const folder = folderWith([put("a", 1, 2), get(undefined, 3, 4), get("a", 9 * S, 10 * S)]);
+  expect(verdictOf(checkRun(folder, RUN))).toBe("false");
+});
+
+test("a run does not pass without an acknowledged write, or without the fault it was meant to have", () => {
+  const report = checkRun(folderWith([get(undefined, 1, 2)]), { ...ENDED, heal: "kv test heal" });
+  expect(report.neverSeen).toEqual(["a write was acknowledged", "a fault was injected"]);
+});
+
+test("kv test run offers every workload", () => {
+  expect(WORKLOAD_NAMES.toSorted()).toEqual([...TEST_WORKLOADS.keys()].toSorted());
+});
