@@ -67,7 +67,7 @@ async function readEdn(
 ): Promise<HistoryFile> {
   if (replicas !== undefined)
     throw new CliError(EXIT.usage, "--replicas does not apply to a Jepsen history");
-  const { EdnError, parseJepsenHistory } = await import("../../checker/edn/read-edn.ts");
+  const { EdnError, parseJepsenHistory } = await import("../../harness/edn/read-edn.ts");
   try {
     if (lines.includes(UNREADABLE)) {
       throw new EdnError(`line ${lines.indexOf(UNREADABLE) + 1} is too long or not UTF-8`);

@@ -44,7 +44,7 @@ export async function writeOutputs(
     await save(files.junit, junitXml(report));
   }
   if (files.edn !== undefined) {
-    const { ednObstacle, jepsenLines } = await import("../../checker/edn/write-edn.ts");
+    const { ednObstacle, jepsenLines } = await import("../../harness/edn/write-edn.ts");
     const obstacle = ednObstacle(report.history);
     if (obstacle !== undefined) {
       throw new CliError(

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { parseJepsenHistory } from "../../../../src/checker/edn/read-edn.ts";
-import { jepsenLines } from "../../../../src/checker/edn/write-edn.ts";
+import { parseJepsenHistory } from "../../../../src/harness/edn/read-edn.ts";
+import { jepsenLines } from "../../../../src/harness/edn/write-edn.ts";
 import type { Operation } from "../../../../src/checker/history.ts";
 import { linearizableValues } from "../../../../src/checker/linearizable/linearizable-register.ts";
 import { forAll } from "../../core/support/for-all.ts";

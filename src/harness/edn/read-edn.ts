@@ -1,6 +1,7 @@
 import { toEDNString } from "edn-data";
 import type { EDNVal } from "edn-data";
-import type { History, Operation } from "../history.ts";
+import type { History, Operation } from "../../checker/history.ts";
+import type { ReportedFault } from "../report/report.ts";
 import { EdnError, elementsOf, entriesOf, keywordOf, labelOf } from "./edn-entries.ts";
 import type { Entry } from "./edn-entries.ts";
 
@@ -20,16 +21,9 @@ const HEALS = /^(stop|heal|resume|restart)/;
 export interface JepsenHistory {
   /** Versions are plain values: check it with `linearizableValues`. */
   readonly history: History;
-  readonly faults: readonly Fault[];
+  readonly faults: readonly ReportedFault[];
   /** Some entry has no `:time`, so the instants are the numbers of the entries. */
   readonly untimed: boolean;
-}
-
-interface Fault {
-  readonly fault: string;
-  readonly what: string;
-  readonly begin: number;
-  end: number | null;
 }
 
 interface Event {
@@ -201,14 +195,14 @@ function operationOf(
 }
 
 /** A nemesis logs each action twice, when it starts and when it is done. */
-function faultsOf(events: readonly Event[]): readonly Fault[] {
-  const faults: Fault[] = [];
+function faultsOf(events: readonly Event[]): readonly ReportedFault[] {
+  let faults: ReportedFault[] = [];
   let previous: string | undefined;
   for (const { entry, at } of events) {
     const fault = labelOf(entry.get("f") ?? null);
     const value = entry.get("value") ?? null;
     if (HEALS.test(fault)) {
-      for (const open of faults) open.end ??= at;
+      faults = faults.map((it) => ({ ...it, end: it.end ?? at }));
     } else {
       const begin = fault === previous ? (faults.pop()?.begin ?? at) : at;
       faults.push({ fault, what: value === null ? "" : labelOf(value), begin, end: null });

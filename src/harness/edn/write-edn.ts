@@ -1,6 +1,6 @@
 import { toEDNString } from "edn-data";
 import type { EDNVal } from "edn-data";
-import type { History, Operation } from "../history.ts";
+import type { History, Operation } from "../../checker/history.ts";
 
 const TYPES = { ok: "ok", "not-applied": "fail", unknown: "info" } as const;
 
