@@ -23,8 +23,9 @@ const { metafile } = await build({
   splitting: true,
   platform: "node",
   format: "esm",
-  // It locates its native addon relative to its install directory.
-  external: ["level"],
+  // level locates its native addon relative to its install directory. supports-color is optional for
+  // ioredis' debug output, and only the development tools install it.
+  external: ["level", "supports-color"],
   plugins: [partsOfUndici],
   // CommonJS packages call `require` for Node's built-in modules.
   banner: {

@@ -13,6 +13,9 @@ import type { Shard } from "./harness/matrix.ts";
 import { RELEASES } from "./harness/run-options.ts";
 import type { RunOptions } from "./harness/run-options.ts";
 import { FAULTS } from "./nemesis/faults.ts";
+import { compareStores } from "./stores/compare-stores.ts";
+import type { CompareOptions } from "./stores/compare-stores.ts";
+import { selectTests, SUBJECTS } from "./stores/subjects.ts";
 import { WORKLOADS } from "../../src/harness/workload/workloads.ts";
 
 const RUNS = "jepsen-runs";
@@ -137,6 +140,18 @@ program
   .option("--shard <INDEX/COUNT>", "run only this shard of the tests", shard)
   .action(async (name: string, options: { out: string; seed: string; shard?: Shard }) => {
     process.exitCode = (await runMatrix(name, options)) ? 0 : 1;
+  });
+
+program
+  .command("stores")
+  .argument("[STORE[:WORKLOAD]...]", `${[...SUBJECTS.keys()].join(", ")} (default: all)`)
+  .description("run kv test run against Quorate, etcd and Redis under the same partitions")
+  .option("--seed <TEXT>", "seed of the partitions", "1")
+  .option("--no-faults", "run each workload for 3 s without partitions")
+  .option("--jobs <COUNT>", "clusters that run at a time", whole({ least: 1, most: 9 }), 4)
+  .option("--out <FOLDER>", "parent directory for the files of each run", RUNS)
+  .action(async (selectors: readonly string[], options: CompareOptions) => {
+    process.exitCode = (await compareStores(selectTests(selectors), options)) ? 0 : 1;
   });
 
 program

@@ -4,7 +4,7 @@ import { countsOf, verdictOf } from "../../harness/report/report.ts";
 import type { Report } from "../../harness/report/report.ts";
 
 /** What a violation of each checker means. */
-const MEANINGS = new Map([
+export const MEANINGS = new Map([
   ["regular", "stale reads"],
   ["monotonic-reads", "reads that went back in time"],
   ["no-resurrection", "old values that came back"],

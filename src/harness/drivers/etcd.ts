@@ -137,8 +137,7 @@ class Member implements Connection {
       method: "POST",
       path: `/v3/${route}`,
       body: JSON.stringify(request),
-      headersTimeout: this.#target.timeoutMs,
-      bodyTimeout: this.#target.timeoutMs,
+      signal: AbortSignal.timeout(this.#target.timeoutMs),
     });
     if (statusCode === 200) return (await body.json()) as T;
     const error = new Error(`status ${statusCode}: ${(await body.text()).trim().slice(0, 200)}`);
