@@ -118,6 +118,16 @@ describe("a lease of 10 s", () => {
     expect([lease.token, tokenOf({ contentType, etag: '"b-1"' })]).toEqual([10, 10]);
   });
 
+  test("backs off before it repeats a failed renewal", async () => {
+    const stage = new Stage();
+    await stage.held();
+    await stage.runUntil(4_000);
+    await stage.last.fail(unknown());
+    expect(stage.sent).toHaveLength(2);
+    await stage.runUntil(4_000 + limitsOf({ endpoints: [] }).backoffMs);
+    expect(stage.sent).toHaveLength(3);
+  });
+
   test.for([
     ["removes the version of its unconfirmed renewal", true],
     ["leaves another holder's version", false],
@@ -168,6 +178,16 @@ describe("acquiring", () => {
     await stage.runUntil(2_000);
     const [first, second, third] = stage.sent.map(({ call }) => call.writeId);
     expect([second === first, third === first, stage.sent.length]).toEqual([true, false, 3]);
+  });
+
+  test("sends at most one request in 100 ms to a node that does not wait", async () => {
+    const stage = new Stage();
+    void stage.leases.lock("job", {});
+    await stage.last.fail(unmet());
+    await stage.runUntil(99);
+    expect(stage.sent).toHaveLength(1);
+    await stage.runUntil(100);
+    expect(stage.sent).toHaveLength(2);
   });
 
   test("frees the key if it is aborted after its write was applied", async () => {

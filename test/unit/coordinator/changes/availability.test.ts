@@ -1,5 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { isSnapshotCursor } from "../../../../src/core/changes/change-cursor.ts";
+import { changeKey } from "../../../../src/core/changes/log-key.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { Copy } from "../../../support/virtual/copy.ts";
@@ -31,7 +33,63 @@ function slowReads(cluster: VirtualCluster, ms: number): void {
   };
 }
 
+test("a snapshot page waits 1 s for a silent member, not until its deadline (N=3 R=2)", async () => {
+  const cluster = await VirtualCluster.open();
+  await enableChanges(cluster);
+  await fill(cluster, 2, 10);
+  const first = await cluster.run(cluster.node(1).changes({ limit: 1 }));
+  cluster.silence([cluster.node(3)]);
+  const begun = cluster.time.now();
+  const next = await cluster.run(
+    cluster.node(1).changes({ since: first.cursor, timeoutMs: 5_000 }),
+  );
+  expect(next.changes).toHaveLength(1);
+  expect(cluster.time.now() - begun).toBeLessThan(1_100);
+});
+
+test("a node that loses its configuration lease while it builds a page does not return it", async () => {
+  const cluster = await VirtualCluster.open();
+  await enableChanges(cluster);
+  await cluster.time.advance(1_000);
+  const n1 = cluster.node(1);
+  let isSuspended = false;
+  cluster.fate = ({ from, leg, payload }) => {
+    if (leg !== "request" || from !== n1.id) return [1];
+    if (decodeRequest(payload).request.kind === "heartbeat") return [];
+    // Only the wall clock shows a suspend.
+    if (!isSuspended) n1.clock.wallOffsetMs += 60_000;
+    isSuspended = true;
+    return [1];
+  };
+  const { code } = await cluster.errorOf(n1.changes({ since: "now" }));
+  expect([isSuspended, code]).toEqual([true, "starting-or-draining"]);
+});
+
+test("changes=off deletes the bucket's log, each page once although the disk is slow", async () => {
+  const cluster = await VirtualCluster.open({ nodes: 1, bucket: { n: 1, r: 1, w: 1 } });
+  await enableChanges(cluster);
+  await fill(cluster, 3, 10);
+  const { disk } = cluster.node(1);
+  const [logKind] = changeKey(DEFAULT_BUCKET, 0);
+  let removed = 0;
+  disk.onRemoved = (key) => void (removed += key[0] === logKind ? 1 : 0);
+  const given = { changes: "off" } as const;
+  await cluster.run(
+    cluster.node(1).change({ kind: "put", name: DEFAULT_BUCKET, given, expect: "any" }),
+  );
+  await cluster.time.advance(5_000);
+  expect(removed).toBe(3);
+});
+
 describe("the change feed with all nodes up", () => {
+  test("ends a snapshot with the page that has its last key", async () => {
+    const cluster = await VirtualCluster.open();
+    await enableChanges(cluster);
+    await fill(cluster, 2, 10);
+    const { changes, cursor } = await cluster.run(cluster.node(1).changes({ limit: 2 }));
+    expect([changes.length, isSnapshotCursor(cursor)]).toEqual([2, false]);
+  });
+
   test.each(["now", undefined])(
     "responds on every node right after changes=on is acknowledged (since=%s)",
     async (since) => {

@@ -3,6 +3,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import { decodeSequencerResponse } from "../../../../src/core/messages/response.ts";
+import { USUAL_W } from "../../../../src/core/messages/sequencer.ts";
 import type {
   SequencerResponse,
   SequencerRequest,
@@ -70,6 +71,17 @@ describe("the repair of a register, asked for by a node whose document has anoth
   test("needs no more replicas than there are", async () => {
     const { repair } = await threeReplicas();
     expect(await repair(5)).toMatchObject({ kind: "unmet", acked: 3 });
+  });
+
+  test.each([
+    { requested: 3, what: "as many as it asks for above a majority", needed: 3 },
+    { requested: USUAL_W, what: "the proposer's own majority if it names no number", needed: 2 },
+  ])("needs $what", async ({ requested, needed }) => {
+    const { cluster, repair } = await threeReplicas();
+    for (const { disk } of cluster.nodes.slice(needed - 1)) {
+      disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());
+    }
+    expect(await repair(requested)).toMatchObject({ kind: "failed", error: { data: { needed } } });
   });
 
   test("still needs a majority", async () => {

@@ -20,6 +20,14 @@ describe("an increment (N=3)", () => {
     expect((await cluster.run(n3.increment(key))).counter).toBe(1);
   });
 
+  test("whose prepare phase gets no majority is reported as not applied", async () => {
+    const { cluster, key, n1, n2, n3 } = await openCounters();
+    for (const node of [n2, n3]) node.kill();
+    await cluster.time.advance(100);
+    const error = await cluster.errorOf(n1.increment(key));
+    expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
+  });
+
   test.each([
     ["5", { max: 5 }, "counter-limit", 5],
     ["0", { delta: -1, min: 0 }, "counter-limit", 0],

@@ -4,7 +4,12 @@ import type { NodeId } from "../../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import { checkVotesWithout, nextToRetire } from "../../../../src/core/layout/voters.ts";
+import {
+  checkVotesWithout,
+  nextToRetire,
+  parseVoterChange,
+  voterChangeJson,
+} from "../../../../src/core/layout/voters.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 
 const IDS = ["n1", "n2", "n3", "n4", "n5"].map(parseNodeId);
@@ -77,4 +82,16 @@ test("removing 2 of 3 members as dead is refused with the way out, not with advi
   expect(() => changedConfig(document, { ...NO_PLAN, dead: [N2, N3] })).toThrow(
     /^removing n2, n3 needs a majority of the 3 members, and only 1 would be left.*empty data directory/,
   );
+});
+
+test("a member's introduction keeps its address in JSON", () => {
+  const address = { host: "n1.example", port: 7_000 };
+  const change = {
+    kind: "introduce",
+    id: N1,
+    directory: "1".repeat(16),
+    claims: true,
+    address,
+  } as const;
+  expect(parseVoterChange(JSON.parse(JSON.stringify(voterChangeJson(change))))).toEqual(change);
 });

@@ -54,6 +54,11 @@ describe("a counter", () => {
     expect(counterOf(textOf("1", "gzip"))).toBeUndefined();
   });
 
+  test("is at most 32 bytes long, padding included", () => {
+    const padded = [32, 33].map((bytes) => counterOf(textOf("7".padStart(bytes, "0"))));
+    expect(padded).toEqual([7, undefined]);
+  });
+
   test("adds exactly as BigInt does, or not at all", () => {
     const bound = fc.option(integer, { nil: undefined });
     forAll([integer, integer, bound, bound], (value, delta, min, max) => {

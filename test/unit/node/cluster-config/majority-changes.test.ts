@@ -7,7 +7,7 @@ import { StorageError } from "../../../../src/ports/storage.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
-import { drain } from "../../../support/virtual/virtual-cluster.ts";
+import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const [N1, N2, N3] = ["n1", "n2", "n3"].map(parseNodeId) as [NodeId, NodeId, NodeId];
 const directoryOf = (id: NodeId): string => id.slice(1).repeat(16);
@@ -46,4 +46,13 @@ test("a change counts only after a while if the member that made it cannot store
   expect(changed.version).toBe(current.version + 1);
   // Until then this member itself may coordinate by the document before.
   expect(time.now()).toBeGreaterThan(4_000);
+});
+
+test("a change waits for the vote that completes its majority, which takes 200 ms", async () => {
+  const cluster = await VirtualCluster.open();
+  await cluster.time.advance(1_000);
+  cluster.fate = () => [100];
+  const put = { kind: "put", name: parseBucketName("b"), given: {}, expect: "any" } as const;
+  const { buckets } = await cluster.run(cluster.node(1).change(put));
+  expect(buckets.has(put.name)).toBe(true);
 });

@@ -170,6 +170,26 @@ test("the tombstone of an old value has a recent ballot, by which it is collecte
 });
 
 describe.skipIf(!needsFormer())("after an upgrade from the former release", () => {
+  test("until it is final, a value that an old node wrote below the watermark stays live", async () => {
+    const cluster = await opened({ programs: { 2: await formerNode() } });
+    const [n1, old] = [cluster.node(1), cluster.node(2)];
+    const key = cluster.keyOf(...cluster.nodes);
+    await cluster.run(n1.put(key, "old"));
+    await cluster.time.advance(20_000);
+    const watermarkMs = 1_000 * (n1.telemetry.gauge("floor") ?? 0);
+    for (const node of cluster.nodes) node.wallOffsetMs = -3_600_000;
+    await cluster.run(n1.stop());
+    const { version } = await cluster.run(old.put(key, "new", { ttlSeconds: 10 }));
+    expect(msOfTimestamp(version.stamp)).toBeLessThan(watermarkMs);
+    expect(old.register(key)?.version?.expiresAt).toBeLessThan(watermarkMs);
+    await cluster.run(n1.start());
+    await cluster.connected();
+    await cluster.whole();
+    const refusal = await cluster.errorOf(n1.put(key, "other", IF_ABSENT));
+    expect(refusal.code).toBe("condition-unmet");
+    expect(valueOf(await cluster.run(n1.get(key)))).toBe("new");
+  });
+
   test("registers are collected only once it is final, and by a watermark reached since", async () => {
     const former = await formerNode();
     const programs = { 1: former, 2: former, 3: former };

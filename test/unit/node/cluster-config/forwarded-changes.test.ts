@@ -1,0 +1,19 @@
+import { expect, test } from "vitest";
+import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
+import { ForwardedChanges } from "../../../../src/node/cluster-config/forwarded-changes.ts";
+import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+test("a coordinator-only node acknowledges a forwarded change only once it has adopted it", async () => {
+  const current = clusterConfigOf([parseNodeId("n1")]);
+  const events: string[] = [];
+  const changes = new ForwardedChanges({
+    client: { send: () => Promise.resolve({ kind: "ok", value: current }) },
+    clock: new VirtualTime({ drain }).clock(),
+    configManager: { current, adopt: () => drain().then(() => void events.push("adopted")) },
+    membership: { isAtLeast: () => true },
+  });
+  await changes.change({ kind: "put", name: parseBucketName("b"), given: {}, expect: "any" });
+  expect(events).toEqual(["adopted"]);
+});

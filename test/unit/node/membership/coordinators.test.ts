@@ -1,0 +1,47 @@
+import { expect, test } from "vitest";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import { Coordinators } from "../../../../src/node/membership/coordinators.ts";
+import { LEASE_EXPIRY_MS } from "../../../../src/node/membership/config-lease.ts";
+import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+const CONFIG = clusterConfigOf([parseNodeId("n1")]);
+const HEARTBEAT = { from: parseNodeId("c1"), documentVersion: CONFIG.version, isLeaving: false };
+
+/** A member that has received its first heartbeat from a coordinator-only node. */
+async function afterFirstHeartbeat(put: () => Promise<void>) {
+  const time = new VirtualTime({ drain });
+  const coordinators = await Coordinators.open(await new MemoryDisk().open(), {
+    clock: time.clock(),
+    clusterConfig: () => CONFIG,
+    put,
+    telemetry: new RecordingTelemetry(),
+  });
+  expect(coordinators.recordRequest(HEARTBEAT)).toBe(false);
+  await drain();
+  return { time, coordinators };
+}
+
+test("a member grants a coordinator-only node no lease until its disk records that it may", async () => {
+  let sync = (): void => {};
+  const { coordinators } = await afterFirstHeartbeat(() => new Promise((done) => (sync = done)));
+  expect(coordinators.recordRequest(HEARTBEAT)).toBe(false);
+  sync();
+  await drain();
+  expect(coordinators.recordRequest(HEARTBEAT)).toBe(true);
+});
+
+test("a member forgets a vanished coordinator-only node, and then keeps no timer", async () => {
+  const { time, coordinators } = await afterFirstHeartbeat(() => Promise.resolve());
+  coordinators.recordRequest(HEARTBEAT);
+  await time.advance(1_000);
+  coordinators.recordRequest({ ...HEARTBEAT, documentVersion: 0, from: parseNodeId("c2") });
+  coordinators.onConfig();
+  expect(coordinators.quietMs).toBe(0);
+  await time.advance(2 * LEASE_EXPIRY_MS);
+  expect(coordinators.quietMs).toBe(Infinity);
+  expect(await time.step()).toBe(false);
+});
