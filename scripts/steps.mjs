@@ -30,8 +30,8 @@ const BUILD = {
     "tsconfig.build.json",
     "docs/CLIENT.md",
     ...filesUnder("scripts", ".mjs"),
-    ...["src", "bench", "test/sim", "test/jepsen-like", "test/support"].flatMap((folder) =>
-      filesUnder(folder, ".ts"),
+    ...["src", "bench", "test/sim", "test/jepsen-like", "test/mutation", "test/support"].flatMap(
+      (folder) => filesUnder(folder, ".ts"),
     ),
     ...[".tsx", ".css", ".html", ".svg"].flatMap((ending) => filesUnder("src/pages", ending)),
   ],
