@@ -33,7 +33,7 @@ function slowReads(cluster: VirtualCluster, ms: number): void {
   };
 }
 
-test("a snapshot page waits 1 s for a silent member, not until its deadline (N=3 R=2)", async () => {
+test("a snapshot page waits only 1 s for a silent member (N=3 R=2)", async () => {
   const cluster = await VirtualCluster.open();
   await enableChanges(cluster);
   await fill(cluster, 2, 10);
@@ -65,7 +65,7 @@ test("a node that loses its configuration lease while it builds a page does not 
   expect([isSuspended, code]).toEqual([true, "starting-or-draining"]);
 });
 
-test("changes=off deletes the bucket's log, each page once although the disk is slow", async () => {
+test("changes=off deletes the bucket's log", async () => {
   const cluster = await VirtualCluster.open({ nodes: 1, bucket: { n: 1, r: 1, w: 1 } });
   await enableChanges(cluster);
   await fill(cluster, 3, 10);
