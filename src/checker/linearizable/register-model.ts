@@ -103,6 +103,12 @@ export class RegisterModel {
     return byCall.sort((a, b) => callOf(a) - callOf(b));
   }
 
+  /** Whether the write is a delete, or its version may expire. */
+  mayLeaveAbsent(index: number): boolean {
+    const value = this.versionOf(index);
+    return this.#deletes.has(value) || this.#expiring.has(value);
+  }
+
   isConditional(index: number): boolean {
     return this.#expected[index] !== ANYTHING;
   }

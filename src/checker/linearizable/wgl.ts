@@ -90,7 +90,7 @@ class Search {
   readonly #written: Int32Array;
   readonly #timeline: Timeline;
   readonly #unseen: ReadonlySet<number>;
-  /** The unseen writes without a condition. Only the first that is left is ever chosen. */
+  /** The unseen deletes and expiring puts without a condition. Only the first that is left is ever chosen. */
   readonly #interchangeable: Queue;
   readonly #stamped: Queue;
   readonly #seen: Configurations;
@@ -116,7 +116,9 @@ class Search {
     this.#timeline = new Timeline(operations);
     const unseen = model.unseen();
     this.#unseen = new Set(unseen);
-    this.#interchangeable = new Queue(unseen.filter((index) => !model.isConditional(index)));
+    this.#interchangeable = new Queue(
+      unseen.filter((index) => !model.isConditional(index) && model.mayLeaveAbsent(index)),
+    );
     this.#stamped = new Queue(stamped);
     const optional = plainValues ? this.#timeline.open : [];
     this.#seen = new Configurations(operations.length, optional);
@@ -191,7 +193,9 @@ class Search {
     if (twin !== undefined && this.#isChosen[twin] === 0) return false;
     if (last !== undefined && this.#twins.has(last) && !this.#model.requires(index, this.#value))
       return false;
-    if (this.#unseen.has(index)) return !this.#model.mayBeAbsent(this.#value);
+    if (this.#unseen.has(index)) {
+      return this.#model.mayLeaveAbsent(index) && !this.#model.mayBeAbsent(this.#value);
+    }
     return last === undefined || !this.#unseen.has(last) || this.#model.needsAbsence(index);
   }
 

@@ -116,6 +116,11 @@ describe("conditional writes", () => {
     });
   });
 
+  test("an unknown put that only another unknown write required does not hide an unknown delete", () => {
+    const unknown = [put("b", 2), put("c", 3, undefined, on("b")), remove("d", 4)];
+    expect(verdictOf([put("a", 0, 1), ...unknown, put("e", 5, 6, on(undefined))])).toBe("true");
+  });
+
   test("of two that follow upon one version one is too many", () => {
     const both = [put("a", 0, 1), put("b", 2, 9, on("a")), put("c", 2, 9, on("a"))];
     expect(verdictOf(both)).toBe("false");
