@@ -14,37 +14,43 @@ interface ReportOptions {
   readonly output: Output;
 }
 
-/** Checks the files of a run, writes its report and prints the verdict. */
-export async function reportRun(
-  folder: string,
-  run: RunRecord,
-  { junit, output }: ReportOptions,
-): Promise<Verdict> {
+/** A run whose report has been written. */
+export interface Reported {
+  readonly verdict: Verdict;
+  print(output: Output): Promise<void>;
+}
+
+/** Checks the files of a run, and writes its report. */
+export function reportRun(folder: string, run: RunRecord, junit: string | undefined): Reported {
   const report = fromFiles(folder, () => checkRun(folder, run));
   const errors = run.ending?.errors ?? {};
   const page = resolve(join(folder, REPORT_FILE));
   const extra = { namespace: run.namespace, report: page, faults: report.faults, errors };
-  let results;
   try {
-    results = writeReport(folder, report, { extra, junit });
+    const results = writeReport(folder, report, { extra, junit });
+    return {
+      verdict: results.verdict,
+      print: (output) =>
+        output.forPrograms
+          ? output.json(results)
+          : output.data(output.plain(`${verdictText(report, errors)}\nReport: ${page}\n`)),
+    };
   } catch (error) {
     throw fileError("write", (error as NodeJS.ErrnoException).path ?? folder, error);
   }
-  if (output.forPrograms) await output.json(results);
-  else await output.data(`${output.plain(verdictText(report, errors))}\nReport: ${page}\n`);
-  return results.verdict;
 }
 
 /** `kv test report`. @returns the exit code */
 export async function reportAgain(folder: string, options: ReportOptions): Promise<number> {
-  const { output } = options;
+  const { junit, output } = options;
   const run = fromFiles(folder, () => readRun(folder));
-  const verdict = await reportRun(folder, run, options);
+  const reported = reportRun(folder, run, junit);
+  await reported.print(output);
   if (run.ending === undefined) {
     if (run.heal !== undefined) await output.warn(`a fault may be active. To heal: ${run.heal}`);
     await output.warn(`${run.namespace} may still exist. To remove it: ${run.removal}`);
   }
-  return verdict === "true" ? EXIT.ok : EXIT.checkFailed;
+  return reported.verdict === "true" ? EXIT.ok : EXIT.checkFailed;
 }
 
 function fromFiles<T>(folder: string, read: () => T): T {

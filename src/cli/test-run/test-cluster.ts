@@ -16,6 +16,7 @@ import type { Shell } from "../shell.ts";
 import { planTest } from "./plan.ts";
 import type { Plan } from "./plan.ts";
 import { reportRun } from "./report-run.ts";
+import type { Reported } from "./report-run.ts";
 import type { RunFlags } from "./run-flags.ts";
 
 /** The time limit for a driver to open its store, or to clean up. */
@@ -27,6 +28,12 @@ interface Modules {
   readonly output: Output;
 }
 
+interface Outcome {
+  readonly reported: Reported;
+  /** An interruption, or a failure to heal. */
+  readonly failure: unknown;
+}
+
 /** `kv test run`. @returns the exit code */
 export async function testCluster(flags: RunFlags, modules: Modules): Promise<number> {
   const plan = await planTest(flags, modules.shell);
@@ -36,14 +43,24 @@ export async function testCluster(flags: RunFlags, modules: Modules): Promise<nu
     crashed.abort(new Error(`uncaught exception: ${messageOf(error)}`));
   const store = await openStore(plan, flags);
   process.on("uncaughtException", onCrash);
+  let outcome: Outcome;
   try {
     prepare(plan, store, flags);
     await announce(plan, store, modules.output);
-    return await runAndReport(plan, flags, { ...modules, store, crashed: crashed.signal });
+    outcome = await runAndReport(plan, flags, { ...modules, store, crashed: crashed.signal });
   } finally {
     await cleanUp(plan, flags, { store, output: modules.output });
     process.off("uncaughtException", onCrash);
   }
+  // Last, because a failure of stdout, such as a closed terminal, ends the process.
+  await outcome.reported.print(modules.output);
+  return exitCodeOf(outcome);
+}
+
+function exitCodeOf({ reported: { verdict }, failure }: Outcome): number {
+  if (failure !== undefined && !(failure instanceof Interrupted)) return EXIT.internal;
+  if (failure !== undefined && verdict !== "false") return EXIT.interrupted;
+  return verdict === "true" ? EXIT.ok : EXIT.checkFailed;
 }
 
 async function openStore({ driver, endpoints, run }: Plan, flags: RunFlags): Promise<Store> {
@@ -102,7 +119,7 @@ async function runAndReport(
   { options, nemesis, run }: Plan,
   { junit }: RunFlags,
   modules: Modules & { readonly store: Store; readonly crashed: AbortSignal },
-): Promise<number> {
+): Promise<Outcome> {
   const { shell, output, store, crashed } = modules;
   const onProgress = (text: string): void => void output.note(text).catch(() => undefined);
   const early = new AbortController();
@@ -124,18 +141,14 @@ async function runAndReport(
     failure = error;
   }
   // Printed first: a cluster that is not healed is more urgent than the report, which may fail too.
-  const isUnhealed = failure !== undefined && !(failure instanceof Interrupted);
-  if (isUnhealed) await output.error(failure);
+  if (failure !== undefined && !(failure instanceof Interrupted)) await output.error(failure);
   const ended = { ...run, ending };
   try {
     saveRun(options.folder, ended);
   } catch (error) {
     throw fileError("write", options.folder, error);
   }
-  const verdict = await reportRun(options.folder, ended, { junit, output });
-  if (isUnhealed) return EXIT.internal;
-  if (verdict !== "false" && failure instanceof Interrupted) return EXIT.interrupted;
-  return verdict === "true" ? EXIT.ok : EXIT.checkFailed;
+  return { reported: reportRun(options.folder, ended, junit), failure };
 }
 
 async function cleanUp(

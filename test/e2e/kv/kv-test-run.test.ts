@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "no
 import { join } from "node:path";
 import process from "node:process";
 import { expect, test } from "vitest";
+import { needs } from "../../support/needs.ts";
 import { kv, KV, RealKv, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -87,6 +88,22 @@ test("SIGTERM heals, reports and cleans up", async () => {
   run.child.kill("SIGTERM");
   expect((await run.ended).exitCode).toBe(130);
   expect(results()).toMatchObject({ verdict: "unknown", incomplete: "interrupted by SIGTERM" });
+  expect(leftovers()).toEqual([]);
+});
+
+/** Runs its arguments in a terminal, and closes the terminal once the fault is active. */
+const HANG_UP = `
+import os, pty, sys, time
+pid, terminal = pty.fork()
+if pid == 0: os.execv(sys.argv[1], sys.argv[1:])
+while not os.path.exists("fault"): time.sleep(0.05)
+os.close(terminal)
+os.waitpid(pid, 0)`;
+
+test.skipIf(!needs("python3"))("closing the terminal heals, reports and cleans up", async () => {
+  const { cwd, leftovers, results } = workspace();
+  await kv(["-c", HANG_UP, KV, ...LONG], { cwd, command: "python3" });
+  expect(results()).toMatchObject({ incomplete: "interrupted by SIGHUP" });
   expect(leftovers()).toEqual([]);
 });
 
