@@ -28,7 +28,9 @@ test("from the installed package, one command finds a stale read at R=W=1, and n
   await dev.shows(/is ready[^]*Ctrl-C/);
   const testAt = async (quorum: string) => {
     const flags = ["--nemesis", "dev", "--r", quorum, "--w", quorum, "--time", "8"];
-    const { exitCode, stdout } = await kv(["test", "run", ...flags, "--as-if-strict"], installed);
+    // With this many clients, some read from a node in the moment before it has caught up.
+    const argv = ["test", "run", ...flags, "--clients", "40", "--as-if-strict"];
+    const { exitCode, stdout } = await kv(argv, installed);
     return { exitCode, stdout: stdout.toString() };
   };
 
