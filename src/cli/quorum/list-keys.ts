@@ -22,7 +22,8 @@ export function listingQuorum(quorums: BucketQuorums): number | undefined {
  * Yields each key once, in byte order, with one page per listing in memory. Listings repair nothing.
  *
  * The listing at `r` merges the replicas, so it has the keys that only one of them holds, but omits a key whose delete
- * a replica has missed. A listing at R=1 through that replica has it, because a node queries itself first.
+ * a replica has missed. A listing at R=1 through that replica usually has it, because a node queries
+ * itself first, and another replica only if it is slow.
  *
  * @param clients each with one endpoint, the coordinator first
  * @param options without `r` for a strong bucket, which is always listed from a majority

@@ -15,7 +15,7 @@ export function addTestMatrix(group: KvCommand, shell: Shell, wrapAction: Action
       "Creates a scratch bucket with N=3 for each pair of R and W, partitions one node from the others, and reads " +
         "and writes on both sides. Prints which requests succeed and which anomalies appear, beside what the " +
         "guarantees predict. Without --nemesis it starts a temporary local cluster. With --nemesis it partitions " +
-        "the last member in --endpoints for about 15 s. It always heals and removes what it created. " +
+        "the last member in --endpoints for about 10 s. It always heals and removes what it created. " +
         "Exit code 9: an observation contradicts a guarantee.",
     )
     .option("--nemesis <FILE>", "commands that partition and heal the cluster at --endpoints")

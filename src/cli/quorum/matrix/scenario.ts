@@ -83,9 +83,12 @@ export async function runScenario(output: Output, scenario: Scenario): Promise<M
     const rows = probes.map(async ({ pair, probe }) => rowOf(pair, await probe.verify()));
     return { isolated, rows: await Promise.all(rows) };
   } finally {
-    await control
-      .close()
-      .finally(() => removeBuckets(output, configurer, isTemporary ? [] : buckets));
+    try {
+      // First, because a change of buckets waits for partitioned members.
+      await control.close();
+    } finally {
+      if (!isTemporary) await removeBuckets(output, configurer, buckets);
+    }
   }
 }
 

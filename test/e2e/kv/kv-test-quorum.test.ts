@@ -1,0 +1,104 @@
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import type { Matrix } from "../../../src/cli/quorum/matrix/scenario.ts";
+import { Proxies } from "../../../src/harness/links/proxies.ts";
+import { kvMain } from "../../support/build-of.ts";
+import { FakeNode, found } from "../../support/fakes/fake-node.ts";
+import { startCluster } from "../../support/processes/cluster.ts";
+import type { Cluster } from "../../support/processes/cluster.ts";
+import { RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { kv } from "../../support/processes/shell.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+const IDS = ["n1", "n2", "n3"];
+
+describe("kv test matrix on a temporary cluster", () => {
+  test("observes exactly what theory predicts, catches a mutant, and leaves no files", async () => {
+    const TMPDIR = temporaryFolder();
+    const run = new RealKv(["test", "matrix", "-o", "json"], { env: { TMPDIR } });
+    // At the same time, because both mostly wait for a lease to expire.
+    const mutant = new RealKv([kvMain("suspicion-changes-quorum"), "test", "matrix"], {
+      env: { TMPDIR },
+      command: process.execPath,
+    });
+    const [{ exitCode, stderr }, caught] = await Promise.all([run.ended, mutant.ended]);
+    expect(caught.exitCode, mutant.stdout + mutant.stderr).toBe(9);
+    expect(mutant.stdout).toContain("! R=3 W=1 MAJ READ: the request succeeded");
+    expect(exitCode, run.stdout + stderr).toBe(0);
+    const { rows } = JSON.parse(run.stdout) as Matrix;
+    expect(rows).toHaveLength(9);
+    expect(rows.map(({ observed }) => observed)).toEqual(rows.map(({ predicted }) => predicted));
+    expect(stderr).toContain("temporary local cluster");
+    expect(readdirSync(TMPDIR)).toEqual([]);
+  });
+});
+
+describe("on a running cluster without background repair (N=3)", () => {
+  let proxies: Proxies;
+  let cluster: Cluster;
+  beforeAll(async () => {
+    proxies = await Proxies.start(IDS);
+    const nodeOptions = { antiEntropyKeysPerSecond: "0" };
+    cluster = await startCluster({ nodes: 3, nodeOptions, ...proxies.placement });
+  });
+  afterAll(async () => {
+    await cluster.stop();
+    await proxies[Symbol.asyncDispose]();
+  });
+
+  async function run(...words: readonly string[]): Promise<{ exitCode: number; text: string }> {
+    const { exitCode, stdout } = await kv(words, { env: { KV_ENDPOINTS: cluster.urls.join(",") } });
+    return { exitCode, text: stdout.toString() };
+  }
+
+  test("kv test matrix heals and removes its buckets after Ctrl-C", async () => {
+    await using switchboard = await FakeNode.open(({ path }) => {
+      const [, action, node = ""] = path.split("/");
+      if (action === "heal") proxies.heal();
+      else for (const to of IDS.filter((id) => id !== node)) proxies.cut({ from: node, to });
+      return found("");
+    });
+    const command = (action: string): string =>
+      `"${process.execPath}" -e 'fetch(process.argv[1])' ${switchboard.url}/${action}/"$NODE"`;
+    const file = join(temporaryFolder(), "nemesis.json");
+    const nemesis = { nodes: IDS, partition: command("partition"), heal: command("heal") };
+    writeFileSync(file, JSON.stringify(nemesis));
+    const matrix = new RealKv(["test", "matrix", "-e", cluster.urls.join(","), "--nemesis", file]);
+    await waitFor("the partition", () => switchboard.requests[0]);
+    matrix.child.kill("SIGINT");
+    expect((await matrix.ended).exitCode, matrix.stderr).toBe(130);
+    expect(switchboard.requests.map(({ path }) => path)).toEqual(["/partition/n3", "/heal/n3"]);
+    const { buckets } = JSON.parse((await run("bucket", "ls", "-o", "json")).text) as {
+      buckets: readonly unknown[];
+    };
+    expect(buckets).toMatchObject([{ name: "default" }]);
+  });
+
+  test("kv test quorum finds what replicas missed, and repairs none of it", async () => {
+    const succeeds = (...words: readonly string[]): Promise<true> =>
+      waitFor(words.join(" "), async () => (await run(...words)).exitCode === 0 || undefined);
+    for (const key of ["user/ada", "user/bob"]) {
+      await succeeds("put", key, "old", "-w", "all");
+    }
+    await succeeds("test", "quorum", "--prefix", "user/");
+    await cluster.node("n3").kill();
+    await succeeds("put", "user/bob", "new");
+    await cluster.node("n2").kill();
+    await succeeds("put", "user/joe", "new", "-w", "1");
+    expect((await run("test", "quorum")).exitCode).toBe(5);
+    expect((await run("test", "quorum", "user/joe", "--r", "1", "--w", "1")).exitCode).toBe(9);
+    await cluster.mend();
+    await succeeds("test", "quorum");
+    for (let pass = 0; pass < 2; pass++) {
+      const { exitCode, text } = await run("test", "quorum", "--prefix", "user/");
+      const differences = text.match(/^'.*/gm) ?? [];
+      expect(differences.map((line) => line.split(/[:,] /).toSorted().join(", "))).toEqual([
+        "'user/bob', n1 agrees, n2 agrees, n3 stale",
+        "'user/joe', n1 agrees, n2 missing, n3 missing",
+      ]);
+      expect(exitCode).toBe(9);
+    }
+  });
+});
