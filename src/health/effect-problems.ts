@@ -1,5 +1,5 @@
 import type { BucketEffect, Problem } from "./report.ts";
-import type { Absent } from "./quorum-sides.ts";
+import type { Absent } from "../core/quorum/availability.ts";
 import { namesText } from "./names.ts";
 
 /** Reports unavailable buckets, one problem per group with the same symptoms. The causes are reported separately. */

@@ -1,6 +1,6 @@
 import type { ExplainedReplica, KeyExplanation } from "../../client/responses/key-explanation.ts";
 import { assert } from "../../core/assert.ts";
-import type { Conditions } from "../../health/quorum-sides.ts";
+import type { Conditions } from "../../core/quorum/availability.ts";
 import { obstaclesOf, roleOf, stateOf } from "./bucket-quorums.ts";
 import type { BucketQuorums, Role } from "./bucket-quorums.ts";
 import { verdictOf } from "./verdict.ts";

@@ -6,7 +6,7 @@ import { hasCode } from "../../core/errors.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 import { absentOf } from "../../health/effects.ts";
 import { layoutOf } from "../../health/placement.ts";
-import type { Absent } from "../../health/quorum-sides.ts";
+import type { Absent } from "../../core/quorum/availability.ts";
 import type { EndpointReport } from "../../health/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { examine } from "../status/examine.ts";

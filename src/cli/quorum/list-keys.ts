@@ -1,7 +1,7 @@
 import type { KvClient, ListOptions } from "../../client/client.ts";
 import { hasProperty } from "../../core/buckets/bucket-properties.ts";
 import { compareBytes, utf8 } from "../../core/encoding/bytes.ts";
-import { readObstacle } from "../../health/quorum-sides.ts";
+import { readObstacle } from "../../core/quorum/availability.ts";
 import type { BucketQuorums } from "./bucket-quorums.ts";
 
 /** The most replicas per partition that a listing can query now; undefined if no listing can succeed. */

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { absentOf, effectsOf } from "../../../../src/health/effects.ts";
-import type { Absent } from "../../../../src/health/quorum-sides.ts";
+import type { Absent } from "../../../../src/core/quorum/availability.ts";
 import { layoutOf as placementOf } from "../../../../src/health/placement.ts";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
