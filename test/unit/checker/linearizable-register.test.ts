@@ -2,7 +2,10 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { closeUnknown } from "../../../src/checker/linearizable/close-unknown.ts";
 import type { History, Operation, Verdict } from "../../../src/checker/history.ts";
-import { linearizableRegister } from "../../../src/checker/linearizable/linearizable-register.ts";
+import {
+  linearizableRegister,
+  linearizableValues,
+} from "../../../src/checker/linearizable/linearizable-register.ts";
 import { minimalConflict } from "../../../src/checker/linearizable/minimal-conflict.ts";
 import { linearize } from "../../../src/checker/linearizable/wgl.ts";
 import { forAll } from "../core/support/for-all.ts";
@@ -118,7 +121,9 @@ describe("conditional writes", () => {
 
   test("an unknown put that only another unknown write required does not hide an unknown delete", () => {
     const unknown = [put("b", 2), put("c", 3, undefined, on("b")), remove("d", 4)];
-    expect(verdictOf([put("a", 0, 1), ...unknown, put("e", 5, 6, on(undefined))])).toBe("true");
+    const seen = history([put("a", 0, 1), ...unknown, put("e", 5, 6, on(undefined))]);
+    expect(linearizableRegister(seen).verdict).toBe("true");
+    expect(linearizableValues(seen).verdict).toBe("true");
   });
 
   test("of two that follow upon one version one is too many", () => {

@@ -101,7 +101,8 @@ test("with repeated values the verdict is that of brute force, also after writin
 describe("writing", () => {
   test("a correct history stays correct", () => {
     forAll([atomicHistory({ operationsMax: 40, keys: 2 })], ({ operations }) => {
-      if (operations.length > 0) expect(verdictOf(exported(operations))).toBe("true");
+      if (operations.length === 0) return;
+      expect(verdictOf(exported(operations))).toBe("true");
     });
   });
 
