@@ -99,7 +99,13 @@ function testArguments(flags: RunFlags): readonly string[] {
   const { workload, time, clients, n, r, w, nemesis, seed } = flags;
   const values = Object.entries({
     driver: flags.driver === QUORATE ? undefined : flags.driver,
-    ...{ workload, time, clients, n, r, w, nemesis },
+    workload,
+    time,
+    clients,
+    n,
+    r,
+    w,
+    nemesis,
     faults: flags.faults?.join(","),
     "fault-seconds": flags.faultSeconds,
     seed,

@@ -15,7 +15,10 @@ export function readFaults(folder: string): readonly FaultSpan[] {
 /** @throws Error that names the first malformed line */
 export function readHistory(folder: string): History {
   const file = join(folder, HISTORY_FILE);
-  const parsed = parseHistory(linesOf(file));
+  const lines = linesOf(file);
+  // A run may die before its first operation has ended.
+  if (lines.length === 0) return { operations: [], replicas: [] };
+  const parsed = parseHistory(lines);
   if (parsed.kind === "history") return parsed.history;
   const [first] = parsed.lines;
   throw new Error(`${file}, line ${first?.line}: ${first?.problem}`);

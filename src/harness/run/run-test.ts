@@ -62,9 +62,11 @@ export async function runTest(options: TestOptions, modules: TestModules): Promi
   const ticker = setInterval(() => progress(`${recorder.ended} operations`), PROGRESS_MS);
   let incomplete: string | undefined;
   try {
-    await injectFaults(options, { ...modules, recorder, rng, onProgress: progress }).finally(() =>
-      load.stop(),
-    );
+    try {
+      await injectFaults(options, { ...modules, recorder, rng, onProgress: progress });
+    } finally {
+      await load.stop();
+    }
     signal.throwIfAborted();
     progress("reading every key back through each endpoint");
     const [unread] = await readBack(workload, { store, recorder, signal });
@@ -93,7 +95,9 @@ async function injectFaults(options: TestOptions, modules: FaultModules): Promis
   const over = new AbortController();
   try {
     const time = sleep(durationMs, undefined, { signal: AbortSignal.any([signal, over.signal]) });
-    await Promise.race([time, scheduler.finished]).finally(() => scheduler.stop());
+    // An interruption and a failed fault both end the wait; `stop` throws the latter.
+    await Promise.race([time, scheduler.finished]).catch(() => undefined);
+    await scheduler.stop();
   } finally {
     over.abort();
     // A failed injection or heal has left its fault active.

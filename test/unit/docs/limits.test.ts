@@ -30,7 +30,10 @@ test(`no hand-written page has more than ${LINES_MAX} lines`, () => {
   expect(long).toEqual([]);
 });
 
-const examples = readdirSync("examples").filter((name) => !name.includes("."));
+/** The example applications. examples/nemesis is configuration for three kinds of deployment. */
+const examples = readdirSync("examples").filter(
+  (name) => !name.includes(".") && name !== "nemesis",
+);
 
 test.each(examples)("the example %s has under 80 lines, and a README of at most 10", (name) => {
   const folder = join("examples", name);

@@ -44,6 +44,10 @@ test("a run does not pass without an acknowledged write, or without the fault it
   expect(report.neverSeen).toEqual(["a write was acknowledged", "a fault was injected"]);
 });
 
+test("a run that died before its first operation is undecided", () => {
+  expect(verdictOf(checkRun(temporaryFolder(), RUN))).toBe("unknown");
+});
+
 test("kv test run offers every workload", () => {
   expect(WORKLOAD_NAMES.toSorted()).toEqual([...TEST_WORKLOADS.keys()].toSorted());
 });
