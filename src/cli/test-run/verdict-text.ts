@@ -19,7 +19,7 @@ export const MEANINGS = new Map([
   ["linearizable-register", "operations that are not linearizable"],
   ["set-full", "lost or missing writes"],
   ["counter", "wrong counter values"],
-  ["atomic-counter", "lost or repeated increments"],
+  ["atomic-counter", "counter values that repeated or went back"],
   ["mutual-exclusion", "two holders of one lock"],
   ["fencing-tokens", "fencing tokens that did not grow"],
 ]);

@@ -1,12 +1,17 @@
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
+import type { Store } from "../../../src/harness/driver/driver.ts";
+import { etcdDriver } from "../../../src/harness/drivers/etcd.ts";
+import { redisDriver } from "../../../src/harness/drivers/redis.ts";
 import { needsConda } from "../../support/conda-tools.ts";
 import { folderPrefix, removeFolder } from "../../support/processes/leftovers.ts";
 import { kv } from "../../support/processes/real-kv.ts";
 import { PROJECT } from "../../support/project.ts";
 import { jepsen } from "../jepsen-process.ts";
-import { needsNetwork } from "../nemesis/network.ts";
+import { needsNetwork, Network } from "../nemesis/network.ts";
+import { startEtcd, startRedis } from "./clusters.ts";
+import { Site } from "./site.ts";
 
 function scratch(): string {
   const folder = mkdtempSync(folderPrefix("test"));
@@ -57,6 +62,40 @@ describe.skipIf(!needsNetwork() || !needsConda("etcd", "redis-server"))("other s
     const { status, output } = jepsen(scratch(), "stores", "--no-faults", "--jobs", "6", ...tests);
     expect(verdictsOf(output), output).toEqual(tests.map(() => expect.stringMatching(/ passed$/)));
     expect(status).toBe(0);
+  });
+
+  test.each([
+    {
+      driver: etcdDriver,
+      start: startEtcd,
+      option: "reads",
+      refusal: /linearizable or serializable/,
+    },
+    {
+      driver: redisDriver,
+      start: startRedis,
+      option: "primary",
+      refusal: /'wrong' .*unknown name/,
+    },
+  ])("$driver.name removes only its namespace, and names a wrong option", async (subject) => {
+    const network = new Network(Site.ids(0));
+    onTestFinished(() => network[Symbol.dispose]());
+    const cluster = await subject.start(new Site(network, 0), scratch());
+    onTestFinished(() => cluster.stop());
+    const open = async (namespace: string, options = {}): Promise<Store> => {
+      const target = { endpoints: cluster.endpoints, workload: "register", timeoutMs: 30_000 };
+      const store = await subject.driver.open({ ...target, namespace, options });
+      onTestFinished(() => store.close());
+      return store;
+    };
+    const stores = await Promise.all(["a*", "a*0", "ab"].map((namespace) => open(namespace)));
+    for (const { connections } of stores) await connections[0]?.put("key", "value");
+    await stores[0]?.cleanUp();
+    const left = await Promise.all(
+      stores.map(async ({ connections }) => connections[1]?.get("key")),
+    );
+    expect(left.map((entry) => entry?.value)).toEqual([undefined, "value", "value"]);
+    await expect(open("a", { [subject.option]: "wrong" })).rejects.toThrow(subject.refusal);
   });
 });
 
