@@ -13,7 +13,7 @@ import type { Row, RunResults } from "./verdict-table.ts";
  * The pause before a fault is at most 3 s, so 34 s always hold three complete partitions: one for each node, whichever
  * leads. A Sentinel failover takes about 2 s, or 5 s more after a split vote.
  */
-const PARTITIONED = ["--time", "34", "--fault-seconds", "8"];
+const PARTITIONED = ["--nemesis", "nemesis.json", "--time", "34", "--fault-seconds", "8"];
 const HEALTHY = ["--time", "3"];
 
 export interface CompareOptions {
@@ -65,14 +65,10 @@ async function runOne(
   writeFileSync(join(out, "nemesis.json"), `${JSON.stringify(site.nemesis(), undefined, 2)}\n`);
   const cluster = await subject.start(site, out);
   try {
-    const { exitCode, stdout, stderr } = await kv(
-      [
-        ...["test", "run", "--endpoints", cluster.endpoints.join(","), ...subject.flags],
-        ...["--workload", workload, "--seed", seed, "--out", ".", "--output", "json"],
-        ...(faults ? ["--nemesis", "nemesis.json", ...PARTITIONED] : HEALTHY),
-      ],
-      { cwd: out },
-    );
+    const target = ["--endpoints", cluster.endpoints.join(","), ...subject.flags];
+    const load = ["--workload", workload, "--seed", seed, ...(faults ? PARTITIONED : HEALTHY)];
+    const argv = ["test", "run", ...target, ...load, "--out", ".", "--output", "json"];
+    const { exitCode, stdout, stderr } = await kv(argv, { cwd: out });
     writeFileSync(join(out, "kv.log"), stderr);
     if (exitCode === 0 || exitCode === 9) return JSON.parse(stdout.toString()) as RunResults;
     throw new Error(`kv exited with ${exitCode}:\n${stderr}`);

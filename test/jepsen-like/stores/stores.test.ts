@@ -32,9 +32,13 @@ describe.skipIf(!needsNetwork() || !needsConda("etcd", "redis-server"))("other s
     const { status, output } = jepsen(
       scratch(),
       "stores",
-      ...["quorate:register", "quorate:cas", "quorate:set"],
-      ...["etcd-linearizable:register", "etcd-linearizable:set"],
-      ...["etcd-serializable:register", "redis:set"],
+      "quorate:register",
+      "quorate:cas",
+      "quorate:set",
+      "etcd-linearizable:register",
+      "etcd-linearizable:set",
+      "etcd-serializable:register",
+      "redis:set",
     );
     expect(verdictsOf(output), output).toEqual([
       "Quorate register passed",
