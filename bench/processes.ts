@@ -14,6 +14,8 @@ const TICKS_PER_SECOND = 100;
 const PARENT = 1;
 const USER_TICKS = 11;
 const SYSTEM_TICKS = 12;
+const CHILD_USER_TICKS = 13;
+const CHILD_SYSTEM_TICKS = 14;
 
 /**
  * The sum over these processes and their descendants, measured the same way for every contender
@@ -58,6 +60,12 @@ function usageOfOne(pid: number): Usage {
 export function threadsOf(pid: number): { readonly main: number; readonly others: number } {
   const main = secondsIn(statOf(pid, `/task/${pid}`));
   return { main, others: secondsIn(statOf(pid)) - main };
+}
+
+/** Seconds of CPU time of this process's children that have exited. */
+export function exitedChildrenCpuSeconds(): number {
+  const stat = statOf(process.pid);
+  return (Number(stat[CHILD_USER_TICKS]) + Number(stat[CHILD_SYSTEM_TICKS])) / TICKS_PER_SECOND;
 }
 
 function secondsIn(stat: readonly string[]): number {

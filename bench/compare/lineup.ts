@@ -72,6 +72,6 @@ function whyAbsent(name: string, only: readonly string[]): string | undefined {
   return `'${needed.program}' is not on PATH (Debian: apt-get install ${needed.debian})`;
 }
 
-function isInstalled(program: string): boolean {
+export function isInstalled(program: string): boolean {
   return spawnSync(program, ["--version"]).error === undefined;
 }

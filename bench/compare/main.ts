@@ -6,6 +6,7 @@
 import type { Contender } from "../contenders/contender.ts";
 import { save } from "../report/save.ts";
 import { hasWrk } from "../load/wrk.ts";
+import { compareClients } from "./clients/run.ts";
 import { startLineup } from "./lineup.ts";
 import { parseOptions } from "./options.ts";
 import { pageOf } from "./report/page.ts";
@@ -13,14 +14,17 @@ import { tableText } from "./report/table.ts";
 import { compare } from "./run.ts";
 
 const running: Contender[] = [];
+const opened: (() => Promise<unknown>)[] = [];
 
 /** Stops in reverse order, so that nginx stops before its upstream nodes. */
 async function stopAll(): Promise<void> {
   for (let last = running.pop(); last !== undefined; last = running.pop()) await last.stop();
+  for (let close = opened.pop(); close !== undefined; close = opened.pop()) await close();
 }
 
 async function main(): Promise<void> {
   const options = parseOptions(process.argv.slice(2));
+  if (options.matrix === "clients") return compareClients(options, (close) => opened.push(close));
   if (!hasWrk()) {
     console.error(
       "wrk is not on PATH (Debian: apt-get install wrk): autocannon makes the load instead",

@@ -9,16 +9,22 @@ export interface Workload {
   readonly quorum: Quorum;
 }
 
-interface Mix {
-  readonly name: "PUT" | "GET" | "90/10" | "90/10 zipf";
+export interface Mix {
+  readonly name: "PUT" | "GET" | "90/10" | "90/10 zipf" | `YCSB ${"A" | "B" | "C"}`;
   readonly getShare: number;
   readonly keys: KeyChoice;
 }
 
-const PUT: Mix = { name: "PUT", getShare: 0, keys: "uniform" };
-const GET: Mix = { name: "GET", getShare: 1, keys: "uniform" };
+export const PUT: Mix = { name: "PUT", getShare: 0, keys: "uniform" };
+export const GET: Mix = { name: "GET", getShare: 1, keys: "uniform" };
 const MIXED: Mix = { name: "90/10", getShare: 0.9, keys: "uniform" };
 const HOT: Mix = { name: "90/10 zipf", getShare: 0.9, keys: "zipf" };
+/** The core workloads of Cooper et al., 2010, with whole values in place of fields. */
+export const YCSB: readonly Mix[] = [
+  { name: "YCSB A", getShare: 0.5, keys: "zipf" },
+  { name: "YCSB B", getShare: 0.95, keys: "zipf" },
+  { name: "YCSB C", getShare: 1, keys: "zipf" },
+];
 
 const VALUE_SIZES = [100, 1_024, 16_384] as const;
 const QUORUMS = ["one", "quorum", "all"] as const;

@@ -1,7 +1,7 @@
 import type { Footprint } from "./footprint.ts";
 import type { Absence } from "./lineup.ts";
 import type { Machine } from "../machine.ts";
-import type { CompareOptions } from "./options.ts";
+import type { MatrixOptions } from "./options.ts";
 import type { Sample } from "./sample.ts";
 import type { Row } from "./summary.ts";
 
@@ -9,7 +9,7 @@ import type { Row } from "./summary.ts";
 export interface Results {
   readonly format: 1;
   readonly machine: Machine;
-  readonly options: CompareOptions;
+  readonly options: MatrixOptions;
   readonly contenders: readonly { readonly name: string; readonly promise: string }[];
   readonly absent: readonly Absence[];
   /** Workloads that a contender does not offer. */

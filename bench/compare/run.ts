@@ -10,8 +10,9 @@ import { thisMachine } from "../machine.ts";
 import { keySetOf } from "../load/keys.ts";
 import { matrixOf, OFFERED } from "./matrix.ts";
 import type { Workload } from "./matrix.ts";
-import type { CompareOptions } from "./options.ts";
+import type { CompareOptions, MatrixOptions } from "./options.ts";
 import type { Results } from "./results.ts";
+import { interleaved } from "./rounds.ts";
 import { takeSample } from "./sample.ts";
 import type { Sample } from "./sample.ts";
 import { rowsOf } from "./summary.ts";
@@ -21,7 +22,7 @@ const WARM_UP_SECONDS = 1;
 type Drive = (load: Load) => Promise<LoadResult>;
 
 /** Fills all contenders, then drives them in closed loops, then in open loops. */
-export async function compare(options: CompareOptions, lineup: Lineup): Promise<Results> {
+export async function compare(options: MatrixOptions, lineup: Lineup): Promise<Results> {
   const machine = thisMachine();
   const matrix = matrixOf(options.matrix);
   const run = new Run(options, lineup.contenders);
@@ -79,19 +80,15 @@ class Run {
     }
   }
 
-  /**
-   * Interleaves the measurements: each round runs every workload on every contender, so a busy
-   * minute on the machine affects them all. Each round starts with a different contender.
-   */
   async rounds(workloads: readonly Workload[], by: Drive): Promise<readonly Sample[]> {
     const samples: Sample[] = [];
-    for (let round = 0; round < this.#options.rounds; round += 1) {
-      for (const workload of workloads) {
-        for (const contender of rotated(this.#contenders, round)) {
-          const sample = await this.#sample(contender, { workload, round }, by);
-          if (sample !== undefined) samples.push(sample);
-        }
-      }
+    for (const { contender, ...what } of interleaved(
+      this.#options.rounds,
+      workloads,
+      this.#contenders,
+    )) {
+      const sample = await this.#sample(contender, what, by);
+      if (sample !== undefined) samples.push(sample);
     }
     return samples;
   }
@@ -136,9 +133,4 @@ class Run {
         ),
     );
   }
-}
-
-function rotated<T>(list: readonly T[], by: number): readonly T[] {
-  const start = list.length === 0 ? 0 : by % list.length;
-  return [...list.slice(start), ...list.slice(0, start)];
 }

@@ -17,7 +17,7 @@ export interface Sample {
 
 /** Runs the load, and reads the servers' resource usage from the kernel before and after. */
 export async function takeSample(
-  contender: Contender,
+  contender: Pick<Contender, "name" | "pids">,
   { workload, round }: { workload: Workload; round: number },
   drive: () => Promise<LoadResult | OpenLoadResult>,
 ): Promise<Sample> {

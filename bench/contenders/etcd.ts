@@ -11,8 +11,18 @@ const MEMBERS = 3;
 /** Quota of each member's database. The default of 2 GB would stop a long run with large values. */
 const QUOTA_BYTES = 8 * 2 ** 30;
 
-/** Three members of etcd through its JSON gateway; the load goes to the leader, which is its best case. */
-export async function startEtcd(): Promise<Contender> {
+/** Paths of PEM files. */
+interface TlsFiles {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+/**
+ * Three members of etcd through its JSON gateway; the load goes to the leader, which is its best case. With `tls`, this
+ * process's `fetch` must trust the CA.
+ */
+export async function startEtcd(tls?: TlsFiles): Promise<Contender & { readonly url: string }> {
   const data = await mkdtemp(join(tmpdir(), "quorate-bench-etcd-"));
   const ports = await freePorts(2 * MEMBERS);
   const members: Started[] = [];
@@ -20,11 +30,12 @@ export async function startEtcd(): Promise<Contender> {
     await Promise.all(members.map((member) => member.stop()));
     await rm(data, { recursive: true, force: true });
   };
-  const clients = ports.slice(0, MEMBERS).map((port) => `http://127.0.0.1:${port}`);
-  const peers = ports.slice(MEMBERS).map((port) => `http://127.0.0.1:${port}`);
+  const scheme = tls === undefined ? "http" : "https";
+  const clients = ports.slice(0, MEMBERS).map((port) => `${scheme}://127.0.0.1:${port}`);
+  const peers = ports.slice(MEMBERS).map((port) => `${scheme}://127.0.0.1:${port}`);
   try {
     for (const index of clients.keys()) {
-      members.push(await Started.spawn("etcd", memberArgs(index, { clients, peers, data })));
+      members.push(await Started.spawn("etcd", memberArgs(index, { clients, peers, data, tls })));
     }
     for (const [index, member] of members.entries()) {
       await member.ready(() => isOk(`${clients[index]}/health`));
@@ -36,6 +47,7 @@ export async function startEtcd(): Promise<Contender> {
       pids: members.map(({ pid }) => pid),
       folders: [data],
       ownStorage: true,
+      url,
       target: (service) => etcdTarget(url, service),
       stop,
     };
@@ -47,7 +59,12 @@ export async function startEtcd(): Promise<Contender> {
 
 function memberArgs(
   index: number,
-  all: { clients: readonly string[]; peers: readonly string[]; data: string },
+  all: {
+    clients: readonly string[];
+    peers: readonly string[];
+    data: string;
+    tls: TlsFiles | undefined;
+  },
 ): readonly string[] {
   const client = all.clients[index] ?? "";
   const peer = all.peers[index] ?? "";
@@ -63,6 +80,14 @@ function memberArgs(
     "initial-cluster-state": "new",
     "quota-backend-bytes": String(QUOTA_BYTES),
     "log-level": "error",
+    ...(all.tls && {
+      "cert-file": all.tls.cert,
+      "key-file": all.tls.key,
+      "peer-cert-file": all.tls.cert,
+      "peer-key-file": all.tls.key,
+      "peer-trusted-ca-file": all.tls.ca,
+      "peer-client-cert-auth": "true",
+    }),
   };
   return Object.entries(options).map(([name, value]) => `--${name}=${value}`);
 }

@@ -9,7 +9,7 @@ import { freePorts } from "../../test/support/processes/free-ports.ts";
 import type { Contender, Refusal, Service } from "./contender.ts";
 
 const SERVERS = 3;
-const BUCKET = "bench";
+export const BUCKET = "bench";
 const STREAM = `KV_${BUCKET}`;
 /** What `nats kv add bench --replicas 3` asks for. */
 const STREAM_CONFIG = {
@@ -29,7 +29,7 @@ const TRIES_MAX = 100;
 const PAUSE_MS = 200;
 
 /** Three servers of NATS with JetStream, and a key-value bucket on all; the load goes to its leader, the best case. */
-export async function startNats(): Promise<Contender> {
+export async function startNats(): Promise<Contender & { readonly port: number }> {
   const data = await mkdtemp(join(tmpdir(), "quorate-bench-nats-"));
   const ports = await freePorts(2 * SERVERS);
   const [clients, routes] = [ports.slice(0, SERVERS), ports.slice(SERVERS)];
@@ -51,6 +51,7 @@ export async function startNats(): Promise<Contender> {
       pids: servers.map(({ pid }) => pid),
       folders: [data],
       ownStorage: true,
+      port,
       target: (service) => natsTarget(port, service),
       stop,
     };

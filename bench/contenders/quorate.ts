@@ -14,7 +14,7 @@ export const KV_FLAGS = ["--max-semi-space-size=32", "--no-allocation-site-prete
 export const KV_MODULES = join(ROOT, "dist", "src", "cli", "main.js");
 
 const STRONG_BUCKET = "strong";
-const ASYNC_BUCKET = "async";
+export const ASYNC_BUCKET = "async";
 
 export interface Cluster extends Contender {
   /** The client URL of each node, n1 first. */
@@ -102,7 +102,7 @@ export async function startAsync(cluster: Cluster): Promise<Contender> {
   };
 }
 
-async function createBucket(url: string, name: string, properties: object): Promise<void> {
+export async function createBucket(url: string, name: string, properties: object): Promise<void> {
   const request = { method: "PUT", body: JSON.stringify(properties) };
   const response = await fetch(`${url}/v1/buckets/${name}`, request);
   if (!response.ok) throw new Error(`no bucket '${name}': ${await response.text()}`);

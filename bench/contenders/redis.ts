@@ -12,7 +12,7 @@ const REPLICAS = 2;
 const WAIT_MS = "2000";
 
 /** A primary and two replicas, each with `appendfsync always`; the load goes to the primary. */
-export async function startRedis(): Promise<Contender> {
+export async function startRedis(): Promise<Contender & { readonly port: number }> {
   const data = await mkdtemp(join(tmpdir(), "quorate-bench-redis-"));
   const servers: Started[] = [];
   const stop = async (): Promise<void> => {
@@ -35,6 +35,7 @@ export async function startRedis(): Promise<Contender> {
       pids: servers.map(({ pid }) => pid),
       folders: [data],
       ownStorage: true,
+      port: primary,
       target: (service) => redisTarget(primary, service),
       stop,
     };

@@ -26,4 +26,6 @@ export interface LoadResult {
   readonly p999Ms: number;
   /** Error responses, and requests without a response. */
   readonly errors: number;
+  /** CPU time of the process that made the load, where it was measured. */
+  readonly clientCpuSeconds?: number;
 }

@@ -26,6 +26,14 @@ export interface OpenLoadResult extends LoadResult {
 /** Stores every key of the set once. */
 export async function fill(target: Target, keySet: KeySet): Promise<void> {
   const session = await openSession(target, CONNECTIONS);
+  try {
+    await fillOver(session, keySet);
+  } finally {
+    await session.close();
+  }
+}
+
+export async function fillOver(session: Session, keySet: KeySet): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
     while (next < keySet.count) {
@@ -34,11 +42,7 @@ export async function fill(target: Target, keySet: KeySet): Promise<void> {
       await store(session, key);
     }
   };
-  try {
-    await Promise.all(Array.from({ length: CONNECTIONS }, worker));
-  } finally {
-    await session.close();
-  }
+  await Promise.all(Array.from({ length: CONNECTIONS }, worker));
 }
 
 async function store(session: Session, key: string): Promise<void> {
@@ -50,13 +54,23 @@ async function store(session: Session, key: string): Promise<void> {
   }
 }
 
-/** Each connection sends its next request as soon as it has a response, as wrk does. */
+/** Runs {@link saturate} over new connections. */
 export async function closedLoop(load: Load): Promise<LoadResult> {
+  const session = await openSession(load.target, load.connections ?? CONNECTIONS);
+  try {
+    return await saturate(session, load);
+  } finally {
+    await session.close();
+  }
+}
+
+/** Each connection sends its next request as soon as it has a response, as wrk does. */
+export async function saturate(session: Session, load: Omit<Load, "target">): Promise<LoadResult> {
   const { connections = CONNECTIONS } = load;
-  const session = await openSession(load.target, connections);
   const { histogram, one } = sender(load);
   let requests = 0;
   let errors = 0;
+  const cpuBefore = process.cpuUsage();
   const began = performance.now();
   const end = began + load.seconds * 1_000;
   const worker = async (): Promise<void> => {
@@ -67,8 +81,12 @@ export async function closedLoop(load: Load): Promise<LoadResult> {
   };
   await Promise.all(Array.from({ length: connections }, worker));
   const seconds = (performance.now() - began) / 1_000;
-  await session.close();
-  return { driver: "own closed loop", ...results(histogram, { requests, seconds, errors }) };
+  const { user, system } = process.cpuUsage(cpuBefore);
+  return {
+    driver: "own closed loop",
+    ...results(histogram, { requests, seconds, errors }),
+    clientCpuSeconds: (user + system) / 1e6,
+  };
 }
 
 /** Runs {@link offer} over new connections. */

@@ -2,6 +2,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { exitedChildrenCpuSeconds } from "../processes.ts";
 import { drawnKeys, keyName } from "./keys.ts";
 import { CONNECTIONS } from "./load.ts";
 import type { Load, LoadResult } from "./load.ts";
@@ -14,9 +15,10 @@ const KEYS_OF_A_CONNECTION = 156;
 const PRINTS_RESULT = [
   `done = function(summary, latency)`,
   `  local e = summary.errors`,
+  `  local others = otherErrors and otherErrors() or 0`,
   `  io.write(string.format("RESULT %d %d %d %d %d %d\\n", summary.requests, summary.duration,`,
   `    latency:percentile(50), latency:percentile(99), latency:percentile(99.9),`,
-  `    e.connect + e.read + e.write + e.status + e.timeout))`,
+  `    e.connect + e.read + e.write + e.status + e.timeout + others))`,
   `end`,
   ``,
 ];
@@ -44,6 +46,41 @@ export function driveWithContexts(
   return runScript(contextScript(put), { url, threads, connections: threads, seconds });
 }
 
+/**
+ * A closed loop of `POST /v1/batch` that sends the bodies in turn. The result counts operations, not requests. A batch
+ * in which any operation fails counts as `size` errors.
+ */
+export async function driveWithBatches(
+  batches: { readonly url: string; readonly bodies: readonly string[]; readonly size: number },
+  { connections = CONNECTIONS, seconds }: Pick<Load, "connections" | "seconds">,
+): Promise<LoadResult> {
+  const { url, bodies, size } = batches;
+  const script = [
+    `local bodies, requests, turn = {${bodies.map(luaText).join(",")}}, {}, 0`,
+    `failed = 0`,
+    `function setup(thread) otherErrors = function() return thread:get("failed") end end`,
+    `function init()`,
+    `  local headers = {["Content-Type"] = "application/json", Host = wrk.headers.Host}`,
+    `  for i, body in ipairs(bodies) do requests[i] = wrk.format("POST", "/v1/batch", headers, body) end`,
+    `end`,
+    `request = function() turn = turn % #requests + 1; return requests[turn] end`,
+    `response = function(status, headers, body)`,
+    `  local succeeded, at = 0, body:find('"status":2', 1, true)`,
+    `  while at do succeeded, at = succeeded + 1, body:find('"status":2', at + 1, true) end`,
+    `  if status < 400 and succeeded ~= ${size} then failed = failed + 1 end`,
+    `end`,
+    ...PRINTS_RESULT,
+  ].join("\n");
+  const result = await runScript(script, { url, threads: 1, connections, seconds });
+  const { requests, perSecond, errors } = result;
+  return {
+    ...result,
+    requests: requests * size,
+    perSecond: perSecond * size,
+    errors: errors * size,
+  };
+}
+
 async function runScript(
   text: string,
   opts: { url: string; threads: number; connections: number; seconds: number },
@@ -54,7 +91,9 @@ async function runScript(
     const script = join(directory, "load.lua");
     await writeFile(script, text);
     const args = [`-t${threads}`, `-c${connections}`, `-d${seconds}`, "-s", script, url];
-    return parseWrk(await run("wrk", args));
+    const cpuBefore = exitedChildrenCpuSeconds();
+    const result = parseWrk(await run("wrk", args));
+    return { ...result, clientCpuSeconds: exitedChildrenCpuSeconds() - cpuBefore };
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

@@ -1,17 +1,14 @@
-import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { join } from "node:path";
-import { Agent, Pool, setGlobalDispatcher } from "undici";
+import { mkdtemp, rm } from "node:fs/promises";
+import { Pool } from "undici";
 import { NGINX } from "../../test/support/front/front-programs.ts";
 import { applyEdit } from "../../test/support/front/front.ts";
 import { NODE_NAMES, tlsEdits } from "../../test/support/front/tls-edits.ts";
 import type { ProxyFiles } from "../../test/support/front/tls-edits.ts";
-import { Authority } from "../../test/support/processes/certificate-authority.ts";
-import type { Issued } from "../../test/support/processes/certificate-authority.ts";
 import { startCluster } from "../../test/support/processes/cluster.ts";
 import type { Cluster } from "../../test/support/processes/cluster.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 import { folderPrefix } from "../../test/support/processes/leftovers.ts";
-import { kv } from "../../test/support/processes/real-kv.ts";
+import { setUpCredentials } from "../contenders/credentials.ts";
 import { frontedConf, startNginx } from "../contenders/nginx.ts";
 import { KV_FLAGS } from "../contenders/quorate.ts";
 import type { Application } from "../steady/application.ts";
@@ -61,35 +58,13 @@ async function open(
 ): Promise<Omit<OperatedCluster, typeof Symbol.asyncDispose>> {
   const folder = await mkdtemp(folderPrefix("test"));
   closeWith(() => rm(folder, { recursive: true, force: true }));
-  const authority = Authority.found(folder, "authority");
-  const ca = await readFile(authority.ca, "utf8");
-  const users = join(folder, "users.json");
-  const addUser = async (...flags: readonly string[]): Promise<string> => {
-    const { exitCode, stdout, stderr } = await kv(["user", "add", ...flags, "--users", users], {
-      command,
-    });
-    if (exitCode !== 0) throw new Error(`kv user add ${flags.join(" ")}: ${stderr}`);
-    return stdout.toString().trim();
-  };
-  const ada = authority.issue("DNS:ada", "ada");
-  await addUser("ada", "--role", "operator", "--no-token");
-  const token = await addUser("shop", "--role", "writer");
-  await actAs(ada, ca);
+  const { authority, ca, ada, token, nodeEnv } = await setUpCredentials(folder, command);
 
   const cluster = await startCluster({
     nodes: 3,
     execArgv: KV_FLAGS,
     main,
-    nodeEnv: () => {
-      const { cert, key } = authority.issue(NODE_NAMES, "node");
-      return {
-        KV_TLS_CA: authority.ca,
-        KV_TLS_CERT: cert,
-        KV_TLS_KEY: key,
-        KV_TLS_CLIENTS: "verified",
-        KV_USERS: users,
-      };
-    },
+    nodeEnv,
   });
   closeWith(() => cluster.stop());
 
@@ -112,12 +87,6 @@ async function open(
   };
   const application = new ProxiedApplication(pool, { authorization: `Bearer ${token}` });
   return { cluster, application, operator };
-}
-
-/** Makes this process use the certificate for its own requests to the nodes. */
-async function actAs({ cert, key }: Issued, ca: string): Promise<void> {
-  const connect = { ca, cert: await readFile(cert, "utf8"), key: await readFile(key, "utf8") };
-  setGlobalDispatcher(new Agent({ connect }));
 }
 
 /** The edits of the operations manual, and those by which nginx speaks TLS to clients. */

@@ -78,7 +78,23 @@ export function kvOfCommit(commit: string): string {
   return join(folder, "dist/kv/main.js");
 }
 
-function make(commit: string, folder: string, nodeModule: string): void {
+/** Builds `kv` and the client of any commit. The client loads undici from `node_modules`, as the published one does. */
+export function kvAndClientOfCommit(commit: string): {
+  readonly main: string;
+  readonly client: string;
+} {
+  const folder = join(CACHE, `${commit}-client-${RECIPE}`);
+  const module = 'export * from "./src/client/client.ts";';
+  if (!existsSync(folder)) make(commit, folder, module, { packages: "external" });
+  return { main: join(folder, "dist/kv/main.js"), client: join(folder, "dist/node/node.js") };
+}
+
+function make(
+  commit: string,
+  folder: string,
+  nodeModule: string,
+  moduleOptions: BuildOptions = {},
+): void {
   mkdirSync(CACHE, { recursive: true });
   const draft = mkdtempSync(join(CACHE, "draft-"));
   try {
@@ -90,7 +106,13 @@ function make(commit: string, folder: string, nodeModule: string): void {
     const common = { ...BUNDLE, absWorkingDir: draft };
     buildSync({ ...common, entryPoints: ["src/cli/main.ts"], outdir: "dist/kv" });
     const stdin = { contents: nodeModule, resolveDir: draft };
-    buildSync({ ...common, splitting: false, stdin, outfile: "dist/node/node.js" });
+    buildSync({
+      ...common,
+      ...moduleOptions,
+      splitting: false,
+      stdin,
+      outfile: "dist/node/node.js",
+    });
     rmSync(join(draft, "src"), { recursive: true });
     renameSync(draft, folder);
   } catch (error) {

@@ -1,0 +1,92 @@
+/** Each store's usual Node client. A process imports only the library that it measures. */
+import { pathToFileURL } from "node:url";
+import type { Etcd3 } from "etcd3";
+import type * as Quorate from "../../../src/client/client.ts";
+import type { Store } from "./store.ts";
+
+interface QuorateConnection {
+  readonly library: "KvClient";
+  /** The path of the client's build. */
+  readonly module: string;
+  readonly options: Quorate.ClientOptions;
+  readonly bucket: string;
+}
+
+interface EtcdConnection {
+  readonly library: "etcd3";
+  readonly url: string;
+  readonly ca?: string;
+  readonly auth?: { readonly username: string; readonly password: string };
+}
+
+export type Connection =
+  | QuorateConnection
+  | EtcdConnection
+  | { readonly library: "nats"; readonly port: number; readonly bucket: string }
+  | { readonly library: "ioredis"; readonly port: number };
+
+export function openStore(connection: Connection): Promise<Store> {
+  if (connection.library === "KvClient") return openQuorate(connection);
+  if (connection.library === "etcd3") return openEtcd(connection);
+  if (connection.library === "nats") return openNats(connection.port, connection.bucket);
+  return openRedis(connection.port);
+}
+
+async function openQuorate({ module, options, bucket }: QuorateConnection): Promise<Store> {
+  const { KvClient } = (await import(pathToFileURL(module).href)) as typeof Quorate;
+  const client = new KvClient(options);
+  const inBucket = { bucket };
+  return {
+    async get(key) {
+      const reading = await client.get(key, inBucket);
+      return reading.kind === "value" ? reading.text() : undefined;
+    },
+    put: (key, value) => client.put(key, value, inBucket),
+    close: () => client.close(),
+  };
+}
+
+export async function etcdClient({ url, ca, auth }: EtcdConnection): Promise<Etcd3> {
+  // gRPC would send even loopback traffic to the proxy in `https_proxy`.
+  process.env["no_grpc_proxy"] = new URL(url).hostname;
+  const etcd3 = await import("etcd3");
+  return new etcd3.Etcd3({
+    hosts: url,
+    ...(ca !== undefined && { credentials: { rootCertificate: Buffer.from(ca) } }),
+    ...(auth && { auth }),
+  });
+}
+
+async function openEtcd(connection: EtcdConnection): Promise<Store> {
+  const client = await etcdClient(connection);
+  return {
+    get: (key) => client.get(key).string(),
+    put: (key, value) => client.put(key).value(value).exec(),
+    close: () => Promise.resolve(client.close()),
+  };
+}
+
+async function openNats(port: number, name: string): Promise<Store> {
+  const { connect } = await import("@nats-io/transport-node");
+  const { Kvm } = await import("@nats-io/kv");
+  // Without `noAsyncTraces` each request captures a stack trace, which NATS advises against under load.
+  const connection = await connect({ servers: `127.0.0.1:${port}`, noAsyncTraces: true });
+  // Direct gets are its fastest reads, and `open` uses them only on request.
+  const bucket = await new Kvm(connection).open(name, { allow_direct: true });
+  return {
+    get: async (key) => (await bucket.get(key))?.string(),
+    put: (key, value) => bucket.put(key, value),
+    close: () => connection.close(),
+  };
+}
+
+/** No `WAIT`: it blocks the connection, so one after each `SET` would undo the pipelining. */
+async function openRedis(port: number): Promise<Store> {
+  const { default: ioredis } = await import("ioredis");
+  const client = new ioredis.Redis({ host: "127.0.0.1", port, enableAutoPipelining: true });
+  return {
+    get: (key) => client.get(key),
+    put: (key, value) => client.set(key, value),
+    close: () => client.quit(),
+  };
+}

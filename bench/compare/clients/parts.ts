@@ -1,0 +1,76 @@
+import { GET, PUT, YCSB } from "../matrix.ts";
+import type { Mix } from "../matrix.ts";
+import type { ClientsOptions, PartName } from "../options.ts";
+
+export const KV_CLIENT = "KvClient";
+export const KV_CLIENT_ASYNC = "KvClient, async";
+export const KV_CLIENT_BEFORE = "KvClient, before";
+export const KV_CLIENT_TLS = "KvClient, TLS";
+export const ETCD_TLS = "etcd3, TLS";
+export const SINGLE = "single requests";
+export const BATCH_KEYS = 64;
+export const BATCHES = `batches of ${BATCH_KEYS}`;
+
+const CALLS = 256;
+
+/** One table of the report. */
+export interface Part {
+  readonly title: string;
+  readonly mixes: readonly Mix[];
+  readonly concurrency: number;
+  readonly warmUpRounds: number;
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly includes: (contender: string) => boolean;
+  /** What is counted. */
+  readonly unit: "call" | "key";
+  /** Each of these contenders gets a column, with its `measure` divided by that of the row. */
+  readonly ratios: { readonly of: readonly string[]; readonly measure: "perSecond" | "p50Ms" };
+}
+
+export function partsOf({
+  rounds,
+  seconds,
+}: Pick<ClientsOptions, "rounds" | "seconds">): Readonly<Record<PartName, Part>> {
+  const isWrk = (name: string): boolean => name === SINGLE || name === BATCHES;
+  const calls: Part = {
+    title: `${CALLS} concurrent calls from one process`,
+    mixes: [PUT, GET],
+    concurrency: CALLS,
+    warmUpRounds: 1,
+    rounds,
+    seconds,
+    includes: (name) => !isWrk(name),
+    unit: "call",
+    ratios: { of: [KV_CLIENT, KV_CLIENT_ASYNC], measure: "perSecond" },
+  };
+  return {
+    calls,
+    ycsb: {
+      ...calls,
+      title: `YCSB with Zipfian keys, ${calls.title}`,
+      mixes: YCSB,
+      seconds: seconds / 2,
+      includes: (name) => !isWrk(name) && name !== KV_CLIENT_TLS && name !== ETCD_TLS,
+    },
+    // The difference is small, so it takes many short rounds to tell it from the machine's drift.
+    lone: {
+      ...calls,
+      title: "One call at a time",
+      concurrency: 1,
+      warmUpRounds: 8,
+      rounds: rounds * 9,
+      seconds: seconds / 8,
+      includes: (name) => name === KV_CLIENT || name === KV_CLIENT_BEFORE,
+      ratios: { of: [KV_CLIENT], measure: "p50Ms" },
+    },
+    batch: {
+      ...calls,
+      title: "Batches against single requests, by wrk",
+      concurrency: 64,
+      includes: isWrk,
+      unit: "key",
+      ratios: { of: [BATCHES], measure: "perSecond" },
+    },
+  };
+}

@@ -1,0 +1,59 @@
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { Agent, setGlobalDispatcher } from "undici";
+import { NODE_NAMES } from "../../test/support/front/tls-edits.ts";
+import { Authority } from "../../test/support/processes/certificate-authority.ts";
+import type { Issued } from "../../test/support/processes/certificate-authority.ts";
+import { kv } from "../../test/support/processes/real-kv.ts";
+
+export interface Credentials {
+  readonly authority: Authority;
+  /** The CA certificate, as PEM. */
+  readonly ca: string;
+  /** The operator's certificate. */
+  readonly ada: Issued;
+  /** The token of a user with write access. */
+  readonly token: string;
+  /** The variables of one node, with a new certificate. */
+  readonly nodeEnv: () => Readonly<Record<string, string>>;
+}
+
+/** Creates a CA and users in `folder` with the given `kv` command. This process then acts as the operator. */
+export async function setUpCredentials(folder: string, command: string): Promise<Credentials> {
+  const authority = Authority.found(folder, "authority");
+  const ca = await readFile(authority.ca, "utf8");
+  const users = join(folder, "users.json");
+  const addUser = async (...flags: readonly string[]): Promise<string> => {
+    const { exitCode, stdout, stderr } = await kv(["user", "add", ...flags, "--users", users], {
+      command,
+    });
+    if (exitCode !== 0) throw new Error(`kv user add ${flags.join(" ")}: ${stderr}`);
+    return stdout.toString().trim();
+  };
+  const ada = authority.issue("DNS:ada", "ada");
+  await addUser("ada", "--role", "operator", "--no-token");
+  const token = await addUser("shop", "--role", "writer");
+  await actAs(ada, ca);
+  return {
+    authority,
+    ca,
+    ada,
+    token,
+    nodeEnv: () => {
+      const { cert, key } = authority.issue(NODE_NAMES, "node");
+      return {
+        KV_TLS_CA: authority.ca,
+        KV_TLS_CERT: cert,
+        KV_TLS_KEY: key,
+        KV_TLS_CLIENTS: "verified",
+        KV_USERS: users,
+      };
+    },
+  };
+}
+
+/** Makes this process use the certificate for its own requests to the nodes. */
+async function actAs({ cert, key }: Issued, ca: string): Promise<void> {
+  const connect = { ca, cert: await readFile(cert, "utf8"), key: await readFile(key, "utf8") };
+  setGlobalDispatcher(new Agent({ connect }));
+}

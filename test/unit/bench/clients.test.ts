@@ -1,0 +1,84 @@
+import { expect, test } from "vitest";
+import { batchBodies } from "../../../bench/compare/clients/batches.ts";
+import { tableOf } from "../../../bench/compare/clients/markdown.ts";
+import { partsOf } from "../../../bench/compare/clients/parts.ts";
+import { valueOf, verifyingSession } from "../../../bench/compare/clients/store.ts";
+import { parseOptions } from "../../../bench/compare/options.ts";
+import { interleaved } from "../../../bench/compare/rounds.ts";
+import type { Sample } from "../../../bench/compare/sample.ts";
+
+function sample(contender: string, round: number, perSecond: number): Sample {
+  const latencies = { p50Ms: 1_000 / perSecond, p99Ms: 9, p999Ms: 9 };
+  const load = {
+    driver: "wrk",
+    requests: 1_000,
+    perSecond,
+    errors: 1,
+    clientCpuSeconds: 0.05,
+    ...latencies,
+  } as const;
+  return {
+    contender,
+    workload: "GET",
+    round,
+    load,
+    cpuMicrosPerRequest: 70,
+    writtenBytesPerPut: undefined,
+  };
+}
+
+test("a ratio is the median of the rounds' ratios, not the ratio of the medians", () => {
+  const samples = [
+    ...[1_000, 2_000, 9_000].map((rate, round) => sample("KvClient", round, rate)),
+    ...[250, 2_000, 1_000].map((rate, round) => sample("etcd3", round, rate)),
+  ];
+  const { calls, lone } = partsOf({ rounds: 3, seconds: 2 });
+  expect(tableOf(calls, samples).split("\n").at(-1)).toBe(
+    "| GET | etcd3 | 1,000 | 1.00 | 9.00 | 50.0 | 70.0 | 3 | 4.00 (1.00–9.00) |",
+  );
+  expect(tableOf(lone, samples)).toContain("| 0.25 (0.11–1.00) |");
+});
+
+test("a read fails if the key is absent or has another key's value, and so does a rejected call", async () => {
+  const values = new Map([["b", valueOf("a")]]);
+  const failures: string[] = [];
+  const session = verifyingSession(
+    {
+      get: (key) => Promise.resolve(values.get(key)),
+      put: (key, value) =>
+        key === "d" ? Promise.reject(new Error("full")) : Promise.resolve(values.set(key, value)),
+      close: () => Promise.resolve(),
+    },
+    (why) => failures.push(why),
+  );
+  expect(await session.send("put", "a")).toBeUndefined();
+  expect(await session.send("get", "a")).toBeUndefined();
+  expect(await session.send("get", "b")).toContain("instead of the stored value");
+  expect(await session.send("get", "c")).toContain("returned null");
+  expect(await session.send("put", "d")).toBe("Error: full");
+  expect(failures).toHaveLength(3);
+});
+
+test("batches are full, and no key is in two operations (200 keys, 64 a batch)", () => {
+  const batches = batchBodies("put", { prefix: "k", count: 200 }, 64).map(
+    (body) => (JSON.parse(body) as { operations: { key: string }[] }).operations,
+  );
+  expect(batches.map(({ length }) => length)).toEqual([64, 64, 64]);
+  expect(new Set(batches.flat().map(({ key }) => key)).size).toBe(192);
+});
+
+test("each round runs every workload on every contender, starting with the next one", () => {
+  const order = [...interleaved(2, ["P", "G"], ["a", "b"])];
+  expect(
+    order.map(({ round, workload, contender }) => round + workload + contender).join(" "),
+  ).toBe("0Pa 0Pb 0Ga 0Gb 1Pb 1Pa 1Gb 1Ga");
+});
+
+test("--before and --part need the clients matrix, and a part must exist", () => {
+  expect(() => parseOptions(["--before", "HEAD"])).toThrow("need --matrix clients");
+  expect(() => parseOptions(["--matrix", "clients", "--part", "all"])).toThrow("--part must be");
+  expect(parseOptions(["--matrix", "clients", "--part", "lone"])).toMatchObject({
+    parts: ["lone"],
+    seconds: 2,
+  });
+});
