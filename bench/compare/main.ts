@@ -39,6 +39,8 @@ async function main(): Promise<void> {
 ${saved}`);
 }
 
+// Every server process adds a listener for "exit".
+process.setMaxListeners(64);
 for (const [signal, code] of [
   ["SIGINT", 130],
   ["SIGTERM", 143],

@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 import { needsConda } from "../../../test/support/conda-tools.ts";
 import { kvAndClientOfCommit } from "../../../test/support/former/release.ts";
 import { NODE_NAMES } from "../../../test/support/front/tls-edits.ts";
@@ -148,7 +148,12 @@ function throughKvClient(
 }
 
 function isAvailable(program: "etcd" | "redis-server"): boolean {
-  return isInstalled(program) || needsConda(program);
+  if (isInstalled(program)) return true;
+  const path = process.env["PATH"] ?? "";
+  if (!needsConda(program)) return false;
+  // The package's programs go last: Redis brings an `openssl` that cannot find its configuration.
+  process.env["PATH"] = path + delimiter + (process.env["PATH"] ?? "");
+  return true;
 }
 
 function missing(program: string, debian: string): string {
