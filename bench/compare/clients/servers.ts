@@ -4,7 +4,6 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { needsConda } from "../../../test/support/conda-tools.ts";
 import { kvAndClientOfCommit } from "../../../test/support/former/release.ts";
-import { NODE_NAMES } from "../../../test/support/front/tls-edits.ts";
 import { startCluster } from "../../../test/support/processes/cluster.ts";
 import type { ClusterOptions } from "../../../test/support/processes/cluster.ts";
 import { folderPrefix } from "../../../test/support/processes/leftovers.ts";
@@ -86,9 +85,14 @@ export class Servers {
   async etcdTls(): Promise<Served | string> {
     if (!isAvailable("etcd")) return missing("etcd", "etcd-server");
     const { authority, ca } = await this.#sharedCredentials();
-    const tls = { ca: authority.ca, ...authority.issue(NODE_NAMES, "etcd") };
+    const tls = { ca: authority.ca, ...authority.issue("IP:127.0.0.1,DNS:localhost", "etcd") };
     const { pids, url } = this.#kept(await startEtcd(tls));
-    const connection = { library: "etcd3", url, ca } as const;
+    // gRPC sends the host as the TLS server name, which must not be an IP address.
+    const connection = {
+      library: "etcd3",
+      url: url.replace("127.0.0.1", "localhost"),
+      ca,
+    } as const;
     const auth = { username: "shop", password: randomUUID() };
     const admin = await etcdClient(connection);
     try {
