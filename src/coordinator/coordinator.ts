@@ -1,4 +1,4 @@
-import type { BucketProperties, Mode } from "../core/buckets/bucket.ts";
+import type { BucketProperties } from "../core/buckets/bucket.ts";
 import { KvError } from "../core/errors.ts";
 import type { Outcome } from "../core/errors.ts";
 import type { BucketName, Key } from "../core/ids.ts";
@@ -44,25 +44,17 @@ import type { WaitingSubscribers } from "./changes/waiting-subscribers.ts";
 import { explainKey } from "./explain.ts";
 import { listValues } from "./listing/list-values.ts";
 import { Listings } from "./listing/listings.ts";
-import { LWW } from "./lww/lww.ts";
-import type { Protocol, ProtocolModules } from "./protocol.ts";
+import { measureRead, measureWrite } from "./measure.ts";
+import type { ProtocolModules } from "./protocol.ts";
+import { PROTOCOLS } from "./protocols.ts";
 import { BackgroundRepairs } from "./rounds/background-repairs.ts";
 import { Deadline } from "./rounds/deadline.ts";
-import { SIBLINGS } from "./siblings/siblings.ts";
-import { STRONG } from "./strong/strong.ts";
 import { bucketFor, placementOf, propertiesOf, quorumOf, targetOf } from "./target.ts";
 import type { Target } from "./target.ts";
 import { WaitingWrites } from "./waiting/waiting-writes.ts";
 import { Watcher } from "./watching/watcher.ts";
 import type { Watches } from "./watching/watches.ts";
 import { WriteIds } from "./write-ids.ts";
-
-/** The replication protocol for each bucket mode. */
-const PROTOCOLS: Readonly<Record<Mode, Protocol>> = {
-  lww: LWW,
-  siblings: SIBLINGS,
-  strong: STRONG,
-};
 
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
@@ -101,7 +93,11 @@ export class Coordinator implements Operations {
     this.#listings = new Listings(shared);
     const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
     const write = (request: WriteRequest): Promise<WriteResult> => this.#write(request, request);
-    this.#batches = new Batches(options, { ...shared, operations: { read, write } });
+    this.#batches = new Batches(options, {
+      ...this.#modules,
+      ...shared,
+      operations: { read, write },
+    });
     this.#changeFeed = new ChangeFeed({
       ...shared,
       batches: this.#batches,
@@ -141,7 +137,7 @@ export class Coordinator implements Operations {
       if (leaseCheck !== undefined) await leaseCheck;
       return found;
     });
-    this.#measure(mode, result);
+    measureRead(mode, result, this.#modules.telemetry.metrics);
     return result;
   }
 
@@ -207,9 +203,7 @@ export class Coordinator implements Operations {
     const { properties, key } = target;
     const { mode } = properties;
     checkSize(content, properties);
-    const { metrics } = this.#modules.telemetry;
-    if (request.attempt > 1) metrics.retriedWrites.with().add();
-    if (content !== undefined) metrics.valueSize.with("write").observe(content.value.length);
+    measureWrite(request.attempt, content, this.#modules.telemetry.metrics);
     const facts = { op, mode, key, request, timeoutMs, begun, refused } as const;
     return await this.#admission.run(facts, async (deadline) => {
       const requested = { request, content, target, w, deadline };
@@ -319,16 +313,6 @@ export class Coordinator implements Operations {
       return await PROTOCOLS[mode].repair(plan, this.#modules);
     } finally {
       deadline.cancel();
-    }
-  }
-
-  /**
-   * Records value sizes. In `siblings` mode without siblings, `version` is deleted or expired, so no value was read.
-   */
-  #measure(mode: Mode, { version, siblings }: ReadResult): void {
-    const { valueSize } = this.#modules.telemetry.metrics;
-    for (const one of mode === "siblings" ? siblings : [version]) {
-      if (one?.content !== undefined) valueSize.with("read").observe(one.content.value.length);
     }
   }
 

@@ -1,5 +1,7 @@
 import type { ContextTokens } from "../core/causal/context-tokens.ts";
-import type { WriteId } from "../core/ids.ts";
+import type { NodeId, WriteId } from "../core/ids.ts";
+import type { DigestResponse, ReadResponse } from "../core/messages/response.ts";
+import type { ReplicaResponse } from "../core/response.ts";
 import type { SessionTokens } from "../core/session/session-tokens.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
@@ -20,6 +22,16 @@ export interface Protocol {
   /** @throws KvError `session-invalid`, `read-unavailable`, `read-timeout`, `read-unconfirmed` */
   read(operation: ReadOperation, modules: ProtocolModules): Promise<ReadResult>;
   /**
+   * The result of a read without a session, from the responses to a round that it shared with other keys.
+   *
+   * @returns undefined if these responses do not decide it, so that it needs `read`
+   */
+  readFrom(
+    operation: ReadOperation,
+    replies: readonly ReadReply[],
+    modules: ProtocolModules,
+  ): ReadResult | undefined;
+  /**
    * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`; also
    * protocol-specific errors
    */
@@ -33,15 +45,20 @@ export interface Protocol {
   repair(plan: WriteBackPlan, modules: ProtocolModules): Promise<KvRecord | undefined>;
 }
 
+export interface ReadReply {
+  readonly node: NodeId;
+  readonly response: ReplicaResponse<ReadResponse | DigestResponse>;
+}
+
 export interface ReadOperation {
-  readonly request: ReadRequest;
+  readonly request: Omit<ReadRequest, "timeoutMs">;
   readonly target: Target;
   readonly r: number;
   readonly deadline: Deadline;
 }
 
 export interface WriteOperation {
-  readonly request: Omit<WriteRequest, "content">;
+  readonly request: Omit<WriteRequest, "content" | "timeoutMs">;
   /** undefined: a delete or an update. */
   readonly content: Content | undefined;
   readonly target: Target;

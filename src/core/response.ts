@@ -90,3 +90,40 @@ export function inLegacyFormat<T>(response: ReplicaResponse<T>): ReplicaResponse
 
 /** Called exactly once with the response, synchronously or later. */
 export type OnResponse<T> = (response: ReplicaResponse<T>) => void;
+
+/** One replica's response for several keys: a failure that applies to all, or each key's response in request order. */
+export type GroupResponse<T> = ReplicaResponse<readonly ReplicaResponse<T>[]>;
+export type OnGroupResponse<T> = (response: GroupResponse<T>) => void;
+
+const MISSING: Failure = { kind: "unknown", reason: "damaged-answer" };
+
+/** The response for the key at this index of the request. */
+export function responseAt<T>(response: GroupResponse<T>, at: number): ReplicaResponse<T> {
+  return response.kind === "ok" ? (response.value[at] ?? MISSING) : response;
+}
+
+/**
+ * Makes a single-key request for each item, and responds when all have responded. If all fail for the same reason, that
+ * is a failure of the whole request, so that the coordinator falls back to another replica.
+ *
+ * @param items at least one
+ */
+export function gather<I, T>(
+  items: readonly I[],
+  request: (item: I, onResponse: OnResponse<T>) => void,
+  onResponse: OnGroupResponse<T>,
+): void {
+  const responses = items.map((): ReplicaResponse<T> => MISSING);
+  let left = items.length;
+  items.forEach((item, at) =>
+    request(item, (response) => {
+      responses[at] = response;
+      left -= 1;
+      if (left > 0) return;
+      const isCommon =
+        response.kind !== "ok" &&
+        responses.every((other) => other.kind !== "ok" && other.reason === response.reason);
+      onResponse(isCommon ? response : { kind: "ok", value: responses });
+    }),
+  );
+}

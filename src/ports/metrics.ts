@@ -55,6 +55,12 @@ export const METRICS = {
     help: "Writes that a client or a proxy sent as a retry",
     labels: [],
   },
+  batchItems: {
+    kind: "counter",
+    name: "kv_batch_items_total",
+    help: "Operations of batches, by path: grouped = in rounds shared with other keys, dropped = left its group and ran alone, single = ran alone from the start",
+    labels: ["path"],
+  },
   valueSize: {
     kind: "histogram",
     name: "kv_value_size_bytes",

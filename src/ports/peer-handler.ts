@@ -1,4 +1,4 @@
-import type { OnResponse } from "../core/response.ts";
+import type { OnGroupResponse, OnResponse } from "../core/response.ts";
 import type { Durability } from "../core/buckets/bucket.ts";
 import type { HlcTimestamp } from "../core/hlc.ts";
 import type {
@@ -7,12 +7,12 @@ import type {
   ReadResponse,
 } from "../core/messages/response.ts";
 import type { LogResponse, LogRequest } from "../core/messages/changes.ts";
+import type { GroupWrite, TimestampQuery } from "../core/messages/key-group.ts";
 import type { ListResponse, ListRequest } from "../core/messages/list.ts";
 import type { AcceptRequest, PromiseRequest } from "../core/messages/request.ts";
 import type { Vote } from "../core/messages/vote.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import type { KvRecord } from "../core/version/record.ts";
-import type { WriteIdHash } from "../core/version/write-identity.ts";
 import type { Instant } from "./clock.ts";
 import type { Span } from "./tracing.ts";
 
@@ -30,12 +30,41 @@ export interface ReplicaWrite {
   readonly isCopy?: true;
 }
 
+/** The requests of {@link PeerHandler} for 1 to `BATCH_ITEMS_MAX` keys at once. Each key succeeds or fails by itself. */
+export interface GroupHandler {
+  /** May return a digest in place of any record, and does so for large ones, which limits the response's size. */
+  readMany(
+    keys: readonly RecordKey[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<ReadResponse | DigestResponse>,
+    span?: Span,
+  ): void;
+  digestMany(
+    keys: readonly RecordKey[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<DigestResponse>,
+    span?: Span,
+  ): void;
+  queryTimestamps(
+    queries: readonly TimestampQuery[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<TimestampQueryResponse>,
+    span?: Span,
+  ): void;
+  writeMany(
+    group: GroupWrite,
+    deadline: Instant,
+    onResponse: OnGroupResponse<"applied">,
+    span?: Span,
+  ): void;
+}
+
 /**
  * The requests that a coordinator can send to a replica, local or remote. Each call responds exactly once, possibly
  * before it returns. A request whose deadline has passed is rejected, not executed late. `span` is the parent for the
  * replica's spans, if the request is traced.
  */
-export interface PeerHandler {
+export interface PeerHandler extends GroupHandler {
   read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>, span?: Span): void;
   /** Like `read`, but returns only a digest, which shows whether two records differ. */
   digest(
@@ -46,7 +75,7 @@ export interface PeerHandler {
   ): void;
   /** The timestamp query phase: returns the key's newest timestamp, and whether the replica knows this write id. */
   queryTimestamp(
-    query: { readonly key: RecordKey; readonly idHash: WriteIdHash },
+    query: TimestampQuery,
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
     span?: Span,

@@ -31,6 +31,10 @@ export interface Tracer {
 
 const SPAN_NAMES: ReadonlyMap<string, string> = new Map([
   ["learn", "timestamp query"],
+  ["learn-many", "timestamp query"],
+  ["read-many", "read"],
+  ["digest-many", "digest"],
+  ["write-many", "write"],
   ["mint", "forward"],
   ["promise", "prepare"],
   ["turn", "key lock"],

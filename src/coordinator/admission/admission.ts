@@ -47,11 +47,20 @@ export interface AdmissionRequest {
   readonly bucket: BucketName;
 }
 
+/** The keys of a batch that run as one operation. Each counts as an operation in the limit and the metrics. */
+export interface AdmittedKeys {
+  /** Only {@link Admission.release} changes it. */
+  count: number;
+  /** One for each key that has failed by itself. */
+  readonly errors: KvError[];
+}
+
 /** The parameters of an operation to be admitted. */
 interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   readonly mode: Mode;
   /** undefined: the operation concerns many keys. */
   readonly key: RecordKey | undefined;
+  readonly keys?: AdmittedKeys;
   readonly request: Traced & { readonly bucket: BucketName };
   /** The client's timeout; undefined if it set none. */
   readonly timeoutMs: number | undefined;
@@ -129,9 +138,15 @@ export class Admission {
     });
   }
 
+  /** Takes one key out of a running operation, because it continues as an operation of its own. */
+  release(keys: AdmittedKeys): void {
+    keys.count -= 1;
+    this.#inflight -= 1;
+  }
+
   /** Admits the operation, creates its deadline and records its result in metrics and the log. */
   async run<T>(
-    { op, mode, key, request, timeoutMs: requestedMs, begun, refused }: OperationFacts,
+    { op, mode, key, keys, request, timeoutMs: requestedMs, begun, refused }: OperationFacts,
     operation: (deadline: Deadline) => Promise<T>,
   ): Promise<T> {
     const { clock, telemetry } = this.#modules;
@@ -140,7 +155,7 @@ export class Admission {
     const timeoutMs = this.timeoutMs(requestedMs);
     if (this.#inflight >= operationsMax) {
       metrics.refused.with("operationsMax").add();
-      metrics.requests.with(op, mode, "overloaded").add();
+      metrics.requests.with(op, mode, "overloaded").add(keys?.count);
       throw new KvError(
         "overloaded",
         `${this.#inflight} operations are in flight on this node; retry later`,
@@ -155,9 +170,10 @@ export class Admission {
       "db.operation.name": op,
       "db.namespace": request.bucket,
       "quorate.mode": mode,
+      ...(keys !== undefined && { "db.operation.batch.size": keys.count }),
     });
     const deadline = new Deadline(clock, timeoutMs - spentMs, requestTimeoutMaxMs - spentMs, span);
-    this.#inflight += 1;
+    this.#inflight += keys?.count ?? 1;
     metrics.inflightRequests.with().set(this.#inflight);
     let failure: unknown;
     try {
@@ -169,12 +185,16 @@ export class Admission {
       throw failure;
     } finally {
       deadline.cancel();
-      span?.end(failure === undefined ? undefined : resultOf(failure));
-      this.#inflight -= 1;
+      const error = failure ?? keys?.errors[0];
+      span?.end(error === undefined ? undefined : resultOf(error));
+      this.#inflight -= keys?.count ?? 1;
       const durationMs = clock.now() - begun;
-      metrics.requests.with(op, mode, resultOf(failure)).add();
-      metrics.requestDuration.with(op, mode).observe(durationMs / 1_000);
-      this.#log.ended({ op, mode, key, request, durationMs, deadline, error: failure });
+      const durations = metrics.requestDuration.with(op, mode);
+      for (let at = 0; at < (keys?.count ?? 1); at++) {
+        metrics.requests.with(op, mode, resultOf(keys?.errors[at] ?? failure)).add();
+        durations.observe(durationMs / 1_000);
+      }
+      this.#log.ended({ op, mode, key, keys: keys?.count, request, durationMs, deadline, error });
       metrics.inflightRequests.with().set(this.#inflight);
       if (this.#inflight === 0) for (const resolve of this.#onIdle.splice(0)) resolve();
     }

@@ -26,6 +26,8 @@ export interface EndedOperation {
   readonly mode: Mode | undefined;
   /** undefined: the operation concerned many keys. */
   readonly key: RecordKey | undefined;
+  /** The number of keys, if they are a group of a batch. */
+  readonly keys?: number | undefined;
   readonly request: Traced & { readonly bucket: BucketName };
   readonly durationMs: number;
   readonly deadline: Deadline;
@@ -80,13 +82,14 @@ function isOurs(error: unknown): boolean {
 }
 
 function fieldsOf(operation: EndedOperation): LogFields {
-  const { op, mode, key, request, durationMs, deadline, error } = operation;
+  const { op, mode, key, keys, request, durationMs, deadline, error } = operation;
   const { bucket, requestId, traceparent } = request;
   return {
     op,
     mode,
     bucket,
     ...(key !== undefined && { partition: partitionOfRecordKey(key), keyHash: keyHash(key) }),
+    ...(keys !== undefined && { keys }),
     requestId,
     ...(traceparent !== undefined && { traceparent }),
     ...traceFields(deadline.span ?? request.span, traceparent),

@@ -1,73 +1,202 @@
 import { KvError } from "../../core/errors.ts";
+import { inDoubt } from "../../core/in-doubt.ts";
+import { dependsOnConfig } from "../../core/layout/replica-set.ts";
+import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { BatchItem, BatchResult, Operations, ReadResult } from "../../ports/operations.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Admission, AdmissionModules, AdmittedKeys } from "../admission/admission.ts";
+import type { AdmissionQueue } from "../admission/admission-queue.ts";
+import { checkLease } from "../admission/lease-check.ts";
 import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
 import type { ResponseBudget } from "../admission/response-budget.ts";
+import { measureRead, measureWrite } from "../measure.ts";
+import type { ProtocolModules } from "../protocol.ts";
+import type { GroupRun } from "./group-run.ts";
+import type { Group, Indexed, Planner, ReadItem } from "./plan.ts";
+import { readGroup } from "./read-group.ts";
+import { writeGroup } from "./write-group.ts";
 
-/** Concurrency limit within one batch, so that it does not starve other clients. */
-const ITEMS_AT_ONCE = 16;
+/** Limit on a batch's concurrent reads of values that may be large. They can overfill its response by this many. */
+const LARGE_READS_MAX = 16;
 
-interface BatchPlan {
-  readonly items: readonly BatchItem[];
-  readonly deadline: Instant;
-}
-
-interface BatchModules {
-  readonly clock: Clock;
+export interface BatchModules extends ProtocolModules, AdmissionModules {
+  readonly admission: Admission;
+  /** These writes bypass the write budget, because the batch has already reserved it for all of them. */
   readonly operations: Pick<Operations, "read" | "write">;
-  readonly telemetry: Telemetry;
+  readonly planner: Planner;
   readonly responseBudget: Pick<ResponseBudget, "observe">;
+  /** Limits the reads that all batches together run as single operations. */
+  readonly singleReads: AdmissionQueue;
 }
+
+type Rounds<I extends BatchItem> = (
+  group: Group<I>,
+  run: GroupRun,
+  modules: ProtocolModules,
+) => Promise<void>;
 
 /**
- * Runs the items concurrently, each as a separate operation with the batch's remaining time. A failed item yields an
- * error result and does not affect the others.
+ * Runs the items of one batch concurrently: in groups where possible, and otherwise as single operations with the
+ * batch's remaining time. A failed item yields an error result and does not affect the others.
  */
-export async function batch(
-  { items, deadline }: BatchPlan,
-  modules: BatchModules,
-): Promise<readonly BatchResult[]> {
-  const { clock, operations, telemetry } = modules;
-  const results: BatchResult[] = [];
-  const left = items.entries();
-  let bytes = 0;
-  const run = async (item: BatchItem): Promise<BatchResult> => {
-    // At least 1 ms, so that a late item is rejected by the operation itself, without doing any work.
-    const timeoutMs = Math.max(1, deadline - clock.now());
-    if (item.kind === "write") {
-      return { kind: "write", result: await operations.write({ ...item, timeoutMs }) };
+export class Batch {
+  /** In the order of the items; complete once `run` has been called for all of them and has returned. */
+  readonly results: BatchResult[] = [];
+  readonly #deadline: Instant;
+  readonly #modules: BatchModules;
+  readonly #singles: Promise<void>[] = [];
+  #largeReads: ByteBudget | undefined;
+  #responseBytes = 0;
+
+  constructor(deadline: Instant, modules: BatchModules) {
+    this.#deadline = deadline;
+    this.#modules = modules;
+  }
+
+  async run(items: readonly Indexed[]): Promise<void> {
+    const { clusterConfig, planner } = this.#modules;
+    const { reads, writes, singles } = planner.plan(items, clusterConfig());
+    const groups = [
+      ...reads.map((group) => this.#runGroup(group, readGroup)),
+      ...writes.map((group) => this.#runGroup(group, writeGroup)),
+    ];
+    this.#startUngrouped(singles);
+    for (const group of groups) await group;
+    for (const single of this.#singles.splice(0)) await single;
+  }
+
+  /** Admits the group as one operation, in the same turn in which its replicas were resolved. Never rejects. */
+  async #runGroup<I extends BatchItem>(group: Group<I>, rounds: Rounds<I>): Promise<void> {
+    const { admission, clock, clusterConfig, telemetry } = this.#modules;
+    const { first, op, quorumSize } = group;
+    const needsLease = dependsOnConfig(quorumSize, first.target.replicas);
+    if (this.#mustWait(needsLease)) return this.#startUngrouped(group.keys);
+    const { version } = clusterConfig();
+    const { mode } = first.target.properties;
+    const keys: AdmittedKeys = { count: group.keys.length, errors: [] };
+    const dropped = new Set<number>();
+    const settle: GroupRun["settle"] = ({ at }, result) => {
+      this.results[at] = result;
+      if (result.kind === "failed") keys.errors.push(result.error);
+    };
+    const drop: GroupRun["drop"] = (key, size) => {
+      dropped.add(key.at);
+      admission.release(keys);
+      this.#startSingle(key, size);
+    };
+    const begun = clock.now();
+    const timeoutMs = Math.max(1, this.#deadline - begun);
+    const refused = "not-applied";
+    const request = first.item;
+    let failure: KvError | undefined;
+    try {
+      const facts = { op, mode, key: undefined, keys, request, timeoutMs, begun, refused } as const;
+      await admission.run(facts, async (deadline) => {
+        await rounds(group, { deadline, settle, drop }, this.#modules);
+        if (!needsLease || keys.errors.length === keys.count) return;
+        const outcome = op === "read" ? refused : "unknown";
+        const leaseCheck = checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
+        if (leaseCheck !== undefined) await leaseCheck;
+      });
+    } catch (error) {
+      failure = known(error, telemetry);
     }
-    if (bytes >= RESPONSE_BYTES_MAX) {
-      telemetry.metrics.refused.with("batchAnswerBytesMax").add();
-      throw new KvError(
-        "batch-too-large",
-        "earlier values filled the batch's response; read this key again",
-      );
-    }
-    const result = await operations.read({ ...item, timeoutMs });
-    const size = sizeOf(result);
-    modules.responseBudget.observe(size);
-    bytes += size;
-    return { kind: "read", result };
-  };
-  const work = async (): Promise<void> => {
-    for (const [at, item] of left) {
-      try {
-        results[at] = await run(item);
-      } catch (error) {
-        results[at] = { kind: "failed", error: known(error, telemetry) };
+    telemetry.metrics.batchItems.with("grouped").add(keys.count);
+    telemetry.metrics.batchItems.with("dropped").add(dropped.size);
+    for (const { at, item } of group.keys) {
+      if (dropped.has(at)) continue;
+      if (item.kind === "write") measureWrite(item.attempt, item.content, telemetry.metrics);
+      const result = this.results[at];
+      if (result?.kind === "failed") continue;
+      if (failure !== undefined) {
+        const isRetry = item.kind === "write" && item.attempt > 1;
+        this.results[at] = { kind: "failed", error: isRetry ? inDoubt(failure) : failure };
+      } else if (result?.kind === "read") {
+        measureRead(mode, result.result, telemetry.metrics);
+        this.#countResponse(result.result);
       }
     }
-  };
-  await Promise.all(Array.from({ length: ITEMS_AT_ONCE }, work));
-  return results;
+  }
+
+  /** Whether the cluster configuration or its lease is outstanding. Single operations wait for them, but groups do not. */
+  #mustWait(needsLease: boolean): boolean {
+    const { awaitLease, caughtUp } = this.#modules;
+    const wait =
+      caughtUp("not-applied", this.#deadline) ??
+      (needsLease ? awaitLease("not-applied", this.#deadline) : undefined);
+    wait?.catch(() => {
+      // Each item runs into the same failure, and reports it with its own outcome.
+    });
+    return wait !== undefined;
+  }
+
+  #startUngrouped(items: readonly Indexed[]): void {
+    this.#modules.telemetry.metrics.batchItems.with("single").add(items.length);
+    for (const item of items) this.#startSingle(item);
+  }
+
+  #startSingle(indexed: Indexed, size: "small" | "unknown" = "unknown"): void {
+    this.#singles.push(this.#runSingle(indexed, size));
+  }
+
+  async #runSingle({ at, item }: Indexed, size: "small" | "unknown"): Promise<void> {
+    const { operations, telemetry } = this.#modules;
+    try {
+      if (item.kind === "write") {
+        const result = await operations.write({ timeoutMs: this.#leftMs, ...item });
+        this.results[at] = { kind: "write", result };
+      } else {
+        const result = await (size === "small" ? this.#read(item) : this.#readLarge(item));
+        this.results[at] = { kind: "read", result };
+      }
+    } catch (error) {
+      this.results[at] = { kind: "failed", error: known(error, telemetry) };
+    }
+  }
+
+  /** The wait has no timer of its own, because the reads ahead of it end at the same deadline. */
+  async #readLarge(item: ReadItem): Promise<ReadResult> {
+    const slots = (this.#largeReads ??= new ByteBudget(LARGE_READS_MAX));
+    if (!slots.enter(1)) await new Promise<void>((resolve) => slots.wait(1, resolve));
+    try {
+      return await this.#read(item);
+    } finally {
+      slots.leave(1);
+    }
+  }
+
+  #read(item: ReadItem): Promise<ReadResult> {
+    const { operations, singleReads, telemetry } = this.#modules;
+    const waits = { size: 1, timeoutMs: this.#leftMs, refused: "not-applied" } as const;
+    return singleReads.run(waits, async (timeoutMs) => {
+      if (this.#responseBytes >= RESPONSE_BYTES_MAX) {
+        telemetry.metrics.refused.with("batchAnswerBytesMax").add();
+        const detail = "earlier values filled the batch's response; read this key again";
+        throw new KvError("batch-too-large", detail);
+      }
+      const result = await operations.read({ timeoutMs, ...item });
+      this.#countResponse(result);
+      return result;
+    });
+  }
+
+  #countResponse(result: ReadResult): void {
+    const size = sizeOf(result);
+    this.#modules.responseBudget.observe(size);
+    this.#responseBytes += size;
+  }
+
+  /** At least 1 ms, so that a late item is rejected by the operation itself. */
+  get #leftMs(): number {
+    return Math.max(1, this.#deadline - this.#modules.clock.now());
+  }
 }
 
 /** Total bytes of the values in a read result. */
 export function sizeOf({ version, siblings }: ReadResult): number {
-  const versions = siblings.length > 0 ? siblings : [version];
-  return versions.reduce((sum, one) => sum + (one?.content?.value.length ?? 0), 0);
+  if (siblings.length === 0) return version?.content?.value.length ?? 0;
+  return siblings.reduce((sum, one) => sum + (one.content?.value.length ?? 0), 0);
 }
 
 /**

@@ -1,37 +1,48 @@
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { BatchRequest, BatchResult, Operations } from "../../ports/operations.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import type { Admission } from "../admission/admission.ts";
+import type { BatchRequest, BatchResult } from "../../ports/operations.ts";
 import { ResponseBudget } from "../admission/response-budget.ts";
 import { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { WriteBudget } from "../admission/write-budget.ts";
-import { batch } from "./batch.ts";
+import { Batch } from "./batch.ts";
+import type { BatchModules } from "./batch.ts";
+import { Planner } from "./plan.ts";
 
-/** Limit on concurrent batches, each of which keeps its request and responses in memory. */
-const BATCHES_MAX = 32;
+/** The share of `operationsMax` that the items of batches may use. The rest is left for single requests. */
+const OPERATIONS_SHARE = 0.5;
+/** Limit on the reads of all batches that run as single operations, each of which may return a large value. */
+const SINGLE_READS_MAX = 512;
+/** Smaller values bypass the write budget, so that a batch of them does not queue behind large values. */
+const UNBUDGETED_VALUE_BYTES_MAX = 1024;
 
-interface BatchesModules {
-  readonly admission: Pick<Admission, "timeoutMs">;
-  readonly clock: Clock;
-  /** These writes bypass the write budget, because the batch has already reserved it for all of them. */
-  readonly operations: Pick<Operations, "read" | "write">;
-  readonly telemetry: Telemetry;
+interface BatchesOptions {
+  readonly operationsMax: number;
+  readonly requestTimeoutMaxMs: number;
+}
+
+interface BatchesModules extends Omit<BatchModules, "planner" | "responseBudget" | "singleReads"> {
   readonly writeBudget: WriteBudget;
 }
 
 /**
  * Admits and runs batches. A batch is queued as a unit: if its writes were queued individually, they would use up each
- * other's time.
+ * other's time. The queue is FIFO, so smaller batches cannot starve a large one.
  */
 export class Batches {
-  readonly #modules: BatchesModules & { readonly responseBudget: ResponseBudget };
+  readonly #modules: BatchesModules & BatchModules & { readonly responseBudget: ResponseBudget };
+  readonly #itemsMax: number;
   readonly #queue: AdmissionQueue;
 
-  constructor(options: { readonly requestTimeoutMaxMs: number }, modules: BatchesModules) {
-    this.#modules = { ...modules, responseBudget: new ResponseBudget(options, modules) };
+  constructor(options: BatchesOptions, modules: BatchesModules) {
+    const reads = { ...options, bound: "batchAnswersBytesMax", what: "reads of batches" };
+    this.#modules = {
+      ...modules,
+      planner: new Planner(),
+      responseBudget: new ResponseBudget(options, modules),
+      singleReads: new AdmissionQueue(reads, new ByteBudget(SINGLE_READS_MAX), modules),
+    };
+    this.#itemsMax = Math.ceil(options.operationsMax * OPERATIONS_SHARE);
     const about = { ...options, bound: "batchesMax", what: "batches" };
-    this.#queue = new AdmissionQueue(about, new ByteBudget(BATCHES_MAX), modules);
+    this.#queue = new AdmissionQueue(about, new ByteBudget(this.#itemsMax), modules);
   }
 
   async run({ items, timeoutMs }: BatchRequest): Promise<readonly BatchResult[]> {
@@ -39,14 +50,20 @@ export class Batches {
     const refused = "not-applied";
     let [reads, size] = [0, 0];
     for (const item of items) {
+      const bytes = item.kind === "read" ? 0 : (item.content?.value.length ?? 0);
       if (item.kind === "read") reads += 1;
-      else size += item.content?.value.length ?? 0;
+      if (bytes > UNBUDGETED_VALUE_BYTES_MAX) size += bytes;
     }
-    const run = (leftMs: number | undefined): Promise<readonly BatchResult[]> => {
-      const deadline = clock.now() + admission.timeoutMs(leftMs);
-      return batch({ items, deadline }, this.#modules);
+    const run = async (leftMs: number | undefined): Promise<readonly BatchResult[]> => {
+      const batch = new Batch(clock.now() + admission.timeoutMs(leftMs), this.#modules);
+      const indexed = items.map((item, at) => ({ at, item }));
+      // There is more than one slice only if `operationsMax` is very low.
+      for (let at = 0; at < items.length; at += this.#itemsMax) {
+        await batch.run(indexed.slice(at, at + this.#itemsMax));
+      }
+      return batch.results;
     };
-    return this.#queue.run({ size: 1, timeoutMs, refused }, (leftMs) =>
+    return this.#queue.run({ size: items.length, timeoutMs, refused }, (leftMs) =>
       responseBudget.run({ reads, timeoutMs: leftMs, refused }, (stillMs) =>
         writeBudget.run({ size, timeoutMs: stillMs, refused }, run),
       ),

@@ -3,11 +3,11 @@ import type { Protocol } from "../protocol.ts";
 import { read } from "../rounds/quorum-read.ts";
 import type { ReadModules } from "../rounds/quorum-read.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
-import { readForClient } from "../sessions/client-read.ts";
+import { readForClient, readFrom } from "../sessions/client-read.ts";
 import { write } from "./write.ts";
 
 /** Last write wins: the version with the highest timestamp is kept. Any node can assign timestamps. */
-export const LWW: Protocol = { read: readForClient, write, repair };
+export const LWW: Protocol = { read: readForClient, readFrom, write, repair };
 
 /** Repairs by reading with blocking read repair. */
 async function repair(plan: WriteBackPlan, modules: ReadModules): Promise<KvRecord | undefined> {

@@ -1,11 +1,13 @@
+import type { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { TimestampQueryResponse } from "../../core/messages/response.ts";
 import { queryQuorumMin, queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
 import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
+import type { QuorumSize } from "../../core/quorum/tally.ts";
 import { writeFailure } from "./replicate.ts";
 import type { WritePlan } from "./replicate.ts";
 import { Round } from "./round.ts";
-import type { RoundModules } from "./round.ts";
+import type { RoundEnd, RoundModules } from "./round.ts";
 
 /**
  * The timestamp query phase of a write, which queries replicas in the given order. No timestamp is assigned until a
@@ -18,11 +20,10 @@ export async function queryTimestamp(
   order: readonly NodeId[],
   modules: RoundModules,
 ): Promise<Pick<QueryQuorum, "newest" | "seen" | "recent" | "witnesses">> {
-  const { key, deadline, extra, identity, r, w } = plan;
-  const size = { n: order.length - extra, r, w };
-  const needed = queryQuorumSize(size) + extra;
-  const least = queryQuorumMin(size) + extra;
-  const quorum = new QueryQuorum({ replicas: order, needed, least });
+  const { key, deadline, identity } = plan;
+  const size = querySizeOf(plan, order);
+  const { needed } = size;
+  const quorum = new QueryQuorum(size);
   const query = { key, idHash: identity.idHash };
   const round = new Round<TimestampQueryResponse>(
     {
@@ -38,10 +39,33 @@ export async function queryTimestamp(
   );
   const end = await round.run();
   if (end === "met") return quorum;
-  throw writeFailure(plan, {
-    outcome: "not-applied",
+  throw queryFailure(plan, { end, needed, acked: quorum.acked, round });
+}
+
+/** The size of the query quorum, including the extra replicas of a moving partition. */
+export function querySizeOf(
+  { extra, r, w }: Pick<WritePlan, "extra" | "r" | "w">,
+  replicas: readonly NodeId[],
+): QuorumSize & { readonly least: number } {
+  const size = { n: replicas.length - extra, r, w };
+  return { replicas, needed: queryQuorumSize(size) + extra, least: queryQuorumMin(size) + extra };
+}
+
+/** The error of a timestamp query phase that did not meet its quorum. */
+export function queryFailure(
+  plan: WritePlan,
+  {
+    end,
     needed,
-    acked: quorum.acked,
-    detail: `${round.failure(end, { acked: quorum.acked, needed, did: "responded" })}; nothing was written`,
-  });
+    acked,
+    round,
+  }: {
+    readonly end: RoundEnd;
+    readonly needed: number;
+    readonly acked: number;
+    readonly round: Pick<Round<unknown>, "failure">;
+  },
+): KvError {
+  const detail = `${round.failure(end, { acked, needed, did: "responded" })}; nothing was written`;
+  return writeFailure(plan, { outcome: "not-applied", needed, acked, detail });
 }

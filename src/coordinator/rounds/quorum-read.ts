@@ -121,11 +121,12 @@ async function fetchRecords(
   return quorum;
 }
 
-function checkEnd(
+/** @throws KvError `read-unavailable`, `read-timeout`, unless the round met its quorum */
+export function checkEnd(
   end: RoundEnd,
   at: {
-    readonly plan: ReadPlan;
-    readonly quorum: ReadQuorum;
+    readonly plan: Pick<ReadPlan, "extra" | "r">;
+    readonly quorum: Pick<ReadQuorum, "acked">;
     readonly round: Pick<Round<unknown>, "failures">;
   },
 ): void {

@@ -12,7 +12,7 @@ import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { Deadline } from "./deadline.ts";
 import { Round } from "./round.ts";
-import type { RoundEnd, RoundModules } from "./round.ts";
+import type { ReplicaFailure, RoundEnd, RoundModules } from "./round.ts";
 
 export interface WritePlan {
   readonly key: RecordKey;
@@ -107,13 +107,37 @@ export async function replicate(
   );
   const end = await round.run();
   if (end === "met") return quorum.acked - extra;
-  throw writeFailure(plan, {
-    outcome: quorum.failedOutcome(),
-    needed: w,
-    acked: quorum.acked,
-    isOutOfSpace: quorum.isOutOfSpace,
+  throw replicationFailure(plan, { end, quorum, round, stamp });
+}
+
+/** The error of a write phase that did not meet its quorum. */
+export function replicationFailure(
+  plan: WritePlan,
+  {
+    end,
+    quorum,
+    round,
     stamp,
-    detail: round.failure(end, { acked: quorum.acked, needed: w, did: "acknowledged the write" }),
+    failed,
+  }: {
+    readonly end: RoundEnd;
+    readonly quorum: WriteQuorum;
+    readonly round: Pick<Round<unknown>, "failure">;
+    readonly stamp: HlcTimestamp;
+    /** The failures of this key, if the round had several keys. */
+    readonly failed?: readonly ReplicaFailure[];
+  },
+): KvError {
+  const { acked, isOutOfSpace } = quorum;
+  const needed = plan.w + plan.extra;
+  const detail = round.failure(end, { acked, needed, did: "acknowledged the write" }, failed);
+  return writeFailure(plan, {
+    outcome: quorum.failedOutcome(),
+    needed,
+    acked,
+    isOutOfSpace,
+    stamp,
+    detail,
   });
 }
 
@@ -122,21 +146,27 @@ export async function replicate(
  *
  * @throws KvError `write-unavailable`
  */
-export function checkConnected(
-  plan: WritePlan,
+export function checkConnected(plan: WritePlan, modules: Pick<RoundModules, "replicas">): void {
+  const failure = connectionFailure(plan, modules);
+  if (failure !== undefined) throw writeFailure(plan, failure);
+}
+
+/** @returns undefined if at least W replicas are connected */
+export function connectionFailure(
+  plan: Pick<WritePlan, "extra" | "preferenceList" | "w">,
   { replicas }: Pick<RoundModules, "replicas">,
-): void {
+): Parameters<typeof writeFailure>[1] | undefined {
   const { extra, preferenceList } = plan;
   const w = plan.w + extra;
   const absent = preferenceList.filter((node) => !replicas.isConnected(node));
   const connected = preferenceList.length - absent.length;
-  if (connected >= w) return;
-  throw writeFailure(plan, {
+  if (connected >= w) return undefined;
+  return {
     outcome: "not-applied",
     needed: w,
     acked: 0,
     detail: `${connected} of ${w} required replicas are connected (not ${absent.join(", ")}); nothing was written`,
-  });
+  };
 }
 
 export function when(end: RoundEnd): string {

@@ -70,6 +70,8 @@ interface SentRequest {
   failure: string | undefined;
 }
 
+export type ReplicaFailure = Pick<SentRequest, "node" | "failure">;
+
 /** The local replica is suspect after this long without a response. The failure detector covers only peers. */
 const OWN_SILENCE_MS_MAX = 300;
 
@@ -128,19 +130,17 @@ export class Round<T> {
   failure(
     end: RoundEnd,
     { acked, needed, did }: { acked: number; needed: number; did: string },
+    failed: readonly ReplicaFailure[] = this.#requests,
   ): string {
     const count = `${acked} of ${needed} required replicas ${did}`;
     if (acked >= needed)
       return `${count}, but this node was stalled and processed the responses after the deadline`;
-    return `${count}${end === "deadline" ? " before the deadline" : ""}${this.failures}`;
+    return `${count}${end === "deadline" ? " before the deadline" : ""}${failuresText(failed)}`;
   }
 
   /** The replicas' failure reasons in parentheses, for an error detail; empty if there are none. */
   get failures(): string {
-    const each = this.#requests.flatMap(({ node, failure }) =>
-      failure === undefined ? [] : [`${node} ${reasonText(failure)}`],
-    );
-    return each.length === 0 ? "" : ` (${each.join(", ")})`;
+    return failuresText(this.#requests);
   }
 
   #checkAfter(delayMs: number): void {
@@ -310,18 +310,35 @@ export class Round<T> {
     };
   }
 
-  /**
-   * Ends the round if the quorum has a verdict. After a long process pause, even a met quorum counts as a timeout.
-   * Replicas rely on this when they resync lost data.
-   */
+  /** Ends the round if the quorum has a verdict. */
   #decide(now: Instant): void {
     const { deadline, name, quorum } = this.#plan;
-    const verdict = quorum.verdict();
-    if (verdict === "pending") return;
-    const isResult = verdict === "met" && !HAS_NEXT_ROUND.has(name);
-    const until = isResult ? deadline.countsUntil : deadline.at;
-    this.#finish?.(now > until ? "deadline" : verdict, now);
+    const end = endOf(name, quorum.verdict(), deadline, now);
+    if (end !== undefined) this.#finish?.(end, now);
   }
+}
+
+/**
+ * How a round with this verdict ends; undefined if it goes on. After a long process pause, even a met quorum counts as
+ * a timeout. Replicas rely on this when they resync lost data.
+ */
+export function endOf(
+  name: RoundName,
+  verdict: Verdict,
+  deadline: Deadline,
+  now: Instant,
+): RoundEnd | undefined {
+  if (verdict === "pending") return undefined;
+  const isResult = verdict === "met" && !HAS_NEXT_ROUND.has(name);
+  const until = isResult ? deadline.countsUntil : deadline.at;
+  return now > until ? "deadline" : verdict;
+}
+
+function failuresText(failed: readonly ReplicaFailure[]): string {
+  const each = failed.flatMap(({ node, failure }) =>
+    failure === undefined ? [] : [`${node} ${reasonText(failure)}`],
+  );
+  return each.length === 0 ? "" : ` (${each.join(", ")})`;
 }
 
 /**

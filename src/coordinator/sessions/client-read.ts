@@ -1,27 +1,69 @@
+import { ReadQuorum } from "../../core/quorum/read-quorum.ts";
+import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { viewOf } from "../../core/version/view.ts";
 import type { RecordView } from "../../core/version/view.ts";
 import type { ReadResult } from "../../ports/operations.ts";
-import type { ProtocolModules, ReadOperation } from "../protocol.ts";
+import type { ProtocolModules, ReadOperation, ReadReply } from "../protocol.ts";
 import { read } from "../rounds/quorum-read.ts";
+import type { Read } from "../rounds/quorum-read.ts";
+import type { Target } from "../target.ts";
 import { KeySession } from "./key-session.ts";
 
-/**
- * A quorum read for a client, which returns nothing older than its session has seen.
- *
- * @param contextOf creates the causal context of the result, in modes that need one
- */
+/** Creates the causal context of a result, in modes that need one. */
+type ContextOf = (
+  key: RecordKey,
+  record: KvRecord | undefined,
+  view: RecordView,
+  modules: ProtocolModules,
+) => string;
+
+/** A quorum read for a client, which returns nothing older than its session has seen. */
 export async function readForClient(
   { request, target, r, deadline }: ReadOperation,
   modules: ProtocolModules,
-  contextOf?: (record: KvRecord | undefined, view: RecordView) => string,
+  contextOf?: ContextOf,
 ): Promise<ReadResult> {
   const session = KeySession.of(request, target, modules);
-  const { key, preferenceList, extra, epoch, replicas } = target;
+  const { key, preferenceList, extra, replicas } = target;
   const { w } = replicas;
   const { readRepair } = target.properties;
   const plan = { key, preferenceList, extra, r, w, readRepair, deadline };
   const found = await (session === undefined ? read(plan, modules) : session.read(plan, modules));
+  return resultOf(found, { target, session, contextOf }, modules);
+}
+
+/** As `Protocol.readFrom`. */
+export function readFrom(
+  { target, r }: ReadOperation,
+  replies: readonly ReadReply[],
+  modules: ProtocolModules,
+  contextOf?: ContextOf,
+): ReadResult | undefined {
+  const { key, preferenceList: replicas, extra } = target;
+  const quorum = new ReadQuorum(key, { replicas, needed: r + extra }, modules.clusterWatermark());
+  for (const { node, response } of replies) quorum.add(node, response);
+  const action = quorum.verdict() === "met" ? quorum.finalAction() : undefined;
+  if (action?.kind !== "answer") return undefined;
+  const acked = quorum.acked - extra;
+  const found = { record: action.record, needed: r, acked, holders: acked, clock: quorum.clock };
+  return resultOf(found, { target, session: undefined, contextOf }, modules);
+}
+
+function resultOf(
+  found: Read,
+  {
+    target,
+    session,
+    contextOf,
+  }: {
+    readonly target: Target;
+    readonly session: KeySession | undefined;
+    readonly contextOf: ContextOf | undefined;
+  },
+  modules: ProtocolModules,
+): ReadResult {
+  const { key, epoch } = target;
   const { record, needed, acked } = found;
   const clock = modules.timestamps.latest(found.clock);
   const view = viewOf(record, clock);
@@ -30,7 +72,7 @@ export async function readForClient(
     version,
     expired,
     siblings,
-    context: contextOf?.(record, view),
+    context: contextOf?.(key, record, view, modules),
     session: session?.tokenAfterRead(found, { shown: view, clock }),
     quorum: { needed, acked, epoch },
   };

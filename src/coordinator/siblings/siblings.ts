@@ -1,18 +1,27 @@
 import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
-import type { ReadResult } from "../../ports/operations.ts";
-import type { Protocol, ProtocolModules, ReadOperation } from "../protocol.ts";
-import { readForClient } from "../sessions/client-read.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import type { RecordView } from "../../core/version/view.ts";
+import type { Protocol, ProtocolModules } from "../protocol.ts";
+import { readForClient, readFrom } from "../sessions/client-read.ts";
 import { repair } from "./repair.ts";
 import { write } from "./write.ts";
 
 /** Concurrent writes are kept as siblings until a client merges them. A replica of the key creates each version. */
-export const SIBLINGS: Protocol = { read, write, repair };
+export const SIBLINGS: Protocol = {
+  read: (operation, modules) => readForClient(operation, modules, contextOf),
+  readFrom: (operation, responses, modules) => readFrom(operation, responses, modules, contextOf),
+  write,
+  repair,
+};
 
-/** Returns all siblings, and the causal context with which a write supersedes them. */
-function read(operation: ReadOperation, modules: ProtocolModules): Promise<ReadResult> {
-  return readForClient(operation, modules, (record, { siblings }) => {
-    modules.telemetry.metrics.siblings.with().observe(siblings.length);
-    const seen = record?.mode === "siblings" ? record.context : NOTHING_SEEN;
-    return modules.tokens.tokenOf(operation.target.key, seen);
-  });
+/** A read returns all siblings, and the causal context with which a write supersedes them. */
+function contextOf(
+  key: RecordKey,
+  record: KvRecord | undefined,
+  { siblings }: RecordView,
+  modules: ProtocolModules,
+): string {
+  modules.telemetry.metrics.siblings.with().observe(siblings.length);
+  return modules.tokens.tokenOf(key, record?.mode === "siblings" ? record.context : NOTHING_SEEN);
 }

@@ -1,14 +1,14 @@
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
+import { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
 import { asRegister } from "../../core/version/strong/strong.ts";
 import { isExpired } from "../../core/version/version.ts";
 import { viewOf } from "../../core/version/view.ts";
-import type { RecordView } from "../../core/version/view.ts";
-import type { QuorumFacts, ReadResult } from "../../ports/operations.ts";
+import type { ReadResult } from "../../ports/operations.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import type { ProtocolModules, ReadOperation } from "../protocol.ts";
+import type { ProtocolModules, ReadOperation, ReadReply } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
+import type { Target } from "../target.ts";
 import { confirmRegister } from "./confirm.ts";
 import type { RegisterRead, RegisterReadModules } from "./confirm.ts";
 import { queryRegister } from "./query-register.ts";
@@ -21,24 +21,38 @@ import type { RegisterPlan } from "./query-register.ts";
 const QUERIES_MAX = 2;
 
 export async function read(
-  operation: ReadOperation,
+  { request, target, deadline }: ReadOperation,
   modules: ProtocolModules,
 ): Promise<ReadResult> {
-  const session = KeySession.of(operation.request, operation.target, modules);
-  const { view, quorum } = await viewRegister(operation, modules);
-  const { version, expired, siblings } = view;
-  return { version, expired, siblings, context: undefined, session: session?.token, quorum };
+  const session = KeySession.of(request, target, modules);
+  const { key, preferenceList, extra, replicas } = target;
+  const plan = { key, preferenceList, extra, w: replicas.w, deadline };
+  return resultOf(await readRegister(plan, modules), target, session);
 }
 
-async function viewRegister(
-  { target, deadline }: ReadOperation,
-  modules: ProtocolModules,
-): Promise<{ readonly view: RecordView; readonly quorum: QuorumFacts }> {
-  const { key, preferenceList, extra, epoch, replicas } = target;
-  const plan = { key, preferenceList, extra, w: replicas.w, deadline };
-  const { record, needed, acked } = await readRegister(plan, modules);
+/** As `Protocol.readFrom`. */
+export function readFrom(
+  { target }: ReadOperation,
+  replies: readonly ReadReply[],
+  { timestamps }: ProtocolModules,
+): ReadResult | undefined {
+  const { preferenceList, extra, replicas } = target;
+  const quorum = new RegisterQuorum({ replicas: preferenceList, needed: replicas.w + extra });
+  for (const { node, response } of replies) quorum.add(node, quorum.classify(response));
+  if (quorum.verdict() !== "met" || needsProposal(quorum, timestamps)) return undefined;
+  const { record, acked } = quorum.decided;
+  return resultOf({ record, needed: replicas.w, acked: acked - extra }, target, undefined);
+}
+
+function resultOf(
+  { record, needed, acked }: RegisterRead,
+  { epoch }: Target,
+  session: KeySession | undefined,
+): ReadResult {
   // Ignore expiry here: a proposal has already replaced an expired value with a tombstone.
-  return { view: viewOf(record, NO_TIMESTAMP), quorum: { needed, acked, epoch } };
+  const { version, expired, siblings } = viewOf(record, NO_TIMESTAMP);
+  const quorum = { needed, acked, epoch };
+  return { version, expired, siblings, context: undefined, session: session?.token, quorum };
 }
 
 /**
@@ -63,11 +77,16 @@ async function readRegister(
       );
     }
     if (end !== "met") continue;
-    if (!isUncontested(quorum) || mayHaveExpired(quorum, modules.timestamps)) break;
+    if (needsProposal(quorum, modules.timestamps)) break;
     const { record, acked } = quorum.decided;
     return { record, needed: plan.w, acked: acked - plan.extra };
   }
   return confirmRegister(plan, modules);
+}
+
+/** Whether a proposal must confirm the value although a majority agrees on it. */
+function needsProposal(quorum: RegisterQuorum, timestamps: Timestamps): boolean {
+  return !isUncontested(quorum) || mayHaveExpired(quorum, timestamps);
 }
 
 /** Whether no other proposal can still replace the decided one as if it had never existed. */

@@ -3,11 +3,11 @@ import type { Protocol } from "../protocol.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
 import { confirmRegister } from "./confirm.ts";
 import type { RegisterReadModules } from "./confirm.ts";
-import { read } from "./read.ts";
+import { read, readFrom } from "./read.ts";
 import { write } from "./write.ts";
 
 /** Each key is a linearizable register, updated by CASPaxos. */
-export const STRONG: Protocol = { read, write, repair };
+export const STRONG: Protocol = { read, readFrom, write, repair };
 
 /** A read stops once a majority agrees, so a repair instead re-proposes the register's value to all replicas. */
 async function repair(

@@ -2,3 +2,5 @@
 export const BATCH_ITEMS_MAX = 256;
 /** Maximum body size of a batch request. */
 export const BATCH_BYTES_MAX = 4 * 1024 * 1024;
+/** A larger value is read or written by itself, not together with other keys of its batch. */
+export const GROUPED_VALUE_BYTES_MAX = 16 * 1024;

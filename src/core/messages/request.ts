@@ -6,7 +6,6 @@ import { KEY_BYTES_MAX } from "../ids.ts";
 import type { WritePurpose } from "../limits/free-space.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Epoch } from "../layout/layout.ts";
-import { parseRecordKey } from "../record-key.ts";
 import type { RecordKey } from "../record-key.ts";
 import type { TraceContext } from "../trace-context.ts";
 import { readBallot, writeBallot } from "../version/strong/ballot.ts";
@@ -23,6 +22,16 @@ import { decodeCoordinatorHeartbeat, encodeCoordinatorHeartbeat } from "./coordi
 import type { CoordinatorHeartbeatMessage } from "./coordinator-heartbeat.ts";
 import { decodeHeartbeat, encodeHeartbeat } from "./heartbeat.ts";
 import type { Heartbeat } from "./heartbeat.ts";
+import {
+  decodeGroupKeys,
+  decodeGroupQueries,
+  decodeGroupWrites,
+  decodeKey,
+  encodeGroupRequest,
+  encodeKey,
+  ID_HASH_BYTES,
+} from "./key-group.ts";
+import type { GroupRequest } from "./key-group.ts";
 import { decodeList, encodeList, selectionOf } from "./list.ts";
 import type { ListRequest, ListSelection } from "./list.ts";
 import { decodeSequencerRequest, encodeSequencerRequest } from "./sequencer.ts";
@@ -47,6 +56,7 @@ export type ReplicaRequest =
       readonly record: KvRecord;
       readonly durability: Durability;
     }
+  | GroupRequest
   | { readonly kind: "mint"; readonly mint: SequencerRequest }
   | { readonly kind: "turn"; readonly turn: TurnRequest }
   | { readonly kind: "list"; readonly list: ListRequest }
@@ -140,13 +150,17 @@ const REQUEST_PEER_REPORT = 0x2d;
 const REQUEST_TRACED = 0x7e;
 const REQUEST_USAGE = 0x35;
 const REQUEST_TURN = 0x3c;
+const REQUEST_READ_MANY = 0x41;
+const REQUEST_DIGEST_MANY = 0x42;
+const REQUEST_TIMESTAMP_QUERY_MANY = 0x44;
+const REQUEST_WRITE_MANY_SYNC = 0x47;
+const REQUEST_WRITE_MANY_ASYNC = 0x48;
 /** Release 0.1.0 does not know the other two. */
 const REQUEST_LISTS = {
   all: 0x12,
   alive: 0x21,
   keys: 0x22,
 } as const satisfies Record<ListSelection, number>;
-const ID_HASH_BYTES = 8;
 
 export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: PeerRequest): void {
   if (envelope.trace !== undefined) {
@@ -184,6 +198,11 @@ export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: P
     case "learn":
       encodeKey(writer, request.key);
       return writer.hex(request.idHash);
+    case "read-many":
+    case "digest-many":
+    case "learn-many":
+    case "write-many":
+      return encodeGroupRequest(writer, request);
     case "mint":
       encodeKey(writer, request.mint.key);
       return encodeSequencerRequest(writer, request.mint);
@@ -201,11 +220,6 @@ export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: P
   }
 }
 
-function encodeKey(writer: ByteWriter, key: RecordKey): void {
-  writer.u16(key.length);
-  writer.bytes(key);
-}
-
 function kindByte(request: PeerRequest): number {
   switch (request.kind) {
     case "read":
@@ -214,6 +228,14 @@ function kindByte(request: PeerRequest): number {
       return REQUEST_DIGEST;
     case "learn":
       return REQUEST_TIMESTAMP_QUERY;
+    case "read-many":
+      return REQUEST_READ_MANY;
+    case "digest-many":
+      return REQUEST_DIGEST_MANY;
+    case "learn-many":
+      return REQUEST_TIMESTAMP_QUERY_MANY;
+    case "write-many":
+      return request.durability === "sync" ? REQUEST_WRITE_MANY_SYNC : REQUEST_WRITE_MANY_ASYNC;
     case "mint":
       return REQUEST_SEQUENCE;
     case "turn":
@@ -279,6 +301,16 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       return decodeWrite(reader, "sync");
     case REQUEST_WRITE_ASYNC:
       return decodeWrite(reader, "async");
+    case REQUEST_READ_MANY:
+      return { kind: "read-many", keys: decodeGroupKeys(reader) };
+    case REQUEST_DIGEST_MANY:
+      return { kind: "digest-many", keys: decodeGroupKeys(reader) };
+    case REQUEST_TIMESTAMP_QUERY_MANY:
+      return { kind: "learn-many", queries: decodeGroupQueries(reader) };
+    case REQUEST_WRITE_MANY_SYNC:
+      return { kind: "write-many", writes: decodeGroupWrites(reader), durability: "sync" };
+    case REQUEST_WRITE_MANY_ASYNC:
+      return { kind: "write-many", writes: decodeGroupWrites(reader), durability: "async" };
     case REQUEST_SEQUENCE: {
       const key = decodeKey(reader);
       return { kind: "mint", mint: decodeSequencerRequest(reader.rest(), key) };
@@ -326,12 +358,6 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
     default:
       throw new NewerFormatError(`unknown request kind ${kind}`);
   }
-}
-
-function decodeKey(reader: ByteReader): RecordKey {
-  const key = parseRecordKey(reader.bytes(reader.u16()));
-  if (key === undefined) throw new DecodeError("invalid record key");
-  return key;
 }
 
 function decodePromise(reader: ByteReader, purpose: WritePurpose): PeerRequest {

@@ -49,7 +49,7 @@ export interface TimestampQueryResponse {
 
 const RESPONSE_REFUSED = 1;
 const RESPONSE_UNKNOWN = 2;
-const RESPONSE_OK = 3;
+export const RESPONSE_OK = 3;
 /** For a read: there is no record. For a timestamp query: the write id is unknown. */
 const RESPONSE_ABSENT = 4;
 
@@ -256,7 +256,8 @@ function ok<const T>(value: T): ReplicaResponse<T> {
   return { kind: "ok", value };
 }
 
-function decodeFailure(reader: ByteReader, kind: number): Failure {
+/** @throws DecodeError */
+export function decodeFailure(reader: ByteReader, kind: number): Failure {
   const index = reader.u8();
   if (kind === RESPONSE_REFUSED) {
     const reason = REFUSALS[index];

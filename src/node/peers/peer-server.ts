@@ -1,5 +1,5 @@
 import { inLegacyFormat } from "../../core/response.ts";
-import type { ReplicaResponse, Refusal } from "../../core/response.ts";
+import type { OnGroupResponse, ReplicaResponse, Refusal } from "../../core/response.ts";
 import { DecodeError, NewerFormatError } from "../../core/encoding/codec.ts";
 import type { ByteWriter } from "../../core/encoding/codec.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -24,6 +24,8 @@ import { encodeConfigResponse } from "../../core/messages/cluster-config.ts";
 import type { ConfigResponse, ConfigRequest } from "../../core/messages/cluster-config.ts";
 import { encodeHeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import type { Heartbeat, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
+import { encodeGroupResponse, encodeRecordOrDigest } from "../../core/messages/key-group.ts";
+import type { GroupRequest } from "../../core/messages/key-group.ts";
 import type { MissedWrites } from "../../core/messages/missed-writes.ts";
 import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
 import { decodeRequest } from "../../core/messages/request.ts";
@@ -89,10 +91,13 @@ const ANY_EPOCH: ReadonlySet<PeerRequest["kind"]> = new Set([
 /** Requests whose response is evidence of what this replica stores, or does not store. */
 const QUERIES: ReadonlySet<PeerRequest["kind"]> = new Set([
   "digest",
+  "digest-many",
   "learn",
+  "learn-many",
   "list",
   "log",
   "read",
+  "read-many",
 ]);
 
 /** Decodes and dispatches the requests that peers send to this node. */
@@ -173,6 +178,11 @@ export class PeerServer {
         const write = { key, record, durability, purpose: "client" } as const;
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to), to.span);
       }
+      case "read-many":
+      case "digest-many":
+      case "learn-many":
+      case "write-many":
+        return this.#dispatchGroup(request, deadline, to);
       case "mint":
         return sequencer.sequence(
           request.mint,
@@ -223,6 +233,31 @@ export class PeerServer {
           .onConfig(request.question, deadline)
           .then((reported) => to.send((writer) => encodeConfigResponse(writer, reported)));
         return;
+    }
+  }
+
+  #dispatchGroup(request: GroupRequest, deadline: Instant, to: Requester): void {
+    const { futureTimestamps, replica } = this.#modules;
+    const { span } = to;
+    const each = <T>(
+      encode: (writer: ByteWriter, result: ReplicaResponse<T>) => void,
+    ): OnGroupResponse<T> =>
+      encodedBy((writer, response) => encodeGroupResponse(writer, response, encode), to);
+    switch (request.kind) {
+      case "read-many":
+        return replica.readMany(request.keys, deadline, each(encodeRecordOrDigest), span);
+      case "digest-many":
+        return replica.digestMany(request.keys, deadline, each(encodeDigestResponse), span);
+      case "learn-many":
+        return replica.queryTimestamps(
+          request.queries,
+          deadline,
+          each(encodeTimestampQueryResponse),
+          span,
+        );
+      case "write-many":
+        for (const { record } of request.writes) futureTimestamps.note(record);
+        return replica.writeMany(request, deadline, each(encodeWriteResponse), span);
     }
   }
 }

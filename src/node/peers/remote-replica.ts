@@ -1,4 +1,7 @@
-import type { ReplicaResponse, OnResponse, Refusal } from "../../core/response.ts";
+import { gather, responseAt } from "../../core/response.ts";
+import type { ReplicaResponse, OnGroupResponse, OnResponse, Refusal } from "../../core/response.ts";
+import { decodeGroupResponse, decodeRecordOrDigest } from "../../core/messages/key-group.ts";
+import type { GroupWrite, TimestampQuery } from "../../core/messages/key-group.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import {
@@ -25,7 +28,6 @@ import type { AcceptRequest, PromiseRequest, ReplicaRequest } from "../../core/m
 import type { TurnRequest } from "../../core/messages/turn.ts";
 import type { Vote } from "../../core/messages/vote.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
 import type { PeerHandler, ReplicaWrite } from "../../ports/peer-handler.ts";
@@ -73,7 +75,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   queryTimestamp(
-    { key, idHash }: { readonly key: RecordKey; readonly idHash: WriteIdHash },
+    { key, idHash }: TimestampQuery,
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
     span?: Span,
@@ -111,6 +113,81 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       this.#reportingMisses(key, onResponse),
       span,
     );
+  }
+
+  /** An older peer would return records of any size, so it is queried only for digests. */
+  readMany(
+    keys: readonly RecordKey[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<ReadResponse | DigestResponse>,
+    span?: Span,
+  ): void {
+    if (!this.#knowsGroups) return this.digestMany(keys, deadline, onResponse, span);
+    const decode = (payload: Uint8Array) =>
+      decodeGroupResponse(payload, keys, decodeRecordOrDigest);
+    this.#query({ kind: "read-many", keys }, deadline, decode, onResponse, span);
+  }
+
+  digestMany(
+    keys: readonly RecordKey[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<DigestResponse>,
+    span?: Span,
+  ): void {
+    if (!this.#knowsGroups) {
+      return gather(keys, (key, onKey) => this.digest(key, deadline, onKey, span), onResponse);
+    }
+    const decode = (payload: Uint8Array) =>
+      decodeGroupResponse(payload, keys, decodeDigestResponse);
+    this.#query({ kind: "digest-many", keys }, deadline, decode, onResponse, span);
+  }
+
+  queryTimestamps(
+    queries: readonly TimestampQuery[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<TimestampQueryResponse>,
+    span?: Span,
+  ): void {
+    if (!this.#knowsGroups) {
+      return gather(
+        queries,
+        (query, onKey) => this.queryTimestamp(query, deadline, onKey, span),
+        onResponse,
+      );
+    }
+    const decode = (payload: Uint8Array) =>
+      decodeGroupResponse(payload, queries, decodeTimestampQueryResponse);
+    this.#query({ kind: "learn-many", queries }, deadline, decode, onResponse, span);
+  }
+
+  writeMany(
+    { writes, durability }: GroupWrite,
+    deadline: Instant,
+    onResponse: OnGroupResponse<"applied">,
+    span?: Span,
+  ): void {
+    if (!this.#knowsGroups) {
+      return gather(
+        writes,
+        ({ key, record }, onKey) =>
+          this.write({ key, record, durability, purpose: "client" }, deadline, onKey, span),
+        onResponse,
+      );
+    }
+    const decode = (payload: Uint8Array) =>
+      decodeGroupResponse(payload, writes, decodeWriteResponse);
+    const reportingMisses: OnGroupResponse<"applied"> = (response) => {
+      writes.forEach(({ key }, at) => {
+        if (isMissed(responseAt(response, at))) this.#modules.onMissed(key);
+      });
+      onResponse(response);
+    };
+    this.#send({ kind: "write-many", writes, durability }, deadline, decode, reportingMisses, span);
+  }
+
+  /** Checked for each request, because the peer may be rolled back between two phases. Others get one request per key. */
+  get #knowsGroups(): boolean {
+    return isKnownTo(this.#modules.membership.introductionOf(this.#node), "key-groups");
   }
 
   sequence(
@@ -181,12 +258,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
    */
   #reportingMisses<T>(key: RecordKey, onResponse: OnResponse<T>): OnResponse<T> {
     return (response) => {
-      if (
-        response.kind === "unknown" ||
-        (response.kind === "refused" && MISSED.has(response.reason))
-      ) {
-        this.#modules.onMissed(key);
-      }
+      if (isMissed(response)) this.#modules.onMissed(key);
       onResponse(response);
     };
   }
@@ -231,8 +303,18 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 }
 
+function isMissed(response: ReplicaResponse<unknown>): boolean {
+  return (
+    response.kind === "unknown" || (response.kind === "refused" && MISSED.has(response.reason))
+  );
+}
+
 function thresholdsFor(request: ReplicaRequest): DetectorThresholds | undefined {
   if (request.kind === "mint") return "key";
+  if (request.kind === "write-many") {
+    const bytes = request.writes.reduce((sum, { record }) => sum + record.bytes.length, 0);
+    return bytes > SMALL_RECORD_BYTES_MAX ? "disk" : undefined;
+  }
   if (!("record" in request) || request.record.bytes.length <= SMALL_RECORD_BYTES_MAX) {
     return undefined;
   }

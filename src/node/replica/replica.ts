@@ -1,5 +1,8 @@
 import { assert } from "../../core/assert.ts";
-import type { Failure, OnResponse } from "../../core/response.ts";
+import { gather } from "../../core/response.ts";
+import type { Failure, OnGroupResponse, OnResponse } from "../../core/response.ts";
+import { GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batch-limits.ts";
+import type { GroupWrite, TimestampQuery } from "../../core/messages/key-group.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
 import { timestampOfMs } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -51,6 +54,9 @@ interface ReplicaModules extends StoreRecords {
   readonly fence: () => HlcTimestamp;
 }
 
+/** Limit on the record bytes in one response to `readMany`. */
+const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
+
 /** The local replica. It serves reads and writes for any coordinator, local or remote. */
 export class Replica implements PeerHandler {
   readonly #modules: ReplicaModules;
@@ -92,15 +98,12 @@ export class Replica implements PeerHandler {
   ): void {
     this.#read({ key, withValues: false, span }, deadline, (response) => {
       if (response.kind !== "ok") return onResponse(response);
-      const known = response.value;
-      const digest = known.kind === "full" ? digestOf(known.record) : known.metadata.digest;
-      const record = known.kind === "full" ? known.record : known.metadata.record;
-      onResponse({ kind: "ok", value: { digest, clock: this.#clockFor(key, record) } });
+      onResponse({ kind: "ok", value: this.#digestOf(key, response.value) });
     });
   }
 
   queryTimestamp(
-    { key, idHash }: { readonly key: RecordKey; readonly idHash: WriteIdHash },
+    { key, idHash }: TimestampQuery,
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
     span?: Span,
@@ -121,6 +124,86 @@ export class Replica implements PeerHandler {
     span?: Span,
   ): void {
     this.#modules.commits.write(write, deadline, onResponse, span);
+  }
+
+  /** The read queue combines the keys into one storage read. Values that are stored separately are not read. */
+  readMany(
+    keys: readonly RecordKey[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<ReadResponse | DigestResponse>,
+    span?: Span,
+  ): void {
+    let bytesLeft = GROUP_RESPONSE_BYTES_MAX;
+    const respond = (key: RecordKey, known: KnownRecord): ReadResponse | DigestResponse => {
+      if (known.kind !== "full") return this.#digestOf(key, known);
+      const { record } = known;
+      const bytes = record?.bytes.length ?? 0;
+      if (bytes > Math.min(GROUPED_VALUE_BYTES_MAX, bytesLeft)) return this.#digestOf(key, known);
+      bytesLeft -= bytes;
+      return { record, clock: this.#clockFor(key, record) };
+    };
+    gather<RecordKey, ReadResponse | DigestResponse>(
+      keys,
+      (key, onKey) =>
+        this.#read(
+          { key, withValues: false, span: key === keys[0] ? span : undefined },
+          deadline,
+          (response) =>
+            onKey(
+              response.kind === "ok"
+                ? { kind: "ok", value: respond(key, response.value) }
+                : response,
+            ),
+        ),
+      onResponse,
+    );
+  }
+
+  digestMany(
+    keys: readonly RecordKey[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<DigestResponse>,
+    span?: Span,
+  ): void {
+    gather(
+      keys,
+      (key, onKey) => this.digest(key, deadline, onKey, key === keys[0] ? span : undefined),
+      onResponse,
+    );
+  }
+
+  queryTimestamps(
+    queries: readonly TimestampQuery[],
+    deadline: Instant,
+    onResponse: OnGroupResponse<TimestampQueryResponse>,
+    span?: Span,
+  ): void {
+    gather(
+      queries,
+      (query, onKey) =>
+        this.queryTimestamp(query, deadline, onKey, query === queries[0] ? span : undefined),
+      onResponse,
+    );
+  }
+
+  /** The commit queue combines the keys into one commit, so only the first is traced. */
+  writeMany(
+    { writes, durability }: GroupWrite,
+    deadline: Instant,
+    onResponse: OnGroupResponse<"applied">,
+    span?: Span,
+  ): void {
+    gather(
+      writes,
+      ({ key, record }, onKey) =>
+        this.write(
+          { key, record, durability, purpose: "client" },
+          deadline,
+          onKey,
+          key === writes[0]?.key ? span : undefined,
+        ),
+      onResponse,
+    );
   }
 
   promise(
@@ -206,6 +289,12 @@ export class Replica implements PeerHandler {
   #granted(key: RecordKey, record: StrongRecord | undefined): Vote {
     const leaseLeftMs = this.#modules.leases.leftMs(key, record?.version);
     return { kind: "granted", record, leaseLeftMs };
+  }
+
+  #digestOf(key: RecordKey, known: KnownRecord): DigestResponse {
+    const digest = known.kind === "full" ? digestOf(known.record) : known.metadata.digest;
+    const record = known.kind === "full" ? known.record : known.metadata.record;
+    return { digest, clock: this.#clockFor(key, record) };
   }
 
   /** The clock reading to report with a record. Once its lease has ended, that is no earlier than its expiry. */

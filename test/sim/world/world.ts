@@ -294,7 +294,7 @@ export class World {
 function isRepeatable({ leg, request }: Message): boolean {
   if (leg !== "request") return true;
   const { kind } = decodeRequest(request).request;
-  return kind !== "mint" && kind !== "write" && kind !== "accept";
+  return kind !== "mint" && kind !== "write" && kind !== "write-many" && kind !== "accept";
 }
 
 function bucketOf(scenario: Scenario): Partial<BucketProperties> {

@@ -99,6 +99,10 @@ class PaperReplica implements PeerHandler {
   digest = neverAsked;
   queryTimestamp = neverAsked;
   write = neverAsked;
+  readMany = neverAsked;
+  digestMany = neverAsked;
+  queryTimestamps = neverAsked;
+  writeMany = neverAsked;
   list = neverAsked;
   log = neverAsked;
   sequence = neverAsked;

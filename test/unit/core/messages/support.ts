@@ -244,6 +244,13 @@ export function plain({ envelope: around, request }: Message): unknown {
     case "read":
     case "digest":
       return [around, request.kind, hex(request.key)];
+    case "read-many":
+    case "digest-many":
+      return [around, request.kind, request.keys.map(hex)];
+    case "learn-many":
+      return [around, request.queries.map(({ key, idHash }) => [hex(key), idHash])];
+    case "write-many":
+      return [around, request.durability, request.writes.map(({ key, record }) => [hex(key), hex(record.bytes)])];
     case "promise":
       return [around, request.kind, hex(request.key), request.ballot, request.purpose];
     case "accept": {

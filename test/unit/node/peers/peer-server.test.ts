@@ -82,6 +82,10 @@ function bench(replica: Partial<PeerHandler & Sequencer> = {}) {
       asked.push([kind, key, deadline, durability, record.bytes]);
       replica.write?.(write, deadline, onResponse);
     },
+    readMany: (keys, deadline) => asked.push(["read-many", keys[0], deadline]),
+    digestMany: (keys, deadline) => asked.push(["digest-many", keys[0], deadline]),
+    queryTimestamps: ([query], deadline) => asked.push(["learn-many", query?.key, deadline, query?.idHash]),
+    writeMany: ({ writes, durability }, deadline) => asked.push(["write-many", writes[0]?.key, deadline, durability]),
     list(request, deadline, onResponse) {
       asked.push(["list", request.range.after, deadline, request.entriesMax]);
       replica.list?.(request, deadline, onResponse);
@@ -192,6 +196,10 @@ const REQUESTS: readonly PeerRequest[] = [
   { kind: "repair", key: KEY, record: WRITE.record },
   { kind: "mint", mint: MINT },
   { kind: "list", list: LIST },
+  { kind: "read-many", keys: [KEY, KEY] },
+  { kind: "digest-many", keys: [KEY] },
+  { kind: "learn-many", queries: [{ key: KEY, idHash: "0123456789abcdef" as WriteIdHash }] },
+  { kind: "write-many", writes: [{ key: KEY, record: WRITE.record }], durability: "async" },
 ];
 
 describe("a request that is whole", () => {
@@ -207,6 +215,10 @@ describe("a request that is whole", () => {
       learn: "0123456789abcdef",
       write: request.kind === "write" ? request.durability : undefined,
       repair: "sync",
+      "read-many": undefined,
+      "digest-many": undefined,
+      "learn-many": "0123456789abcdef",
+      "write-many": "async",
       heartbeat: undefined,
       scan: undefined,
       attend: undefined,

@@ -66,6 +66,10 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
     }
     case "scan":
       return request.scan.partition === PARTITION ? { kind: "asks" } : undefined;
+    case "read-many":
+    case "digest-many":
+    case "learn-many":
+    case "write-many":
     case "attend":
     case "document":
     case "heartbeat":
@@ -108,6 +112,10 @@ function responseOf(
       return decodeVoteResponse(payload, ADDRESS);
     case "mint":
       return decodeSequencerResponse(payload, ADDRESS);
+    case "read-many":
+    case "digest-many":
+    case "learn-many":
+    case "write-many":
     case "attend":
     case "document":
     case "heartbeat":

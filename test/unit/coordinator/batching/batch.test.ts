@@ -1,34 +1,8 @@
 import { describe, expect, test } from "vitest";
-import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
-import { utf8 } from "../../../src/core/encoding/bytes.ts";
-import { parseKey } from "../../../src/core/ids.ts";
-import { sleep } from "../../../src/ports/clock.ts";
-import type { BatchItem, BatchResult } from "../../../src/ports/operations.ts";
-import { valueOf, VirtualCluster, writeIdOf } from "../../support/virtual/virtual-cluster.ts";
-
-function get(key: string): BatchItem {
-  return { kind: "read", bucket: DEFAULT_BUCKET, key: parseKey(utf8(key)), r: undefined };
-}
-
-function put(key: string, value: string | Uint8Array, writeId?: string): BatchItem {
-  const bytes = typeof value === "string" ? utf8(value) : value;
-  return {
-    kind: "write",
-    bucket: DEFAULT_BUCKET,
-    key: parseKey(utf8(key)),
-    content: { value: bytes, contentType: undefined, contentEncoding: undefined },
-    w: undefined,
-    durability: undefined,
-    ttlSeconds: undefined,
-    writeId: writeId === undefined ? undefined : writeIdOf(writeId),
-    attempt: 1,
-  };
-}
-
-function told(result: BatchResult): unknown {
-  if (result.kind === "failed") return [result.error.code, result.error.outcome];
-  return result.kind === "read" ? valueOf(result.result) : result.result.version.writeId;
-}
+import { sleep } from "../../../../src/ports/clock.ts";
+import type { BatchResult } from "../../../../src/ports/operations.ts";
+import { VirtualCluster, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
+import { get, put, summaryOf } from "./support.ts";
 
 describe("a batch (N=3 R=W=2)", () => {
   test("of 200 puts and then of 200 gets has each item's own result, in order", async () => {
@@ -37,10 +11,10 @@ describe("a batch (N=3 R=W=2)", () => {
     const names = Array.from({ length: 200 }, (_, i) => `k${i}`);
     const items = names.map((name) => put(name, `value of ${name}`, `w-${name}`));
     const puts = await cluster.run(n1.operations.batch({ items, timeoutMs: undefined }));
-    expect(puts.map(told)).toEqual(names.map((name) => `w-${name}`));
+    expect(puts.map(summaryOf)).toEqual(names.map((name) => `w-${name}`));
     const gets = names.map(get);
     const read = await cluster.run(n2.operations.batch({ items: gets, timeoutMs: undefined }));
-    expect(read.map(told)).toEqual(names.map((name) => `value of ${name}`));
+    expect(read.map(summaryOf)).toEqual(names.map((name) => `value of ${name}`));
     expect(n1.telemetry.count("requests", "write", "lww", "ok")).toBe(200);
   });
 
@@ -57,7 +31,7 @@ describe("a batch (N=3 R=W=2)", () => {
       get("nothing"),
     ];
     const results = await cluster.run(node.operations.batch({ items, timeoutMs: undefined }));
-    expect(results.map(told)).toEqual([
+    expect(results.map(summaryOf)).toEqual([
       "v",
       ["write-id-reused", "not-applied"],
       ["parameter-invalid", "not-applied"],
@@ -86,11 +60,10 @@ describe("a batch (N=3 R=W=2)", () => {
     );
     const begun = cluster.time.now();
     const results = await cluster.run(node.operations.batch({ items, timeoutMs: 300 }));
-    // Six more rounds of sixteen, each told at once that it is too late.
     expect(cluster.time.now() - begun).toBeLessThanOrEqual(310);
     expect(results).toHaveLength(100);
     for (const [i, result] of results.entries()) {
-      expect(told(result)).toEqual([
+      expect(summaryOf(result)).toEqual([
         i % 2 === 0 ? "read-timeout" : "write-unavailable",
         "not-applied",
       ]);
@@ -107,13 +80,13 @@ describe("a batch (N=3 R=W=2)", () => {
     const read = results.filter(({ kind }) => kind === "read").length;
     expect(read).toBeGreaterThanOrEqual(8);
     expect(read).toBeLessThanOrEqual(8 + 16);
-    expect(results.slice(-10).map(told)).toEqual(
+    expect(results.slice(-10).map(summaryOf)).toEqual(
       Array.from({ length: 10 }, () => ["batch-too-large", "not-applied"]),
     );
   });
 
-  test("the 33rd at a time waits for its turn, and is refused if that does not come in time", async () => {
-    const cluster = await VirtualCluster.open();
+  test("beyond half of operationsMax waits for its turn, and is refused if that does not come in time", async () => {
+    const cluster = await VirtualCluster.open({ options: { operationsMax: 64 } });
     const node = cluster.node(1);
     const batch = (timeoutMs?: number) => node.operations.batch({ items: [get("k")], timeoutMs });
     const under = Array.from({ length: 32 }, () => batch());

@@ -1,0 +1,114 @@
+import type { Durability } from "../../core/buckets/bucket.ts";
+import { KvError } from "../../core/errors.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { ReplicaSet } from "../../core/layout/replica-set.ts";
+import { GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batch-limits.ts";
+import type { BatchItem } from "../../ports/operations.ts";
+import { quorumOf, targetOf } from "../target.ts";
+import type { Target } from "../target.ts";
+
+/** Limit on the value bytes of one group, so that its message does not delay others on the connection. */
+const GROUP_BYTES_MAX = 256 * 1024;
+
+export type ReadItem = Extract<BatchItem, { kind: "read" }>;
+export type WriteItem = Extract<BatchItem, { kind: "write" }>;
+
+/** An item and its index in the batch. */
+export interface Indexed<I extends BatchItem = BatchItem> {
+  readonly at: number;
+  readonly item: I;
+}
+
+export interface GroupedKey<I extends BatchItem = BatchItem> extends Indexed<I> {
+  readonly target: Target;
+}
+
+/** Items that go through their rounds together, because they share their bucket, replicas and quorum settings. */
+export interface Group<I extends BatchItem = BatchItem> {
+  readonly op: "read" | "write" | "delete";
+  /** Represents the group. The other keys have the same replicas, but may prefer them in another order. */
+  readonly first: GroupedKey<I>;
+  /** In the order of the batch, including `first`. */
+  readonly keys: GroupedKey<I>[];
+  /** R or W. */
+  readonly quorumSize: number;
+  readonly durability: Durability | undefined;
+  valueBytes: number;
+}
+
+interface BatchPlan {
+  readonly reads: readonly Group<ReadItem>[];
+  readonly writes: readonly Group<WriteItem>[];
+  /** Items that run as single operations. That includes invalid ones, which then get their usual errors. */
+  readonly singles: readonly Indexed[];
+}
+
+/** Divides the items of batches into groups. */
+export class Planner {
+  /** A layout reuses its replica sets, so each is described only once. */
+  readonly #setIds = new WeakMap<ReplicaSet, string>();
+
+  plan(items: readonly Indexed[], config: ClusterConfig): BatchPlan {
+    const reads = new Map<string, Group<ReadItem>[]>();
+    const writes = new Map<string, Group<WriteItem>[]>();
+    const singles: Indexed[] = [];
+    for (const { at, item } of items) {
+      try {
+        const target = targetOf(config, item);
+        if (!canGroup(item, target)) singles.push({ at, item });
+        else if (item.kind === "read") this.#add(reads, { at, item, target });
+        else this.#add(writes, { at, item, target });
+      } catch (error) {
+        if (!(error instanceof KvError)) throw error;
+        singles.push({ at, item });
+      }
+    }
+    return { reads: [...reads.values()].flat(), writes: [...writes.values()].flat(), singles };
+  }
+
+  /** @throws KvError `parameter-invalid` */
+  #add<I extends BatchItem>(bySet: Map<string, Group<I>[]>, key: GroupedKey<I>): void {
+    const { target } = key;
+    const item: BatchItem = key.item;
+    const isRead = item.kind === "read";
+    const op = isRead ? "read" : item.content === undefined ? "delete" : "write";
+    const quorumSize = isRead ? quorumOf("r", item.r, target) : quorumOf("w", item.w, target);
+    const durability = isRead ? undefined : (item.durability ?? target.properties.durability);
+    const valueBytes = isRead ? 0 : (item.content?.value.length ?? 0);
+    const id = this.#idOf(target.replicas);
+    let groups = bySet.get(id);
+    if (groups === undefined) bySet.set(id, (groups = []));
+    const group = groups.findLast(
+      (other) =>
+        other.first.item.bucket === item.bucket &&
+        other.op === op &&
+        other.quorumSize === quorumSize &&
+        other.durability === durability,
+    );
+    if (group === undefined || group.valueBytes + valueBytes > GROUP_BYTES_MAX) {
+      groups.push({ op, first: key, keys: [key], quorumSize, durability, valueBytes });
+      return;
+    }
+    group.keys.push(key);
+    group.valueBytes += valueBytes;
+  }
+
+  /** Equal for sets with the same replicas, in any order, and the same quorum sizes. */
+  #idOf(set: ReplicaSet): string {
+    let id = this.#setIds.get(set);
+    if (id === undefined) {
+      id = [set.n, set.r, set.w, ...set.list.toSorted()].join();
+      this.#setIds.set(set, id);
+    }
+    return id;
+  }
+}
+
+/** Writes of the other modes go through the key's sequencer, and a session may need further rounds. */
+function canGroup(item: BatchItem, { properties }: Target): boolean {
+  if (item.session !== undefined) return false;
+  if (item.kind === "read") return true;
+  const bytes = item.content?.value.length ?? 0;
+  const bytesMax = Math.min(GROUPED_VALUE_BYTES_MAX, properties.valueBytesMax);
+  return properties.mode === "lww" && bytes <= bytesMax;
+}

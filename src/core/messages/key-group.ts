@@ -1,0 +1,160 @@
+import type { Durability } from "../buckets/bucket.ts";
+import { copyBytes } from "../encoding/bytes.ts";
+import { ByteReader, DecodeError } from "../encoding/codec.ts";
+import type { ByteWriter } from "../encoding/codec.ts";
+import { BATCH_ITEMS_MAX } from "../limits/batch-limits.ts";
+import { parseRecordKey } from "../record-key.ts";
+import type { RecordKey } from "../record-key.ts";
+import type { GroupResponse, ReplicaResponse } from "../response.ts";
+import { recordOf } from "../version/record.ts";
+import type { KvRecord } from "../version/record.ts";
+import type { WriteIdHash } from "../version/write-identity.ts";
+import {
+  decodeDigestResponse,
+  decodeFailure,
+  decodeReadResponse,
+  encodeDigestResponse,
+  encodeFailure,
+  encodeReadResponse,
+  RESPONSE_OK,
+} from "./response.ts";
+import type { DigestResponse, ReadResponse } from "./response.ts";
+
+export interface TimestampQuery {
+  readonly key: RecordKey;
+  readonly idHash: WriteIdHash;
+}
+
+/** Client writes of several keys. */
+export interface GroupWrite {
+  readonly writes: readonly { readonly key: RecordKey; readonly record: KvRecord }[];
+  readonly durability: Durability;
+}
+
+/** One request for several keys: their number, then the fields of each. Only for peers with the feature `key-groups`. */
+export type GroupRequest =
+  | { readonly kind: "read-many" | "digest-many"; readonly keys: readonly RecordKey[] }
+  | { readonly kind: "learn-many"; readonly queries: readonly TimestampQuery[] }
+  | ({ readonly kind: "write-many" } & GroupWrite);
+
+export const ID_HASH_BYTES = 8;
+const LENGTH_BYTES = 4;
+/** Starts a digest that is returned in place of a record. No other response starts with it. */
+const DIGEST_INSTEAD = 0;
+
+export function encodeKey(writer: ByteWriter, key: RecordKey): void {
+  writer.u16(key.length);
+  writer.bytes(key);
+}
+
+/** @throws DecodeError */
+export function decodeKey(reader: ByteReader): RecordKey {
+  const key = parseRecordKey(reader.bytes(reader.u16()));
+  if (key === undefined) throw new DecodeError("invalid record key");
+  return key;
+}
+
+export function encodeGroupRequest(writer: ByteWriter, request: GroupRequest): void {
+  switch (request.kind) {
+    case "read-many":
+    case "digest-many":
+      writer.u16(request.keys.length);
+      for (const key of request.keys) encodeKey(writer, key);
+      return;
+    case "learn-many":
+      writer.u16(request.queries.length);
+      for (const { key, idHash } of request.queries) {
+        encodeKey(writer, key);
+        writer.hex(idHash);
+      }
+      return;
+    case "write-many":
+      writer.u16(request.writes.length);
+      for (const { key, record } of request.writes) {
+        encodeKey(writer, key);
+        writer.u32(record.bytes.length);
+        writer.bytes(record.bytes);
+      }
+  }
+}
+
+/** @throws DecodeError */
+export function decodeGroupKeys(reader: ByteReader): readonly RecordKey[] {
+  return decodeEach(reader, () => decodeKey(reader));
+}
+
+/** @throws DecodeError */
+export function decodeGroupQueries(reader: ByteReader): readonly TimestampQuery[] {
+  return decodeEach(reader, () => ({
+    key: decodeKey(reader),
+    idHash: reader.hex(ID_HASH_BYTES) as WriteIdHash,
+  }));
+}
+
+/** Copies each record, so that a cached one does not pin the entire message. @throws DecodeError */
+export function decodeGroupWrites(reader: ByteReader): GroupWrite["writes"] {
+  return decodeEach(reader, () => {
+    const key = decodeKey(reader);
+    return { key, record: recordOf(key, copyBytes(reader.bytes(reader.u32()))) };
+  });
+}
+
+/** A failure of the whole request, or each key's response as for a single key, after its length. */
+export function encodeGroupResponse<T>(
+  writer: ByteWriter,
+  response: GroupResponse<T>,
+  encode: (writer: ByteWriter, response: ReplicaResponse<T>) => void,
+): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  writer.u8(RESPONSE_OK);
+  for (const each of response.value) {
+    const lengthAt = writer.length;
+    writer.u32(0);
+    encode(writer, each);
+    writer.patchU32(lengthAt, writer.length - lengthAt - LENGTH_BYTES);
+  }
+}
+
+/** @throws DecodeError, also unless there is exactly one response for each of the request's items */
+export function decodeGroupResponse<I, T>(
+  payload: Uint8Array,
+  items: readonly I[],
+  decode: (payload: Uint8Array, item: I) => ReplicaResponse<T>,
+): GroupResponse<T> {
+  const reader = new ByteReader(payload);
+  const kind = reader.u8();
+  if (kind !== RESPONSE_OK) return decodeFailure(reader, kind);
+  const value = items.map((item) => decode(reader.bytes(reader.u32()), item));
+  reader.finish();
+  return { kind: "ok", value };
+}
+
+export function encodeRecordOrDigest(
+  writer: ByteWriter,
+  response: ReplicaResponse<ReadResponse | DigestResponse>,
+): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  const { value } = response;
+  if (!("digest" in value)) return encodeReadResponse(writer, { kind: "ok", value });
+  writer.u8(DIGEST_INSTEAD);
+  encodeDigestResponse(writer, { kind: "ok", value });
+}
+
+/** @throws DecodeError */
+export function decodeRecordOrDigest(
+  payload: Uint8Array,
+  key: RecordKey,
+): ReplicaResponse<ReadResponse | DigestResponse> {
+  return payload[0] === DIGEST_INSTEAD
+    ? decodeDigestResponse(payload.subarray(1))
+    : decodeReadResponse(payload, key);
+}
+
+function decodeEach<T>(reader: ByteReader, decode: () => T): readonly T[] {
+  const count = reader.u16();
+  if (count < 1 || count > BATCH_ITEMS_MAX) throw new DecodeError(`a group of ${count} keys`);
+  const items: T[] = [];
+  while (items.length < count) items.push(decode());
+  reader.finish();
+  return items;
+}

@@ -1,0 +1,186 @@
+import { describe, expect, test } from "vitest";
+import { decodeRequest } from "../../../../src/core/messages/request.ts";
+import { FEATURES } from "../../../../src/core/releases/features.ts";
+import type { BatchItem } from "../../../../src/ports/operations.ts";
+import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { get, put, summaryOf } from "./support.ts";
+
+const KEYS = Array.from({ length: 64 }, (_, i) => `k${i}`);
+const PUTS = KEYS.map((key) => put(key, `v-${key}`, `w-${key}`));
+const GETS = KEYS.map(get);
+const WRITTEN = KEYS.map((key) => `w-${key}`);
+const VALUES = KEYS.map((key) => `v-${key}`);
+
+async function run(
+  cluster: VirtualCluster,
+  items: readonly BatchItem[],
+  { node = cluster.node(1), timeoutMs }: { node?: VirtualNode; timeoutMs?: number } = {},
+): Promise<readonly unknown[]> {
+  cluster.requests.length = 0;
+  return (await cluster.run(node.operations.batch({ items, timeoutMs }))).map(summaryOf);
+}
+
+/** The kinds of the requests about keys that were sent during the last batch. */
+function sent({ requests }: VirtualCluster): readonly string[] {
+  return requests.map(({ kind }) => kind).filter((kind) => /read|digest|learn|write/.test(kind));
+}
+
+function paths({ telemetry }: VirtualNode): readonly number[] {
+  return ["grouped", "dropped", "single"].map((path) => telemetry.count("batchItems", path));
+}
+
+function dropWrites(cluster: VirtualCluster, to: readonly string[]): void {
+  cluster.fate = ({ leg, to: target, request }) =>
+    leg === "request" && to.includes(target) && decodeRequest(request).request.kind === "write-many"
+      ? []
+      : [LATENCY_MS];
+}
+
+describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
+  test("64 puts take 3 messages, 64 gets 1 and 64 deletes 3, and each key counts as a request", async () => {
+    const cluster = await VirtualCluster.open();
+    expect(await run(cluster, PUTS)).toEqual(WRITTEN);
+    expect(sent(cluster)).toEqual(["learn-many", "write-many", "write-many"]);
+    expect(cluster.differing(KEYS)).toEqual([]);
+    expect(await run(cluster, GETS)).toEqual(VALUES);
+    expect(sent(cluster)).toEqual(["digest-many"]);
+    await run(cluster, KEYS.map((key) => ({ ...put(key, ""), content: undefined })));
+    expect(sent(cluster)).toEqual(["learn-many", "write-many", "write-many"]);
+    expect(await run(cluster, GETS)).toEqual(KEYS.map(() => undefined));
+    const { telemetry } = cluster.node(1);
+    const ops = ["write", "read", "delete"];
+    expect(ops.map((op) => telemetry.count("requests", op, "lww", "ok"))).toEqual([64, 128, 64]);
+    expect(telemetry.observations("requestDuration", "read", "lww")).toHaveLength(128);
+    expect(telemetry.observations("valueSize", "write")).toHaveLength(64);
+    expect(telemetry.gauge("inflightRequests")).toBe(0);
+  });
+
+  test.each(["siblings", "strong"] as const)("64 gets of a %s bucket take 1 message", async (mode) => {
+    const cluster = await VirtualCluster.open({ bucket: { mode } });
+    expect(await run(cluster, PUTS)).toEqual(WRITTEN);
+    await cluster.time.advance(100);
+    cluster.requests.length = 0;
+    const node = cluster.node(1);
+    const [first] = await cluster.run(node.operations.batch({ items: GETS, timeoutMs: undefined }));
+    expect(sent(cluster)).toEqual(["digest-many"]);
+    expect(first).toEqual({ kind: "read", result: await cluster.run(node.get("k0")) });
+  });
+
+  test("an expired value of a strong bucket is not returned", async () => {
+    const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
+    await run(cluster, [{ ...put("k", "v"), ttlSeconds: 1 }]);
+    expect(await run(cluster, [get("k")])).toEqual(["v"]);
+    await cluster.time.advance(1_050);
+    expect(await run(cluster, [get("k")])).toEqual([undefined]);
+  });
+
+  test("5 nodes form one group per replica set, also through a coordinator-only node", async () => {
+    const cluster = await VirtualCluster.open({ nodes: 5 });
+    const node = await cluster.coordinator();
+    await cluster.run(node.put("takes the lease", "v"));
+    const sets = new Set(KEYS.map((key) => cluster.preferenceList(key).toSorted().join())).size;
+    expect(await run(cluster, PUTS, { node })).toEqual(WRITTEN);
+    expect(sent(cluster)).toHaveLength(5 * sets);
+    expect(cluster.differing(KEYS)).toEqual([]);
+    expect(await run(cluster, GETS, { node })).toEqual(VALUES);
+    expect(sent(cluster)).toHaveLength(2 * sets);
+  });
+
+  test("each item keeps its own W, and the later of two puts of a key wins", async () => {
+    const cluster = await VirtualCluster.open();
+    await run(cluster, [put("k", "1", "z"), put("k", "2", "a")]);
+    expect(cluster.stored("k")).toEqual(["2", "2", "2"]);
+    cluster.cut([cluster.node(1)], [cluster.node(3)]);
+    const items = [put("a", "v", "w-a"), { ...put("b", "v"), w: 3 }];
+    expect(await run(cluster, items)).toEqual(["w-a", ["write-unavailable", "not-applied"]]);
+  });
+
+  test("a put is ordered after a version whose timestamp is a minute ahead", async () => {
+    const cluster = await VirtualCluster.open({ wallOffsetsMs: [0, 60_000, 0] });
+    await cluster.run(cluster.node(2).put("k7", "old"));
+    await run(cluster, PUTS);
+    expect(await run(cluster, GETS)).toEqual(VALUES);
+  });
+
+  test("only a stale key and a large value are read by themselves", async () => {
+    const cluster = await VirtualCluster.open();
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const large = "x".repeat(20_000);
+    await run(cluster, [...PUTS, put("large", large)], { node: n2 });
+    cluster.cut([n1], [n2, n3]);
+    await cluster.run(n2.put("stale", "new"));
+    cluster.heal([n1], [n2, n3]);
+    await cluster.connected();
+    await cluster.time.advance(500);
+    expect(await run(cluster, [get("stale"), get("large"), ...GETS])).toEqual(["new", large, ...VALUES]);
+    expect(paths(n1)).toEqual([64, 2, 0]);
+    expect(n1.telemetry.count("requests", "read", "lww", "ok")).toBe(66);
+    expect(cluster.stored("stale")).toEqual(["new", "new", "new"]);
+  });
+
+  test("a key that one replica refuses while another is silent fails alone", async () => {
+    const cluster = await VirtualCluster.open({ options: { recordCacheBytes: 0 } });
+    await cluster.run(cluster.node(1).put("bad", "v", { w: 3 }));
+    cluster.node(1).rot("bad");
+    cluster.silence([cluster.node(3)]);
+    expect(await run(cluster, [put("bad", "v2"), ...PUTS], { timeoutMs: 300 })).toEqual([
+      ["write-unavailable", "not-applied"],
+      ...WRITTEN,
+    ]);
+  });
+
+  test("each key has its own outcome when the replicas' commit queues take only some", async () => {
+    const cluster = await VirtualCluster.open({ options: { commitQueueMax: 10 } });
+    const results = await run(cluster, PUTS);
+    expect(results.slice(0, 10)).toEqual(WRITTEN.slice(0, 10));
+    expect(results.slice(10)).toEqual(KEYS.slice(10).map(() => ["write-unavailable", "not-applied"]));
+    expect(cluster.stored("k10")).toEqual([undefined, undefined, undefined]);
+    expect(cluster.node(1).telemetry.count("requests", "write", "lww", "write-unavailable")).toBe(54);
+  });
+
+  test("with one acknowledgement and two silent replicas, every outcome is unknown", async () => {
+    const cluster = await VirtualCluster.open();
+    dropWrites(cluster, ["n2", "n3"]);
+    const results = await run(cluster, PUTS, { timeoutMs: 300 });
+    expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
+    expect(sent(cluster)).toEqual(["learn-many", "write-many", "write-many"]);
+  });
+
+  test("a write that a replica is found to have is never reported as not applied", async () => {
+    const cluster = await VirtualCluster.open();
+    await run(cluster, PUTS);
+    cluster.fate = ({ leg, request }) =>
+      leg === "request" && decodeRequest(request).request.kind === "learn" ? [] : [LATENCY_MS];
+    const results = await run(cluster, PUTS, { timeoutMs: 300 });
+    expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
+  });
+
+  test("a replica that missed the message gets a hint for every key", async () => {
+    const cluster = await VirtualCluster.open({ options: { antiEntropyKeysPerSecond: 20 } });
+    cluster.cut([cluster.node(1)], [cluster.node(3)]);
+    expect(await run(cluster, PUTS)).toEqual(WRITTEN);
+    expect(cluster.node(1).telemetry.gauge("hints", "n3")).toBe(64);
+  });
+
+  test("a peer without the feature gets one request per key", async () => {
+    const cluster = await VirtualCluster.open();
+    const older = cluster.node(3);
+    older.pretence = { features: Object.keys(FEATURES).filter((name) => name !== "key-groups") };
+    cluster.cut([cluster.node(1)], [older]);
+    cluster.heal([cluster.node(1)], [older]);
+    await cluster.connected();
+    await cluster.time.advance(500);
+    const kindsTo = (id: string) => new Set(cluster.requests.filter(({ to }) => to === id).map(({ kind }) => kind));
+    expect(await run(cluster, PUTS.map((item) => ({ ...item, w: 3 })))).toEqual(WRITTEN);
+    expect(kindsTo("n2")).toContain("write-many");
+    expect([...kindsTo("n3")].filter((kind) => kind !== "learn")).toEqual(["write"]);
+    expect(await run(cluster, GETS.map((item) => ({ ...item, r: 3 })))).toEqual(VALUES);
+    expect([...kindsTo("n3")]).toEqual(["digest"]);
+  });
+
+  test("a batch larger than operationsMax does not overload its node", async () => {
+    const cluster = await VirtualCluster.open({ bucket: { mode: "strong" }, options: { operationsMax: 20 } });
+    expect(await run(cluster, PUTS)).toEqual(WRITTEN);
+  });
+});
