@@ -120,9 +120,11 @@ async function queryTimestamps(
       const error = queryFailure(plan, { end, needed, acked: query.acked, round });
       run.settle(grouped, { kind: "failed", error });
     } else if (query.witnesses.length > 0) {
-      // There was an earlier attempt, so no later failure may report that the write was not applied.
       const { at, item } = grouped;
-      run.drop({ at, item: { ...item, attempt: Math.max(2, item.attempt) } });
+      const { contentHash } = plan.identity;
+      // After an earlier attempt, no failure may report that the write was not applied.
+      const isRetry = query.witnesses.some(({ write }) => write.contentHash === contentHash);
+      run.drop({ at, item: isRetry ? { ...item, attempt: Math.max(2, item.attempt) } : item });
     } else if (query.verdict() === "met") return true;
     else run.drop(grouped);
     return false;

@@ -45,7 +45,10 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(cluster.differing(KEYS)).toEqual([]);
     expect(await run(cluster, GETS)).toEqual(VALUES);
     expect(sent(cluster)).toEqual(["digest-many"]);
-    await run(cluster, KEYS.map((key) => ({ ...put(key, ""), content: undefined })));
+    await run(
+      cluster,
+      KEYS.map((key) => ({ ...put(key, ""), content: undefined })),
+    );
     expect(sent(cluster)).toEqual(["learn-many", "write-many", "write-many"]);
     expect(await run(cluster, GETS)).toEqual(KEYS.map(() => undefined));
     const { telemetry } = cluster.node(1);
@@ -56,16 +59,21 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(telemetry.gauge("inflightRequests")).toBe(0);
   });
 
-  test.each(["siblings", "strong"] as const)("64 gets of a %s bucket take 1 message", async (mode) => {
-    const cluster = await VirtualCluster.open({ bucket: { mode } });
-    expect(await run(cluster, PUTS)).toEqual(WRITTEN);
-    await cluster.time.advance(100);
-    cluster.requests.length = 0;
-    const node = cluster.node(1);
-    const [first] = await cluster.run(node.operations.batch({ items: GETS, timeoutMs: undefined }));
-    expect(sent(cluster)).toEqual(["digest-many"]);
-    expect(first).toEqual({ kind: "read", result: await cluster.run(node.get("k0")) });
-  });
+  test.each(["siblings", "strong"] as const)(
+    "64 gets of a %s bucket take 1 message",
+    async (mode) => {
+      const cluster = await VirtualCluster.open({ bucket: { mode } });
+      expect(await run(cluster, PUTS)).toEqual(WRITTEN);
+      await cluster.time.advance(100);
+      cluster.requests.length = 0;
+      const node = cluster.node(1);
+      const [first] = await cluster.run(
+        node.operations.batch({ items: GETS, timeoutMs: undefined }),
+      );
+      expect(sent(cluster)).toEqual(["digest-many"]);
+      expect(first).toEqual({ kind: "read", result: await cluster.run(node.get("k0")) });
+    },
+  );
 
   test("an expired value of a strong bucket is not returned", async () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
@@ -113,7 +121,11 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     cluster.heal([n1], [n2, n3]);
     await cluster.connected();
     await cluster.time.advance(500);
-    expect(await run(cluster, [get("stale"), get("large"), ...GETS])).toEqual(["new", large, ...VALUES]);
+    expect(await run(cluster, [get("stale"), get("large"), ...GETS])).toEqual([
+      "new",
+      large,
+      ...VALUES,
+    ]);
     expect(paths(n1)).toEqual([64, 2, 0]);
     expect(n1.telemetry.count("requests", "read", "lww", "ok")).toBe(66);
     expect(cluster.stored("stale")).toEqual(["new", "new", "new"]);
@@ -134,9 +146,13 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ options: { commitQueueMax: 10 } });
     const results = await run(cluster, PUTS);
     expect(results.slice(0, 10)).toEqual(WRITTEN.slice(0, 10));
-    expect(results.slice(10)).toEqual(KEYS.slice(10).map(() => ["write-unavailable", "not-applied"]));
+    expect(results.slice(10)).toEqual(
+      KEYS.slice(10).map(() => ["write-unavailable", "not-applied"]),
+    );
     expect(cluster.stored("k10")).toEqual([undefined, undefined, undefined]);
-    expect(cluster.node(1).telemetry.count("requests", "write", "lww", "write-unavailable")).toBe(54);
+    expect(cluster.node(1).telemetry.count("requests", "write", "lww", "write-unavailable")).toBe(
+      54,
+    );
   });
 
   test("with one acknowledgement and two silent replicas, every outcome is unknown", async () => {
@@ -171,16 +187,30 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     cluster.heal([cluster.node(1)], [older]);
     await cluster.connected();
     await cluster.time.advance(500);
-    const kindsTo = (id: string) => new Set(cluster.requests.filter(({ to }) => to === id).map(({ kind }) => kind));
-    expect(await run(cluster, PUTS.map((item) => ({ ...item, w: 3 })))).toEqual(WRITTEN);
+    const kindsTo = (id: string) =>
+      new Set(cluster.requests.filter(({ to }) => to === id).map(({ kind }) => kind));
+    expect(
+      await run(
+        cluster,
+        PUTS.map((item) => ({ ...item, w: 3 })),
+      ),
+    ).toEqual(WRITTEN);
     expect(kindsTo("n2")).toContain("write-many");
     expect([...kindsTo("n3")].filter((kind) => kind !== "learn")).toEqual(["write"]);
-    expect(await run(cluster, GETS.map((item) => ({ ...item, r: 3 })))).toEqual(VALUES);
+    expect(
+      await run(
+        cluster,
+        GETS.map((item) => ({ ...item, r: 3 })),
+      ),
+    ).toEqual(VALUES);
     expect([...kindsTo("n3")]).toEqual(["digest"]);
   });
 
   test("a batch larger than operationsMax does not overload its node", async () => {
-    const cluster = await VirtualCluster.open({ bucket: { mode: "strong" }, options: { operationsMax: 20 } });
+    const cluster = await VirtualCluster.open({
+      bucket: { mode: "strong" },
+      options: { operationsMax: 20 },
+    });
     expect(await run(cluster, PUTS)).toEqual(WRITTEN);
   });
 });

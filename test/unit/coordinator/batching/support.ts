@@ -29,4 +29,3 @@ export function summaryOf(result: BatchResult): unknown {
   if (result.kind === "failed") return [result.error.code, result.error.outcome];
   return result.kind === "read" ? valueOf(result.result) : result.result.version.writeId;
 }
-

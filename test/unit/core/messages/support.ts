@@ -250,7 +250,11 @@ export function plain({ envelope: around, request }: Message): unknown {
     case "learn-many":
       return [around, request.queries.map(({ key, idHash }) => [hex(key), idHash])];
     case "write-many":
-      return [around, request.durability, request.writes.map(({ key, record }) => [hex(key), hex(record.bytes)])];
+      return [
+        around,
+        request.durability,
+        request.writes.map(({ key, record }) => [hex(key), hex(record.bytes)]),
+      ];
     case "promise":
       return [around, request.kind, hex(request.key), request.ballot, request.purpose];
     case "accept": {

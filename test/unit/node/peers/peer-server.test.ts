@@ -22,6 +22,7 @@ import type { Sequencer } from "../../../../src/ports/sequencer.ts";
 import type { PeerHandler } from "../../../../src/ports/peer-handler.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { FutureTimestamps } from "../../../../src/node/membership/future-timestamps.ts";
+import { gather } from "../../../../src/core/response.ts";
 import { PeerServer } from "../../../../src/node/peers/peer-server.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
@@ -82,10 +83,35 @@ function bench(replica: Partial<PeerHandler & Sequencer> = {}) {
       asked.push([kind, key, deadline, durability, record.bytes]);
       replica.write?.(write, deadline, onResponse);
     },
-    readMany: (keys, deadline) => asked.push(["read-many", keys[0], deadline]),
-    digestMany: (keys, deadline) => asked.push(["digest-many", keys[0], deadline]),
-    queryTimestamps: ([query], deadline) => asked.push(["learn-many", query?.key, deadline, query?.idHash]),
-    writeMany: ({ writes, durability }, deadline) => asked.push(["write-many", writes[0]?.key, deadline, durability]),
+    readMany(keys, deadline, onResponse) {
+      asked.push(["read-many", keys[0], deadline]);
+      gather(
+        keys,
+        (key, onKey: Parameters<PeerHandler["read"]>[2]) => replica.read?.(key, deadline, onKey),
+        onResponse,
+      );
+    },
+    digestMany(keys, deadline, onResponse) {
+      asked.push(["digest-many", keys[0], deadline]);
+      gather(keys, (key, onKey) => replica.digest?.(key, deadline, onKey), onResponse);
+    },
+    queryTimestamps(queries, deadline, onResponse) {
+      asked.push(["learn-many", queries[0]?.key, deadline, queries[0]?.idHash]);
+      gather(
+        queries,
+        (query, onKey) => replica.queryTimestamp?.(query, deadline, onKey),
+        onResponse,
+      );
+    },
+    writeMany({ writes, durability }, deadline, onResponse) {
+      asked.push(["write-many", writes[0]?.key, deadline, durability]);
+      gather(
+        writes,
+        (write, onKey) =>
+          replica.write?.({ ...write, durability, purpose: "client" }, deadline, onKey),
+        onResponse,
+      );
+    },
     list(request, deadline, onResponse) {
       asked.push(["list", request.range.after, deadline, request.entriesMax]);
       replica.list?.(request, deadline, onResponse);
