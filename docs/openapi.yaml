@@ -550,7 +550,13 @@ paths:
       description: |
         A batch has at most 256 operations and 4 MiB. Results are in the order of the operations. Each has the status
         and metadata that the operation would have had as a single request.
+
+        With `KV-Write-Id`, a write without a `writeId` gets the id `ID:POSITION`, counted from 0. An id above 60
+        characters is replaced by the first 16 hexadecimal digits of its SHA-256. `KV-Attempt: 1` then applies only to
+        these writes, and a higher number to all. If every valid operation fails with 503 (a read: or 504), and no
+        first attempt of a write may have been applied, the response is one 503 instead of 207.
       parameters:
+        - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/ContentDigest"
       requestBody:

@@ -241,7 +241,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "gateway-unavailable": {
     title: "No node could be reached",
-    doc: "The proxy in front of the nodes (nginx, HAProxy) returns this error. It tried several nodes (only one for a batch), and either could not connect or lost the response. An attempt may have reached a replica, so retry a write with the same `KV-Write-Id`.",
+    doc: "The proxy in front of the nodes (nginx, HAProxy) returns this error. It tried several nodes, and either could not connect or lost the response. An attempt may have reached a replica, so retry a write with the same `KV-Write-Id`.",
   },
   unauthenticated: {
     title: "Authentication is required",

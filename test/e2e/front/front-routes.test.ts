@@ -167,51 +167,6 @@ describeFronts("what reaches a node", (program) => {
   });
 });
 
-describe.skipIf(!needs("nginx"))("nginx: batches", () => {
-  test("a batch of up to 4 MiB reaches one node as it was sent, without a write id of nginx's", async () => {
-    const { port, deliveries } = await frontStubs(NGINX, () => ({ status: 207, body: "{}" }));
-    const body = "x".repeat(4 * MiB);
-    const target = "/v1/batch?timeout=5000";
-    expect((await send({ port, method: "POST", target, body })).status).toBe(207);
-    expect(deliveries.map(({ method, target: at }) => [method, at])).toEqual([["POST", target]]);
-    expect(deliveries[0]?.body.equals(Buffer.from(body))).toBe(true);
-    expect(deliveries[0]?.headers["kv-write-id"]).toBeUndefined();
-    const larger = await send({ port, method: "POST", target, body: `${body}x` });
-    expect([larger.status, deliveries.length]).toEqual([413, 1]);
-  });
-
-  test("a batch whose node is down is done by another one", async () => {
-    const { port, nodes, deliveries } = await frontStubs(NGINX, () => ({
-      status: 207,
-      body: "{}",
-    }));
-    await nodes[1].close();
-    const batch = { port, method: "POST", target: "/v1/batch", body: "{}" };
-    for (let nth = 0; nth < 20; nth += 1) expect((await send(batch)).status).toBe(207);
-    expect(deliveries).toHaveLength(20);
-  });
-
-  test("a batch that a node did not answer is not repeated, and its outcome is unknown", async () => {
-    const { port, deliveries } = await frontStubs(NGINX, () => "reset");
-    const response = await send({ port, method: "POST", target: "/v1/batch", body: "{}" });
-    expectProblem(response, "gateway-unavailable", {
-      outcome: "unknown",
-      retry: "same-write-id",
-    });
-    expect(deliveries).toHaveLength(1);
-  });
-
-  test.each(["/v1/batch/", "/v1/batches", "/metrics/../v1/batch", "/v1/%62atch", "/v1/changes/b"])(
-    "POST %s reaches no node",
-    async (target) => {
-      const { port, deliveries } = await frontStubs(NGINX, () => DONE);
-      const { status } = await send({ port, method: "POST", target, body: "{}" });
-      expect([404, 405]).toContain(status);
-      expect(deliveries).toEqual([]);
-    },
-  );
-});
-
 describeFronts("what does not", (program) => {
   test.each([
     ["the console", "/"],

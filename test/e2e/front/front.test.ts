@@ -93,6 +93,32 @@ describeFronts("real nodes behind it", (program) => {
     for (const { url } of others) expect(await clients.misread(url)).toEqual([]);
   });
 
+  test("batches without write ids count once while one node hangs and another drains", async () => {
+    const { nodes, front: proxy } = await start(program);
+    const [hung, drained, other] = nodes;
+    await fetch(`${other.url}/v1/buckets/counts`, { method: "PUT", body: '{"mode": "strong"}' });
+    const keys = Array.from({ length: 24 }, (_, nth) => `${program.program}-${nth}`);
+    const run = async (op: string, key: string): Promise<unknown> => {
+      const body = JSON.stringify({ operations: [{ op, bucket: "counts", key }] });
+      return JSON.parse(
+        (await send({ port: proxy.port, method: "POST", target: "/v1/batch", body })).body,
+      );
+    };
+    const expectAll = async (op: string, value: string): Promise<void> =>
+      expect(await Promise.all(keys.map((key) => run(op, key)))).toMatchObject(
+        keys.map(() => ({ results: [{ status: 200, value }] })),
+      );
+    await expectAll("increment", "1");
+    hung.pause();
+    await expectAll("increment", "2");
+    hung.resume();
+    await Promise.all(nodes.map(waitConnected));
+    await catchesUp(hung);
+    await seesAllNodes(proxy);
+    await Promise.all([drained.stop(), expectAll("increment", "3")]);
+    await expectAll("get", "3");
+  });
+
   test("a node that hangs costs no request, and what it does when it goes on has no second effect", async () => {
     const { nodes, front: proxy } = await start(program);
     const [hung] = nodes;

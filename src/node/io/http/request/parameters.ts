@@ -107,8 +107,8 @@ const ALLOWED: Readonly<Record<RequestKind, readonly string[]>> = {
 };
 /**
  * The known KV headers; any other is rejected, never ignored. A client may send the same set with every request, and
- * they have no effect where they do not apply. A batch is the exception: it takes write ids and contexts per operation,
- * and must not appear to honour them as headers.
+ * they have no effect where they do not apply. A batch is the exception: it has no session and takes contexts per
+ * operation, so it must not appear to honour these headers.
  */
 const KV_HEADERS = {
   any: new Set([
@@ -119,7 +119,7 @@ const KV_HEADERS = {
     "kv-context",
     "kv-after",
   ]),
-  batch: new Set(["kv-request-id", "kv-attempt"]),
+  batch: new Set(["kv-request-id", "kv-write-id", "kv-attempt"]),
 } as const satisfies Readonly<Record<string, ReadonlySet<string>>>;
 const ATTEMPT_MAX = 1_000;
 const REQUEST_ID = /^[A-Za-z0-9._:-]{1,64}$/;

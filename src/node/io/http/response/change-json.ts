@@ -1,17 +1,16 @@
 import { msOfTimestamp } from "../../../../core/hlc.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import type { Change } from "../../../../ports/operations.ts";
+import { isoTime } from "./iso-time.ts";
 import { keyJson } from "./key-json.ts";
 import { isConflict, siblingsEtag } from "./sibling-responses.ts";
-import { valueJson } from "./value-json.ts";
+import { addValue } from "./value-json.ts";
 
 /** One change feed item: the key, the fields that identify its state, and its value if requested. */
 export function changeJson(change: Change, withValues: boolean): object {
-  return {
-    ...keyJson(change.key),
-    ...stateJson(change),
-    ...(withValues ? valueJson(change) : undefined),
-  };
+  const json = Object.assign(keyJson(change.key), stateJson(change));
+  if (withValues) addValue(json, change);
+  return json;
 }
 
 function stateJson(change: Change): object {
@@ -23,7 +22,7 @@ function stateJson(change: Change): object {
   return {
     etag: etagOf(version),
     writeId,
-    lastModified: new Date(msOfTimestamp(stamp)).toISOString(),
+    lastModified: isoTime(msOfTimestamp(stamp)),
     ...(content === undefined ? { deleted: true } : expired && { expired: true }),
   };
 }

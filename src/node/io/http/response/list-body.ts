@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { concatBytes, utf8 } from "../../../../core/encoding/bytes.ts";
+import { concatBytes } from "../../../../core/encoding/bytes.ts";
 
-/** Yield to the event loop after serialising this many bytes. */
-const BYTES_PER_TURN = 512 * 1024;
+/** Yield to the event loop after serialising this many characters. */
+const LENGTH_PER_TURN = 512 * 1024;
 
 /**
  * Serialises `{"NAME": [...], ...others}`. JSON escaping can make a value six times larger, so the work is spread over
@@ -14,18 +14,19 @@ export async function listBody<T>(
   jsonOf: (item: T) => object,
   others: object = {},
 ): Promise<Uint8Array> {
-  const pieces: Uint8Array[] = [utf8(`{${JSON.stringify(name)}:[`)];
-  let bytes = 0;
+  const pieces: Uint8Array[] = [];
+  let text = `{${JSON.stringify(name)}:[`;
+  let separator = "";
   for (const item of items) {
-    if (bytes >= BYTES_PER_TURN) {
+    if (text.length >= LENGTH_PER_TURN) {
+      pieces.push(Buffer.from(text));
+      text = "";
       await nextTurn();
-      bytes = 0;
     }
-    const piece = utf8((pieces.length > 1 ? "," : "") + JSON.stringify(jsonOf(item)));
-    bytes += piece.length;
-    pieces.push(piece);
+    text += separator + JSON.stringify(jsonOf(item));
+    separator = ",";
   }
   const after = JSON.stringify(others).slice(1);
-  pieces.push(utf8(after === "}" ? "]}" : `],${after}`));
-  return concatBytes(pieces);
+  const last = Buffer.from(text + (after === "}" ? "]}" : `],${after}`));
+  return pieces.length === 0 ? last : concatBytes([...pieces, last]);
 }

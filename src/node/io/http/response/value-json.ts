@@ -1,32 +1,54 @@
-import { base64, utf8Text } from "../../../../core/encoding/bytes.ts";
+import { base64 } from "../../../../core/encoding/bytes.ts";
 import { msOfTimestamp } from "../../../../core/hlc.ts";
 import type { ListedMetadata } from "../../../../core/listing/listed-metadata.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import type { ReadResult } from "../../../../ports/operations.ts";
+import { isoTime } from "./iso-time.ts";
+import { textOf } from "./key-json.ts";
 import { isConflict, siblingsEtag, siblingsJson } from "./sibling-responses.ts";
 
+/** One entry of a response that contains several keys. */
+export type EntryJson = Record<string, unknown> & Partial<Record<AddedField, unknown>>;
+type AddedField =
+  | "value"
+  | "value64"
+  | "siblings"
+  | "contentType"
+  | "contentEncoding"
+  | "etag"
+  | "writeId"
+  | "lastModified"
+  | "expiresAt"
+  | "context"
+  | "quorum";
+
 /**
- * A key's value and metadata, or its siblings, for responses that contain several keys.
- * @returns undefined if the key has no value
+ * Adds a key's value and metadata, or its siblings, to an entry. A spread would cost several microseconds on Node.js 20.
+ * @returns false if the key has no value
  */
-export function valueJson(
+export function addValue(
+  json: EntryJson,
   found: Pick<ReadResult, "version" | "expired" | "siblings">,
-): object | undefined {
-  if (isConflict(found)) return { siblings: siblingsJson(found), etag: siblingsEtag(found) };
+): boolean {
+  if (isConflict(found)) {
+    json.siblings = siblingsJson(found);
+    json.etag = siblingsEtag(found);
+    return true;
+  }
   const { version, expired } = found;
-  if (version?.content === undefined || expired) return undefined;
+  if (version?.content === undefined || expired) return false;
   const { content, stamp, expiresAt, writeId } = version;
   const { value, contentType, contentEncoding } = content;
-  const text = utf8Text(value);
-  return {
-    ...(text === undefined ? { value64: base64(value) } : { value: text }),
-    contentType,
-    contentEncoding,
-    etag: etagOf(version),
-    writeId,
-    lastModified: new Date(msOfTimestamp(stamp)).toISOString(),
-    expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt).toISOString(),
-  };
+  const text = textOf(value);
+  if (text === undefined) json.value64 = base64(value);
+  else json.value = text;
+  if (contentType !== undefined) json.contentType = contentType;
+  if (contentEncoding !== undefined) json.contentEncoding = contentEncoding;
+  json.etag = etagOf(version);
+  json.writeId = writeId;
+  json.lastModified = isoTime(msOfTimestamp(stamp));
+  if (expiresAt !== undefined) json.expiresAt = isoTime(expiresAt);
+  return true;
 }
 
 /** A listed key's metadata. Siblings have no common type or expiry, so only their number and total size are given. */
@@ -38,7 +60,7 @@ export function metadataJson({ versions, valueBytes: size }: ListedMetadata): ob
     size,
     contentType: content?.contentType,
     contentEncoding: content?.contentEncoding,
-    lastModified: new Date(msOfTimestamp(stamp)).toISOString(),
-    expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt).toISOString(),
+    lastModified: isoTime(msOfTimestamp(stamp)),
+    expiresAt: expiresAt === undefined ? undefined : isoTime(expiresAt),
   };
 }

@@ -1,9 +1,17 @@
 import { DEFAULT_BUCKET } from "../../../../core/buckets/bucket.ts";
-import { fromBase64, fromBase64url, utf8 } from "../../../../core/encoding/bytes.ts";
+import { fromBase64, fromBase64url } from "../../../../core/encoding/bytes.ts";
+import { hash64 } from "../../../../core/encoding/hash.ts";
 import { KvError, excerpt } from "../../../../core/errors.ts";
-import { parseBucketName, parseKey, parseWriteId } from "../../../../core/ids.ts";
+import {
+  parseBucketName,
+  parseKey,
+  parseWriteId,
+  WRITE_ID_LENGTH_MAX,
+} from "../../../../core/ids.ts";
+import type { WriteId } from "../../../../core/ids.ts";
+import { BATCH_ITEMS_MAX } from "../../../../core/limits/batch-limits.ts";
 import type { Content } from "../../../../core/version/version.ts";
-import type { BatchItem } from "../../../../ports/operations.ts";
+import type { BatchItem, Traced } from "../../../../ports/operations.ts";
 import { parseCondition } from "../request/conditions.ts";
 import {
   checkContentHeader,
@@ -11,10 +19,11 @@ import {
   parseInteger,
   parseQuery,
 } from "../request/parameters.ts";
+import type { Parameters } from "../request/parameters.ts";
 import { touchOf, incrementOf } from "../request/updates.ts";
 
-const PUT_FIELDS = ["value", "value64", "contentType", "contentEncoding"];
-const WRITE_FIELDS = ["writeId", "attempt", "context", "ifMatch", "ifNoneMatch"];
+const PUT_FIELDS = ["value", "value64", "contentType", "contentEncoding"] as const;
+const WRITE_FIELDS = ["writeId", "attempt", "context", "ifMatch", "ifNoneMatch"] as const;
 /** The fields of an operation that a single request does not have in its query. */
 const FIELDS: Readonly<Record<Op, readonly string[]>> = {
   get: ["op", "bucket", "key", "key64"],
@@ -30,6 +39,8 @@ const QUERY_FIELDS: Readonly<Record<Op, readonly string[]>> = {
   touch: ["ttl"],
   increment: ["min", "max", "ttl"],
 };
+const KEY = { name: "key", encoding: "unpadded base64url", decode: fromBase64url };
+const VALUE = { name: "value", encoding: "base64", decode: fromBase64 };
 const QUORUM_FORM = "a number of replicas, or 'one', 'quorum' or 'all'";
 const QUERY_FORMS: Readonly<Record<string, string>> = {
   r: QUORUM_FORM,
@@ -40,68 +51,142 @@ const QUERY_FORMS: Readonly<Record<string, string>> = {
   min: "an integer",
   max: "an integer",
 };
-const OPS = ["get", "put", "delete", "touch", "increment"] as const;
-type Op = (typeof OPS)[number];
-type Fields = ReadonlyMap<string, unknown>;
+type Op = "get" | "put" | "delete" | "touch" | "increment";
+/** An object from `JSON.parse`. No known field has the name of an inherited property. */
+type Fields = Readonly<Record<string, unknown> & Partial<Record<FieldName, unknown>>>;
+type FieldName =
+  | (typeof PUT_FIELDS | typeof WRITE_FIELDS)[number]
+  | "op"
+  | "bucket"
+  | "key"
+  | "key64"
+  | "by"
+  | "after";
+/** The longest write id of a batch that leaves room for a position. */
+const ID_PREFIX_LENGTH_MAX = WRITE_ID_LENGTH_MAX - `:${BATCH_ITEMS_MAX - 1}`.length;
 
-/**
- * Parses one operation of a batch. Its fields correspond to the path, query, headers and body of a single request.
- * @param batchAttempt the `KV-Attempt` of the whole batch, if it has one
- * @throws KvError the error that the single request would get
- */
-export function parseBatchItem(item: unknown, batchAttempt?: number): BatchItem {
-  if (typeof item !== "object" || item === null || Array.isArray(item)) {
-    throw new KvError("request-invalid", "an operation must be a JSON object");
-  }
-  const fields = new Map<string, unknown>(Object.entries(item));
-  const op = OPS.find((known) => known === fields.get("op"));
-  if (op === undefined) {
-    throw new KvError(
-      "request-invalid",
-      "the field 'op' of an operation must be get, put, delete, touch or increment",
-    );
-  }
-  const parameters = parseQuery(queryOf(fields, op), op === "get" ? "read" : op);
-  const { r, w, durability, ttlSeconds } = parameters;
-  const bucket = parseBucketName(textOf(fields, "bucket") ?? DEFAULT_BUCKET);
-  const key = parseKey(bytesOf(fields, "key", "key64", fromBase64url));
-  if (op === "get") return { kind: "read", bucket, key, r };
-  const writeId = textOf(fields, "writeId");
-  const attempt = attemptOf(fields, batchAttempt);
-  return {
-    kind: "write",
-    bucket,
-    key,
-    content: op === "put" ? contentOf(fields) : undefined,
-    ...(op === "touch" && { update: touchOf(parameters) }),
-    ...(op === "increment" && {
-      update: incrementOf(
-        {
-          ...parameters,
-          increment: parseInteger("by", wordOf("by", fields.has("by") ? fields.get("by") : 1)),
-        },
-        { writeId, attempt, after: textOf(fields, "after") },
-      ),
-    }),
-    w,
-    durability,
-    ttlSeconds,
-    writeId: writeId === undefined ? undefined : parseWriteId(writeId),
-    attempt: attempt ?? 1,
-    context: textOf(fields, "context"),
-    condition: parseCondition({
-      ifMatch: textOf(fields, "ifMatch"),
-      ifNoneMatch: textOf(fields, "ifNoneMatch"),
-    }),
-  };
+/** The `KV-Write-Id` and `KV-Attempt` of a batch; undefined where the header is absent. */
+export interface BatchHeaders {
+  readonly writeId: WriteId | undefined;
+  readonly attempt: number | undefined;
 }
 
-/** The higher of the operation's own attempt number and that of the batch; undefined if neither has one. */
-function attemptOf(fields: Fields, ofBatch: number | undefined): number | undefined {
-  const given = fields.get("attempt");
-  if (given === undefined) return ofBatch;
-  const own = parseAttempt("attempt", typeof given === "number" ? String(given) : "");
-  return Math.max(own, ofBatch ?? 1);
+/**
+ * Parses the operations of one batch. Their fields correspond to the path, query, headers and body of a single request.
+ * Items are written out field by field, because on Node.js 20 one spread costs more than all the rest.
+ */
+export class BatchItemParser {
+  readonly #traced: Traced;
+  readonly #attempt: number | undefined;
+  readonly #idPrefix: string | undefined;
+  /** The previous operation's options, which the next one usually repeats. */
+  #last: { op: Op; query: string; parameters: Parameters } | undefined;
+
+  constructor({ writeId, attempt }: BatchHeaders, traced: Traced) {
+    this.#traced = traced;
+    this.#attempt = attempt;
+    const isLong = writeId !== undefined && writeId.length > ID_PREFIX_LENGTH_MAX;
+    this.#idPrefix = isLong ? hash64(writeId) : writeId;
+  }
+
+  /** @throws KvError the error that the single request would get */
+  parse(operation: unknown, position: number): BatchItem {
+    if (!isObject(operation)) {
+      throw new KvError("request-invalid", "an operation must be a JSON object");
+    }
+    const op = opOf(operation);
+    const parameters = this.#parametersOf(operation, op);
+    const bucket = parseBucketName(textOf("bucket", operation.bucket) ?? DEFAULT_BUCKET);
+    const key = parseKey(
+      bytesOf(KEY, textOf("key", operation.key), textOf("key64", operation.key64)),
+    );
+    const { requestId, traceparent, span } = this.#traced;
+    if (op === "get") {
+      return { kind: "read", bucket, key, r: parameters.r, requestId, traceparent, span };
+    }
+    const ownId = textOf("writeId", operation.writeId);
+    const ownAttempt = attemptOf(operation);
+    // An increment that says it is a retry must name its id: one from a proxy would be new, and count it twice.
+    const needsOwnId = op === "increment" && (ownAttempt ?? 1) >= 2;
+    const writeId = ownId ?? (needsOwnId ? undefined : this.#derivedId(position));
+    const attempt = this.#attemptOf(ownId, ownAttempt);
+    return {
+      kind: "write",
+      bucket,
+      key,
+      content: op === "put" ? contentOf(operation) : undefined,
+      update:
+        op === "increment"
+          ? incrementOf(operandsOf(operation, parameters), {
+              writeId,
+              attempt,
+              after: textOf("after", operation.after),
+            })
+          : op === "touch"
+            ? touchOf(parameters)
+            : undefined,
+      w: parameters.w,
+      durability: parameters.durability,
+      ttlSeconds: parameters.ttlSeconds,
+      writeId: writeId === undefined ? undefined : parseWriteId(writeId),
+      attempt: attempt ?? 1,
+      context: textOf("context", operation.context),
+      condition: parseCondition({
+        ifMatch: textOf("ifMatch", operation.ifMatch),
+        ifNoneMatch: textOf("ifNoneMatch", operation.ifNoneMatch),
+      }),
+      requestId,
+      traceparent,
+      span,
+    };
+  }
+
+  #parametersOf(fields: Fields, op: Op): Parameters {
+    const query = queryOf(fields, op);
+    if (this.#last?.op !== op || this.#last.query !== query) {
+      this.#last = { op, query, parameters: parseQuery(query, op === "get" ? "read" : op) };
+    }
+    return this.#last.parameters;
+  }
+
+  /** Every release must derive the same id, because a retry can reach a node of another one. */
+  #derivedId(position: number): string | undefined {
+    return this.#idPrefix === undefined ? undefined : `${this.#idPrefix}:${position}`;
+  }
+
+  /** The higher of the operation's own attempt number and that of the batch; undefined if neither has one. */
+  #attemptOf(ownId: string | undefined, own: number | undefined): number | undefined {
+    const ofBatch = this.#attempt;
+    // A proxy sends attempt 1 with the id that it generated. That does not prove that the operation's own id is new.
+    const isOfOtherId = ofBatch === 1 && this.#idPrefix !== undefined && ownId !== undefined;
+    return ofBatch === undefined || isOfOtherId ? own : Math.max(own ?? 1, ofBatch);
+  }
+}
+
+function isObject(json: unknown): json is Fields {
+  return typeof json === "object" && json !== null && !Array.isArray(json);
+}
+
+function opOf({ op }: Fields): Op {
+  if (op === "get" || op === "put" || op === "delete" || op === "touch" || op === "increment") {
+    return op;
+  }
+  throw new KvError(
+    "request-invalid",
+    "the field 'op' of an operation must be get, put, delete, touch or increment",
+  );
+}
+
+function attemptOf({ attempt }: Fields): number | undefined {
+  if (attempt === undefined || attempt === 1) return attempt;
+  return parseAttempt("attempt", typeof attempt === "number" ? String(attempt) : "");
+}
+
+function operandsOf(
+  { by = 1 }: Fields,
+  { min, max }: Parameters,
+): Pick<Parameters, "increment" | "min" | "max"> {
+  return { increment: parseInteger("by", wordOf("by", by)), min, max };
 }
 
 /** A field's value as the text of a query parameter. */
@@ -116,62 +201,58 @@ function wordOf(name: string, value: unknown): string {
 
 /** The query string of the equivalent single request. Every field is checked, so that none is ignored. */
 function queryOf(fields: Fields, op: Op): string {
-  const parameters: string[] = [];
-  for (const [name, value] of fields) {
-    if (QUERY_FIELDS[op].includes(name)) {
-      parameters.push(`${name}=${op === "touch" && value === null ? "none" : wordOf(name, value)}`);
-    } else if (!FIELDS[op].includes(name)) {
+  const [known, ofQuery] = [FIELDS[op], QUERY_FIELDS[op]];
+  let query = "";
+  for (const name of Object.keys(fields)) {
+    if (known.includes(name)) continue;
+    if (!ofQuery.includes(name)) {
       throw new KvError(
         "parameter-invalid",
-        `the field ${excerpt(name)} is not accepted: ${op === "increment" ? "an" : "a"} ${op} takes ${[...FIELDS[op], ...QUERY_FIELDS[op]].join(", ")}`,
+        `the field ${excerpt(name)} is not accepted: ${op === "increment" ? "an" : "a"} ${op} takes ${[...known, ...ofQuery].join(", ")}`,
       );
     }
+    const value = fields[name];
+    const word = op === "touch" && value === null ? "none" : wordOf(name, value);
+    query += `${query === "" ? "" : "&"}${name}=${word}`;
   }
-  return parameters.join("&");
+  return query;
 }
 
 function contentOf(fields: Fields): Content {
-  const contentType = textOf(fields, "contentType");
-  const contentEncoding = textOf(fields, "contentEncoding");
+  const contentType = textOf("contentType", fields.contentType);
+  const contentEncoding = textOf("contentEncoding", fields.contentEncoding);
   if (contentType !== undefined) checkContentHeader("contentType", contentType);
   if (contentEncoding !== undefined) checkContentHeader("contentEncoding", contentEncoding);
-  const value = bytesOf(fields, "value", "value64", fromBase64);
+  const value = bytesOf(VALUE, textOf("value", fields.value), textOf("value64", fields.value64));
   return { value, contentType, contentEncoding };
 }
 
 /** The bytes of a field that is given either as text, which becomes UTF-8, or encoded. */
 function bytesOf(
-  fields: Fields,
-  plain: string,
-  encoded: string,
-  decode: (text: string) => Uint8Array | undefined,
+  { name, encoding, decode }: typeof KEY,
+  text: string | undefined,
+  code: string | undefined,
 ): Uint8Array {
-  const [text, code] = [textOf(fields, plain), textOf(fields, encoded)];
   if ((text === undefined) === (code === undefined)) {
     throw new KvError(
       "request-invalid",
-      `exactly one of the fields '${plain}' and '${encoded}' must be given`,
+      `exactly one of the fields '${name}' and '${name}64' must be given`,
     );
   }
   if (text !== undefined) {
-    // UTF-8 has no half surrogates: each would become U+FFFD.
-    if (!/\p{Surrogate}/u.test(text)) return utf8(text);
+    // UTF-8 has no half surrogates: each would become U+FFFD. `Buffer.from` uses a pool, unlike `TextEncoder`.
+    if (text.isWellFormed()) return Buffer.from(text);
     throw new KvError(
       "request-invalid",
-      `the field '${plain}' is not valid Unicode; send arbitrary bytes in '${encoded}'`,
+      `the field '${name}' is not valid Unicode; send arbitrary bytes in '${name}64'`,
     );
   }
   const bytes = decode(code ?? "");
-  if (bytes === undefined)
-    throw new KvError(
-      "request-invalid",
-      `the field '${encoded}' is not valid ${decode === fromBase64url ? "unpadded base64url" : "base64"}`,
-    );
-  return bytes;
+  if (bytes !== undefined) return bytes;
+  throw new KvError("request-invalid", `the field '${name}64' is not valid ${encoding}`);
 }
 
-function textOf(fields: Fields, name: string): string | undefined {
-  const value = fields.get(name);
+function textOf(name: string, value: unknown): string | undefined {
   if (value === undefined || typeof value === "string") return value;
   throw new KvError("request-invalid", `the field '${name}' must be a string`);
 }

@@ -6,32 +6,22 @@ import { inDoubt } from "../../../../core/in-doubt.ts";
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { hasMoreJsonParts } from "../../../../core/encoding/json-parts.ts";
 import { checkAllowed } from "../../../../core/access/users.ts";
-import { etagOf } from "../../../../core/version/etag.ts";
-import type {
-  BatchItem,
-  BatchResult,
-  Operations,
-  ReadResult,
-  WriteResult,
-} from "../../../../ports/operations.ts";
+import type { BatchItem, BatchResult, Operations } from "../../../../ports/operations.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
-import { parseBatchItem } from "./batch-items.ts";
+import { BatchItemParser } from "./batch-items.ts";
 import { readBody } from "../request/body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
-import { keyNotFound } from "../response/key-not-found.ts";
 import { checkConditionals } from "../request/conditions.ts";
-import { attemptOf, checkKvHeaders, parseQuery } from "../request/parameters.ts";
-import { problemJson } from "../response/problem.ts";
-import { listBody } from "../response/list-body.ts";
-import { isConflict } from "../response/sibling-responses.ts";
-import { valueJson } from "../response/value-json.ts";
+import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
+import { batchBody } from "../response/batch-body.ts";
 import { splitTarget } from "../request/target.ts";
 
 /** A put with every field has 33 JSON parts, so 64 per operation is ample. */
 const JSON_PARTS_MAX = 64 * BATCH_ITEMS_MAX;
-/** Yield to the event loop after parsing this many operations. */
+/** Yield to the event loop after parsing this many operations, unless the whole body is small. */
 const ITEMS_PER_TURN = 32;
+const ONE_TURN_BYTES_MAX = 128 * 1024;
 
 interface BatchRouteModules {
   readonly operations: Pick<Operations, "batch">;
@@ -43,12 +33,13 @@ export async function handleBatch(
   exchange: Exchange,
   { diagnostics, operations }: BatchRouteModules,
 ): Promise<void> {
-  const { request, requestId } = exchange;
+  const { request, requestId, traceparent, span } = exchange;
   checkKvHeaders(request, "batch");
   checkConditionals(request, "write");
   const { query } = splitTarget(request.url ?? "");
   const { timeoutMs } = parseQuery(query, "batch");
   const attempt = request.headers["kv-attempt"] === undefined ? undefined : attemptOf(request);
+  const writeId = writeIdOf(request);
   exchange.checkCapacity();
   const body = await readBody(exchange, {
     bytesMax: BATCH_BYTES_MAX,
@@ -57,18 +48,24 @@ export async function handleBatch(
   });
   checkDigests(request, body);
   const requested = operationsOf(body);
+  const parser = new BatchItemParser({ writeId, attempt }, { requestId, traceparent, span });
+  const yields = body.length > ONE_TURN_BYTES_MAX;
   const parsed: (BatchItem | KvError)[] = [];
+  const items: BatchItem[] = [];
   for (const operation of requested) {
-    if (parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
-    parsed.push(itemOf(operation, attempt, exchange));
+    if (yields && parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
+    const item = itemOf(operation, parsed.length, parser, exchange);
+    parsed.push(item);
+    if (item instanceof KvError) continue;
+    items.push(item);
+    diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
   }
-  const items = parsed.filter((item): item is BatchItem => !(item instanceof KvError));
-  for (const { bucket, key, kind } of items) {
-    diagnostics.hotKeys.count(bucket, key, kind === "read" ? "reads" : "writes");
+  const ended = await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) });
+  const refusal = writeId === undefined ? undefined : refusalOf(items, ended);
+  if (refusal !== undefined) {
+    throw requested.some((one) => isRepeated(one, attempt)) ? inDoubt(refusal) : refusal;
   }
-  const results = (
-    await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) })
-  ).values();
+  const results = ended.values();
   const responses = parsed.map((item, at): BatchResult => {
     const result =
       item instanceof KvError ? ({ kind: "failed", error: item } as const) : results.next().value;
@@ -83,13 +80,13 @@ export async function handleBatch(
   exchange.respond(
     207,
     ["Content-Type", "application/json", "Cache-Control", "no-store"],
-    await listBody("results", responses, (result) => resultJson(result, requestId)),
+    await batchBody(responses, requestId),
   );
 }
 
 /** @throws KvError `request-invalid`, `batch-too-large`; no operation has started */
 function operationsOf(body: Uint8Array): readonly unknown[] {
-  if (hasMoreJsonParts(body, JSON_PARTS_MAX)) {
+  if (body.length > JSON_PARTS_MAX && hasMoreJsonParts(body, JSON_PARTS_MAX)) {
     throw tooLarge(`${BATCH_ITEMS_MAX} operations, or more fields than they can have`);
   }
   let json: unknown;
@@ -114,11 +111,12 @@ function tooLarge(limit: string): KvError {
 /** An error in one operation is the result of that operation alone. */
 function itemOf(
   operation: unknown,
-  attempt: number | undefined,
-  { requestId, traceparent, span, user }: Exchange,
+  position: number,
+  parser: BatchItemParser,
+  { user }: Exchange,
 ): BatchItem | KvError {
   try {
-    const item = { ...parseBatchItem(operation, attempt), requestId, traceparent, span };
+    const item = parser.parse(operation, position);
     checkAllowed(user, item.kind === "write" ? "writer" : "reader", item.bucket);
     return item;
   } catch (error) {
@@ -139,38 +137,34 @@ function isRepeated(operation: unknown, ofBatch = 1): boolean {
   return ofBatch >= 2 || (isNumber && Number(attempt) >= 2);
 }
 
-function resultJson(result: BatchResult, requestId: string): object {
-  switch (result.kind) {
-    case "read":
-      return readJson(result.result, requestId);
-    case "write":
-      return writtenJson(result.result);
-    case "failed":
-      return failedJson(result.error, requestId);
+/**
+ * One 503 for a batch of which a proxy would have taken every operation to another node, had it been a single request.
+ * A proxy sees only the status, and resends the batch unchanged, so no first attempt of a write may be in doubt.
+ */
+function refusalOf(
+  items: readonly BatchItem[],
+  results: readonly BatchResult[],
+): KvError | undefined {
+  let shown: KvError | undefined;
+  for (const [at, item] of items.entries()) {
+    const result = results[at];
+    if (result?.kind !== "failed") return undefined;
+    const { status, outcome } = result.error;
+    const mayResend =
+      item.kind === "read"
+        ? status === 503 || status === 504
+        : status === 503 && (outcome === "not-applied" || item.attempt >= 2);
+    if (!mayResend) return undefined;
+    if (shown === undefined || item.kind === "write") shown = result.error;
   }
-}
-
-function writtenJson(result: WriteResult): object {
-  const { version, context, quorum, expiresAt, removed, counter } = result;
-  return {
-    status: counter === undefined ? 204 : 200,
-    value: counter?.toString(),
-    writeId: version.writeId,
-    etag: etagOf(version),
-    expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt).toISOString(),
-    removed,
-    context,
-    quorum,
-  };
-}
-
-function readJson(result: ReadResult, requestId: string): object {
-  const { context, quorum } = result;
-  const found = valueJson(result);
-  if (found === undefined) return { ...failedJson(keyNotFound(result), requestId), context };
-  return { status: isConflict(result) ? 300 : 200, ...found, context, quorum };
-}
-
-function failedJson(error: KvError, requestId: string): object {
-  return { status: error.status, error: problemJson(error, requestId) };
+  if (shown === undefined) return undefined;
+  const { reason, retryAfterMs } = shown.data;
+  return new KvError(
+    shown.status === 503 ? shown.code : "read-unavailable",
+    `every operation of the batch failed: ${shown.message}`,
+    {
+      ...(reason !== undefined && { reason }),
+      ...(retryAfterMs !== undefined && { retryAfterMs }),
+    },
+  );
 }

@@ -12,7 +12,8 @@ import { checkKvHeaders, parseQuery, sessionOf } from "../request/parameters.ts"
 import { keyJson } from "../response/key-json.ts";
 import { listBody } from "../response/list-body.ts";
 import { quorumText } from "../response/quorum-text.ts";
-import { metadataJson, valueJson } from "../response/value-json.ts";
+import { addValue, metadataJson } from "../response/value-json.ts";
+import type { EntryJson } from "../response/value-json.ts";
 import { parseListTarget } from "../request/target.ts";
 
 interface ListRouteModules {
@@ -87,9 +88,14 @@ function checkFrom(from: Key, prefix: Uint8Array, cursor: string | undefined): v
 }
 
 function listedJson(key: Key, metadata: ListedMetadata | undefined): object {
-  return metadata === undefined ? keyJson(key) : { ...keyJson(key), ...metadataJson(metadata) };
+  return metadata === undefined
+    ? keyJson(key)
+    : Object.assign(keyJson(key), metadataJson(metadata));
 }
 
 function foundJson(key: Key, found: ReadResult | undefined): object {
-  return { ...keyJson(key), ...(found && valueJson(found)), context: found?.context };
+  const json: EntryJson = keyJson(key);
+  if (found !== undefined) addValue(json, found);
+  json.context = found?.context;
+  return json;
 }

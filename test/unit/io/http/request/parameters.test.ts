@@ -165,7 +165,7 @@ describe("KV headers", () => {
     ["any", "Kv-X"],
     ["batch", "KV-Session"],
     ["batch", "KV-Context"],
-    ["batch", "kv-write-id"],
+    ["batch", "kv-after"],
   ] as const)("on %s request, %s is refused by name, never ignored", (kind, name) => {
     const request = requestWith({ Host: "h", [name]: "1" });
     const error = thrownBy(() => checkKvHeaders(request, kind));

@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../../src/core/errors.ts";
@@ -297,9 +298,9 @@ describe("POST /v1/batch", () => {
     ["more than 4 MiB", " ".repeat(4 * 1024 * 1024 + 1), {}, 413, "batch-too-large"],
     ["an unknown parameter", { operations: [] }, { query: "?w=1" }, 400, "parameter-invalid"],
     [
-      "one write id for all",
+      "an invalid write id",
       { operations: [] },
-      { headers: { "KV-Write-Id": "w" } },
+      { headers: { "KV-Write-Id": "w w" } },
       400,
       "header-invalid",
     ],
@@ -308,5 +309,69 @@ describe("POST /v1/batch", () => {
     const answer = await post(body, init);
     expect([answer.status, await answer.json()]).toMatchObject([status, { code }]);
     expect(asked).toEqual([]);
+  });
+});
+
+describe("POST /v1/batch with KV-Write-Id", () => {
+  const get = { op: "get", key: "k" };
+  const put = { op: "put", key: "k", value: "v" };
+  const increment = { op: "increment", key: "k" };
+  const headers = { "KV-Write-Id": "b", "KV-Attempt": "1" };
+  const failed = (...args: ConstructorParameters<typeof KvError>): BatchResult => ({
+    kind: "failed",
+    error: new KvError(...args),
+  });
+  const draining = failed("starting-or-draining", "draining", { reason: "draining", writeId: "w" });
+  const paused = failed("starting-or-draining", "paused", { outcome: "unknown" });
+  const late = failed("read-timeout", "late");
+
+  test.each([
+    ["b", "b"],
+    ["x".repeat(60), "x".repeat(60)],
+    ["x".repeat(61), createHash("sha256").update("x".repeat(61)).digest("hex").slice(0, 16)],
+  ])("derives the missing ids from %s and the position", async (id, prefix) => {
+    const operations = [null, put, { ...put, writeId: "own" }, put];
+    const results = [WRITTEN, WRITTEN, WRITTEN];
+    await post({ operations }, { headers: { "KV-Write-Id": id }, results });
+    expect(asked[0]?.items).toMatchObject(
+      [`${prefix}:1`, "own", `${prefix}:3`].map((writeId) => ({ writeId })),
+    );
+  });
+
+  test.each([
+    ["1", ["first", "unmarked", "first"]],
+    ["2", ["retry", "retry", "retry"]],
+  ])("KV-Attempt: %s makes increments %j", async (attempt, kinds) => {
+    const own = { ...increment, writeId: "own" };
+    const operations = [increment, own, { ...own, attempt: 1 }, { ...increment, attempt: 2 }];
+    const answer = await post(
+      { operations },
+      { headers: { ...headers, "KV-Attempt": attempt }, results: [WRITTEN, WRITTEN, WRITTEN] },
+    );
+    expect(asked[0]?.items).toMatchObject(kinds.map((kind) => ({ update: { attempt: kind } })));
+    expect((await resultsOf(answer))[3]).toMatchObject({
+      error: { code: "header-invalid", outcome: "unknown" },
+    });
+  });
+
+  test.each([
+    [[put, null, get], [draining, late], { reason: "draining", outcome: "not-applied" }],
+    [[{ ...put, attempt: 2 }], [paused], { code: "starting-or-draining", outcome: "unknown" }],
+    [[get], [late], { code: "read-unavailable", outcome: "not-applied" }],
+  ])("is one 503 if another node may take all of %j", async (operations, results, problem) => {
+    const answer = await post({ operations }, { headers, results });
+    const body: unknown = await answer.json();
+    expect([answer.status, body]).toMatchObject([503, problem]);
+    expect(body).not.toHaveProperty("writeId");
+  });
+
+  test.each([
+    ["a write succeeded", headers, [draining, WRITTEN]],
+    ["a first attempt is in doubt", headers, [draining, paused]],
+    ["a write timed out", headers, [draining, failed("write-unknown", "late")]],
+    ["the header is absent", {}, [draining, draining]],
+  ])("is 207 if %s", async (_why, sent, results) => {
+    const answer = await post({ operations: [put, put] }, { headers: sent, results });
+    expect(await resultsOf(answer)).toHaveLength(2);
   });
 });

@@ -5,11 +5,15 @@ import { parseWriteId } from "../../../../../src/core/ids.ts";
 import { etagOf } from "../../../../../src/core/version/etag.ts";
 import { ttlSecondsOf } from "../../../../../src/core/version/ttl-text.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { parseBatchItem } from "../../../../../src/node/io/http/routes/batch-items.ts";
+import { BatchItemParser } from "../../../../../src/node/io/http/routes/batch-items.ts";
 import type { WriteRequest } from "../../../../../src/ports/operations.ts";
 import { send } from "../../../../support/http/raw-http.ts";
 import type { RawRequest } from "../../../../support/http/raw-http.ts";
 import { openApi } from "../api.ts";
+
+function parseBatchItem(item: unknown, attempt?: number): unknown {
+  return new BatchItemParser({ writeId: undefined, attempt }, {}).parse(item, 0);
+}
 
 const version = { stamp: timestampOfMs(1_700_000_000_000), writeId: parseWriteId("w") };
 const quorum = { needed: 2, acked: 2, epoch: 1 };
