@@ -1,9 +1,12 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import type { Answer, Delivery } from "../../support/fakes/stub-node.ts";
+import { formerRelease, needsFormer } from "../../support/former/release.ts";
+import { startFront } from "../../support/front/front.ts";
 import { NGINX } from "../../support/front/front-programs.ts";
 import { expectProblem, frontStubs } from "../../support/front/fronted-stubs.ts";
 import { describeFronts } from "../../support/front/fronts.ts";
 import { send, sendBytes } from "../../support/http/raw-http.ts";
+import { startCluster } from "../../support/processes/cluster.ts";
 
 const MiB = 1024 * 1024;
 const BATCH = { method: "POST", target: "/v1/batch", body: "{}" };
@@ -31,7 +34,11 @@ describeFronts("batches", (program) => {
     expect(await send(large)).toMatchObject(DONE);
     expect(deliveries.map(({ target }) => target)).toEqual([large.target]);
     expect(deliveries[0]?.body.equals(Buffer.from(large.body))).toBe(true);
-    expectProblem(await send({ ...large, body: `${large.body}x` }), "value-too-large");
+    const larger = await send({ ...large, body: `${large.body}x` }).catch((error: unknown) => {
+      // HAProxy may close the connection while the client is still sending.
+      if (program === NGINX) throw error;
+    });
+    if (larger !== undefined) expectProblem(larger, "value-too-large");
     expect(deliveries).toHaveLength(1);
   });
 
@@ -130,6 +137,18 @@ describeFronts("batches", (program) => {
     await nodes[1].close();
     for (let nth = 0; nth < 20; nth += 1)
       expect(await send({ ...BATCH, port })).toMatchObject(DONE);
+  });
+
+  test.skipIf(!needsFormer())("real nodes of release 0.5.0 run them", async () => {
+    const { main } = formerRelease();
+    const cluster = await startCluster({ nodes: 1, main: () => main });
+    onTestFinished(() => cluster.stop());
+    const { host } = new URL(cluster.node("n1").url);
+    const front = await startFront(program, { upstreams: [host, host, host] });
+    onTestFinished(() => front.stop());
+    const body = JSON.stringify({ operations: [{ op: "put", key: "k", value: "v" }] });
+    const response = await send({ ...BATCH, port: front.port, body });
+    expect(JSON.parse(response.body)).toMatchObject({ results: [{ status: 204 }] });
   });
 
   test("a malformed chunk reaches no node", async () => {

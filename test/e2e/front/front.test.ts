@@ -98,11 +98,14 @@ describeFronts("real nodes behind it", (program) => {
     const [hung, drained, other] = nodes;
     await fetch(`${other.url}/v1/buckets/counts`, { method: "PUT", body: '{"mode": "strong"}' });
     const keys = Array.from({ length: 24 }, (_, nth) => `${program.program}-${nth}`);
-    const run = async (op: string, key: string): Promise<unknown> => {
-      const body = JSON.stringify({ operations: [{ op, bucket: "counts", key }] });
-      return JSON.parse(
-        (await send({ port: proxy.port, method: "POST", target: "/v1/batch", body })).body,
-      );
+    const run = async (op: string, key: string, retry: object = {}): Promise<unknown> => {
+      const body = JSON.stringify({ operations: [{ op, bucket: "counts", key, ...retry }] });
+      const response = await send({ port: proxy.port, method: "POST", target: "/v1/batch", body });
+      expect(response.status, response.body).toBe(207);
+      const json = JSON.parse(response.body) as { results: { error?: Record<string, string> }[] };
+      const { code, writeId } = json.results[0]?.error ?? {};
+      // The key's sequencer is the failing node. As for a single request, only the client retries that.
+      return code === "write-unknown" ? run(op, key, { writeId, attempt: 3 }) : json;
     };
     const expectAll = async (op: string, value: string): Promise<void> =>
       expect(await Promise.all(keys.map((key) => run(op, key)))).toMatchObject(

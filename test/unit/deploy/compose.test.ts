@@ -328,7 +328,7 @@ describe("haproxy.cfg", () => {
 
   test("a buffer holds the largest value and the largest headers", () => {
     const buffer = Number(oneOf(/tune\.bufsize (\d+)/, HAPROXY_CFG));
-    const value = Number(oneOf(/req\.body_size gt (\d+)/, HAPROXY_CFG));
+    const value = Number(oneOf(/acl large req\.body_size gt (\d+)/, HAPROXY_CFG));
     expect(value).toBe(VALUE_BYTES_MAX);
     expect(buffer - value).toBeGreaterThanOrEqual(64 * 1024);
   });
