@@ -44,7 +44,7 @@ const SAMPLES = [30, 10, 20].map((rate) => sampleOf(HOSTILE, rate));
 const RESULTS: Results = {
   format: 1,
   machine: MACHINE,
-  options: parseOptions([]),
+  options: { ...parseOptions([]), matrix: "small" },
   contenders: [{ name: HOSTILE, promise: HOSTILE }],
   absent: [{ name: "etcd", why: "'etcd' is not on PATH" }],
   notOffered: [{ contender: "etcd", workload: "GET 100 B all", why: HOSTILE }],
