@@ -2259,6 +2259,7 @@ components:
             properties:
               status: { type: integer }
               removed: { description: As the header `KV-Removed`., type: boolean }
+              fencingToken: { description: As the header `KV-Fencing-Token`., type: integer }
               quorum:
                 type: object
                 required: [needed, acked, epoch]

@@ -55,20 +55,29 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["max", COUNT],
 ]);
 
+const NAMES: readonly string[] = [...KINDS.keys()];
+const NONE: readonly string[] = [];
+
 /** A write that ignored one of these would do something else than its caller expects. */
 export const INCREMENT_ONLY: readonly string[] = ["by", "min", "max"];
+
+export const PUT_ONLY: readonly string[] = ["ifAbsent", "wait"];
+export const UNFIT_FOR_DELETE: readonly string[] = [...PUT_ONLY, ...INCREMENT_ONLY];
 
 /**
  * Accepts the options of other methods too, so that a program can use one options object for all calls.
  * @param unfit options that this method cannot honour and must not silently ignore
+ * @param parts fields of the object that are not options
  * @throws TypeError naming an option that is unknown, unsupported or of the wrong type
  */
-export function checkOptions(options: unknown, unfit: readonly string[] = []): void {
-  checkNames(options, [...KINDS.keys()]);
-  for (const [name, value] of Object.entries(options as object)) {
-    if (value === undefined) continue;
+export function checkOptions(options: unknown, unfit = NONE, parts = NONE): void {
+  checkObject(options);
+  for (const name of Object.keys(options)) {
+    const value = options[name];
+    if (value === undefined || parts.includes(name)) continue;
     const kind = KINDS.get(name);
-    if (kind?.fits(value) === false) {
+    if (kind === undefined) throw unknownOption(name, NAMES);
+    if (!kind.fits(value)) {
       throw new TypeError(`the option ${name} takes ${kind.takes}, not ${shown(value)}`);
     }
     if (unfit.includes(name) && value !== null && value !== false) {
@@ -78,25 +87,31 @@ export function checkOptions(options: unknown, unfit: readonly string[] = []): v
 }
 
 /** Like {@link checkOptions}, but `ttlSeconds` may be null. */
-export function checkTouchOptions(options: unknown): void {
-  checkNames(options, [...KINDS.keys()]);
-  const given = Object.entries(options as object);
-  const others = given.filter(([name, value]) => name !== "ttlSeconds" || value !== null);
-  checkOptions(Object.fromEntries(others), ["ifAbsent", "wait", ...INCREMENT_ONLY]);
+export function checkTouchOptions(options: unknown, parts = NONE): void {
+  checkObject(options);
+  const unchecked = options["ttlSeconds"] === null ? [...parts, "ttlSeconds"] : parts;
+  checkOptions(options, UNFIT_FOR_DELETE, unchecked);
 }
 
 /** @throws TypeError unless `given` is an object with only `known` fields */
 export function checkNames(given: unknown, known: readonly string[]): void {
+  checkObject(given);
+  for (const [name, value] of Object.entries(given)) {
+    if (value !== undefined && !known.includes(name)) throw unknownOption(name, known);
+  }
+}
+
+function checkObject(given: unknown): asserts given is Readonly<Record<string, unknown>> {
   if (typeof given !== "object" || given === null || Array.isArray(given)) {
     throw new TypeError(`options must be an object, not ${shown(given)}`);
   }
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined || known.includes(name)) continue;
-    const meant = known.find((candidate) => isAlike(candidate, name));
-    const advice =
-      meant === undefined ? `the options are ${known.join(", ")}` : `did you mean ${meant}?`;
-    throw new TypeError(`there is no option '${name}': ${advice}`);
-  }
+}
+
+function unknownOption(name: string, known: readonly string[]): TypeError {
+  const meant = known.find((candidate) => isAlike(candidate, name));
+  const advice =
+    meant === undefined ? `the options are ${known.join(", ")}` : `did you mean ${meant}?`;
+  return new TypeError(`there is no option '${name}': ${advice}`);
 }
 
 /** @throws TypeError */

@@ -3,10 +3,18 @@ import { base64, base64url, utf8, utf8Text } from "../core/encoding/bytes.ts";
 import type { Durability } from "../core/buckets/bucket.ts";
 import { KvError } from "../core/errors.ts";
 import { parseBucketName, parseKey, parseWriteId } from "../core/ids.ts";
-import { fieldsOf, textIn } from "../core/encoding/json-fields.ts";
-import { jsonObject, refusalOf, refusalOfProblem } from "./responses/response.ts";
-import { checkOptions, checkTouchOptions, INCREMENT_ONLY, shown } from "./arguments.ts";
-import type { HttpResponse, QuorumFacts, Refusal } from "./responses/response.ts";
+import { fieldsOf } from "../core/encoding/json-fields.ts";
+import { isJsonObject, refusalOf, refusalOfProblem, textOf } from "./responses/response.ts";
+import { quorumIn, readingOf, resultsOf, writtenOf } from "./responses/batch-results.ts";
+import {
+  checkOptions,
+  checkTouchOptions,
+  INCREMENT_ONLY,
+  PUT_ONLY,
+  shown,
+  UNFIT_FOR_DELETE,
+} from "./arguments.ts";
+import type { HttpResponse, Refusal } from "./responses/response.ts";
 import type {
   IncrementOptions,
   QuorumChoice,
@@ -15,15 +23,13 @@ import type {
 } from "./calls/call-options.ts";
 import { contentOf } from "./calls/content.ts";
 import type { Value } from "./calls/content.ts";
-import { absentOf } from "./responses/reading.ts";
 import type { Reading } from "./responses/reading.ts";
 import type { Counted, Limited, Touched, Written } from "./responses/results.ts";
 import type { CounterVersions } from "./calls/counter-versions.ts";
 import { limitedOf, mayRepeat } from "./calls/increment-call.ts";
 import { touchTtlOf } from "./calls/touch-call.ts";
 import { unsupported } from "./responses/update-refusal.ts";
-import { readingIn } from "./responses/value-fields.ts";
-import { keyBytes } from "./calls/target.ts";
+import { keyBytes, textBytes } from "./calls/target.ts";
 
 interface Keyed {
   readonly key: string | Uint8Array;
@@ -86,6 +92,8 @@ export type BatchResult =
 /** One operation in its wire format. */
 interface Item {
   readonly value64?: string;
+  /** Set for each attempt, on writes. */
+  attempt?: number;
   readonly [field: string]: unknown;
 }
 
@@ -131,10 +139,8 @@ export function batchBodies(operations: readonly Operation[], modules: BatchModu
     return { item: itemOf(operation, modules), earlier: isRepeat(operation) ? 1 : 0 };
   });
   const bodyOf = (attempt: number): Uint8Array => {
-    const sent = items.map(({ item, earlier }) =>
-      "writeId" in item ? { ...item, attempt: earlier + attempt } : item,
-    );
-    const body = utf8(JSON.stringify({ operations: sent }));
+    for (const { item, earlier } of items) if ("writeId" in item) item.attempt = earlier + attempt;
+    const body = textBytes(JSON.stringify({ operations: items.map(({ item }) => item) }));
     if (attempt === 1 && body.length > BATCH_BYTES_MAX) throw tooLarge(`${BATCH_BYTES_MAX} bytes`);
     return body;
   };
@@ -154,22 +160,21 @@ function tooLarge(limit: string): KvError {
 
 /** The fields of an operation that are not options. */
 const PARTS = ["op", "key", "value"];
+const UNFIT = ["wait", ...INCREMENT_ONLY];
 
 /** @throws TypeError for an unknown operation or option */
 function checkOperation(operation: Operation): void {
   const { op } = operation;
-  const options = Object.entries(operation).filter(([name]) => !PARTS.includes(name));
-  const given = Object.fromEntries(options);
   switch (op) {
     case "get":
     case "put":
-      return checkOptions(given, ["wait", ...INCREMENT_ONLY]);
+      return checkOptions(operation, UNFIT, PARTS);
     case "delete":
-      return checkOptions(given, ["ifAbsent", "wait", ...INCREMENT_ONLY]);
+      return checkOptions(operation, UNFIT_FOR_DELETE, PARTS);
     case "touch":
-      return checkTouchOptions(given);
+      return checkTouchOptions(operation, PARTS);
     case "increment":
-      return checkOptions(given, ["ifAbsent", "wait"]);
+      return checkOptions(operation, PUT_ONLY, PARTS);
     default:
       throw new TypeError(
         `an operation's op must be get, put, delete, touch or increment, not ${shown(op)}`,
@@ -177,79 +182,77 @@ function checkOperation(operation: Operation): void {
   }
 }
 
+/** Object literals without spreads, because this runs for every row of an import. */
 function itemOf(operation: Operation, { mintWriteId, counters }: BatchModules): Item {
   checkOperation(operation);
-  const { op, bucket } = operation;
-  const key = parseKey(keyBytes(operation.key));
-  const text = utf8Text(key);
-  const named = {
-    op,
-    bucket: bucket === undefined ? undefined : parseBucketName(bucket),
-    ...(text === undefined ? { key64: base64url(key) } : { key: text }),
-  };
-  if (op === "get") return { ...named, r: operation.r };
+  const { op } = operation;
+  const bytes = parseKey(keyBytes(operation.key));
+  const key = typeof operation.key === "string" ? operation.key : utf8Text(bytes);
+  const key64 = key === undefined ? base64url(bytes) : undefined;
+  const bucket = operation.bucket === undefined ? undefined : parseBucketName(operation.bucket);
+  if (op === "get") return { op, bucket, key, key64, r: operation.r };
   const { ifMatch } = operation;
   const writeId = parseWriteId(operation.writeId ?? mintWriteId());
-  if (op === "touch") return { ...named, writeId, ifMatch, ttl: touchTtlOf(operation) };
+  if (op === "touch")
+    return { op, bucket, key, key64, writeId, ifMatch, ttl: touchTtlOf(operation) };
   if (op === "increment") {
-    const { by, min, max, ttlSeconds: ttl } = operation;
+    const ttl = operation.ttlSeconds;
     const after = mayRepeat(operation) ? undefined : counters.get(operation);
     // JSON would turn NaN and Infinity into null, which hides them from the error message.
-    const [byText, minText, maxText] = [by, min, max].map((number) => number?.toString());
-    return { ...named, writeId, ifMatch, by: byText, min: minText, max: maxText, ttl, after };
+    const [by, min, max] = [operation.by, operation.min, operation.max].map((n) => n?.toString());
+    return { op, bucket, key, key64, writeId, ifMatch, by, min, max, ttl, after };
   }
   const { w, durability, context } = operation;
-  if (op === "delete") return { ...named, w, durability, writeId, context, ifMatch };
-  const { ttlSeconds: ttl } = operation;
-  const contentEncoding = operation.contentEncoding ?? undefined;
+  if (op === "delete") return { op, bucket, key, key64, w, durability, writeId, context, ifMatch };
   const { body, contentType } = contentOf(operation.value, operation);
-  const value64 = base64(typeof body === "string" ? utf8(body) : body);
-  const ifNoneMatch = operation.ifAbsent === true ? "*" : undefined;
-  const write = { w, durability, writeId, context, ifMatch, ifNoneMatch, value64 };
-  return { ...named, ...write, contentType, contentEncoding, ttl };
+  return {
+    op,
+    bucket,
+    key,
+    key64,
+    w,
+    durability,
+    writeId,
+    context,
+    ifMatch,
+    ifNoneMatch: operation.ifAbsent === true ? "*" : undefined,
+    value64: base64(typeof body === "string" ? textBytes(body) : body),
+    contentType,
+    contentEncoding: operation.contentEncoding ?? undefined,
+    ttl: operation.ttlSeconds,
+  };
 }
 
 export function interpretBatch(
   response: HttpResponse,
   operations: readonly Operation[],
 ): { readonly value: readonly ReceivedResult[] } | Refusal {
-  const count = operations.length;
-  const found: unknown =
-    response.status === 207 ? jsonObject(response.body)?.get("results") : undefined;
-  if (!Array.isArray(found) || found.length !== count) return refusalOf(response);
-  const results = found.map((item, at) => resultOf(item, operations[at]?.op));
-  const value = results.filter((result) => result !== undefined);
-  return value.length === count ? { value } : refusalOf(response);
+  const results = resultsOf(response, operations.length);
+  const value = results?.map((item, at) => resultOf(item, operations[at]?.op));
+  const isValid = value?.every((result) => result !== undefined) === true;
+  return isValid ? { value } : refusalOf(response);
 }
 
 /** @returns undefined if the item is not a valid result. */
 function resultOf(item: unknown, op: Operation["op"] | undefined): ReceivedResult | undefined {
-  const fields = fieldsOf(item);
-  const status = fields?.get("status");
-  if (fields === undefined || typeof status !== "number") return undefined;
-  const text = (name: string): string | undefined => textIn(fields, name);
-  const [context, etag, writeId] = [text("context"), text("etag"), text("writeId")];
-  const quorum = quorumFacts(fields);
+  if (!isJsonObject(item)) return undefined;
+  const { status } = item;
+  if (typeof status !== "number") return undefined;
+  const [writeId, quorum] = [textOf(item["writeId"]), quorumIn(item)];
   if (status < 300 && op !== "get" && writeId !== undefined && quorum !== undefined) {
-    const written = { writeId, etag, quorum };
-    const [expiresAt, removed] = [text("expiresAt"), fields.get("removed")];
-    if (op === "touch") return { kind: "touched", ...written, expiresAt };
-    if (op === "increment")
-      return { kind: "counted", value: Number(text("value")), ...written, expiresAt };
-    return {
-      kind: "written",
-      ...written,
-      context,
-      ...(typeof removed === "boolean" && { removed }),
-    };
+    const [etag, expiresAt] = [textOf(item["etag"]), textOf(item["expiresAt"])];
+    if (op === "touch") return { kind: "touched", writeId, etag, quorum, expiresAt };
+    if (op !== "increment") {
+      return Object.assign({ kind: "written", writeId } as const, writtenOf(item, quorum));
+    }
+    const value = Number(textOf(item["value"]));
+    return { kind: "counted", value, writeId, etag, quorum, expiresAt };
   }
-  if ((status === 200 || status === 300) && quorum !== undefined) {
-    return readingIn(fields, quorum);
-  }
-  const problem = fieldsOf(fields.get("error"));
+  const reading = readingOf(item, { bytesOf: utf8, timeOf: (time) => time });
+  if (reading !== undefined) return reading;
+  const problem = fieldsOf(item["error"]);
   if (problem === undefined) return undefined;
   const { error } = refusalOfProblem(problem, status);
-  if (error.code === "key-not-found") return absentOf(error, context);
   return limitedOf(error) ?? { kind: "failed", error: explained(error, op) };
 }
 
@@ -259,12 +262,4 @@ function explained(error: KvError, op: Operation["op"] | undefined): KvError {
   return isUpdate && error.message.endsWith("must be get, put or delete")
     ? unsupported(op, error)
     : error;
-}
-
-function quorumFacts(fields: ReadonlyMap<string, unknown>): QuorumFacts | undefined {
-  const quorum = fieldsOf(fields.get("quorum"));
-  const [needed, acked, epoch] = ["needed", "acked", "epoch"].map((name) =>
-    Number(quorum?.get(name)),
-  ) as [number, number, number];
-  return Number.isNaN(needed + acked + epoch) ? undefined : { needed, acked, epoch };
 }

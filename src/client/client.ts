@@ -1,12 +1,16 @@
 import { KvError } from "../core/errors.ts";
 import { parseWriteId } from "../core/ids.ts";
-import type { WriteId } from "../core/ids.ts";
 import { refusalOf } from "./responses/response.ts";
-import type { HttpResponse } from "./responses/response.ts";
-import { activeTraceparent } from "./sending/active-trace.ts";
-import { perform } from "./sending/attempts.ts";
-import type { Call, CallContext, Performed } from "./sending/attempts.ts";
-import { checkOptions, checkTouchOptions, INCREMENT_ONLY } from "./arguments.ts";
+import type { Call } from "./sending/call.ts";
+import { CallRunner } from "./sending/call-runner.ts";
+import {
+  checkOptions,
+  checkTouchOptions,
+  INCREMENT_ONLY,
+  PUT_ONLY,
+  UNFIT_FOR_DELETE,
+} from "./arguments.ts";
+import { batchableRead, batchableWrite } from "./calls/batchable.ts";
 import { GET_ONCE, SHARED_START } from "./calls/call-options.ts";
 import type {
   RequestOptions,
@@ -38,12 +42,8 @@ import { changesCall } from "./calls/changes-page.ts";
 import type { Change, ChangedValue, ChangesPage } from "./calls/changes-page.ts";
 import { clusterStatusOf } from "./calls/cluster-status.ts";
 import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
-import { CallQueue } from "./sending/call-queue.ts";
 import { isStream, streamBytes } from "./calls/content.ts";
 import type { Value } from "./calls/content.ts";
-import { connectionError } from "./responses/connection-error.ts";
-import { EndpointSet } from "./sending/endpoints.ts";
-import { exchange } from "./sending/exchange.ts";
 import { interpretExplanation, interpretPlacement } from "./responses/key-explanation.ts";
 import type { KeyExplanation, KeyPlacement } from "./responses/key-explanation.ts";
 import { waitingPut } from "./updating/waiting-put.ts";
@@ -65,7 +65,7 @@ import type { Leader } from "./leases/leader.ts";
 import type { Instance, Observing } from "./leases/observe.ts";
 import type { Registration } from "./leases/registration.ts";
 import { MODULES, endpointsOf, limitsOf } from "./options.ts";
-import type { ClientModules, ClientOptions, ClientSettings } from "./options.ts";
+import type { ClientLimits, ClientModules, ClientOptions, ClientSettings } from "./options.ts";
 import { interpretReading } from "./responses/reading.ts";
 import type {
   Absent,
@@ -84,7 +84,7 @@ import {
 import type { Member, MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
 import { CANCEL_PLAN, makePlanCall, SHOW_PLAN } from "./calls/plan-calls.ts";
 import type { Plan, PlanGiven, PlanStatus } from "./calls/plan-calls.ts";
-import { interpretReady, interpretRepair } from "./responses/results.ts";
+import { interpretReady, interpretRepair, writtenResult } from "./responses/results.ts";
 import type {
   Counted,
   IncrementResult,
@@ -94,7 +94,6 @@ import type {
   TouchResult,
   Written,
 } from "./responses/results.ts";
-import { RetryBudget } from "./sending/retry-budget.ts";
 import { Session } from "./session.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
 import { subscribe } from "./updating/subscribe.ts";
@@ -102,6 +101,7 @@ import type { Followed } from "./updating/subscribe.ts";
 import { update } from "./updating/update.ts";
 import { RETURNED_MS, ShownVersions, WATCH_MIN_MS, WATCH_MS, watchCall } from "./updating/watch.ts";
 import { deleteCall, putCall } from "./calls/write-call.ts";
+import type { Identity, WriteCall } from "./calls/write-call.ts";
 import { CounterVersions } from "./calls/counter-versions.ts";
 import { incrementCall } from "./calls/increment-call.ts";
 import { touchCall } from "./calls/touch-call.ts";
@@ -157,11 +157,12 @@ type WithMetadata = { readonly metadata: true };
  * Keys are strings or bytes. They are sent as base64url, so no proxy or URL library can rewrite them.
  */
 export class KvClient implements AsyncDisposable {
-  readonly #callContext: CallContext;
+  readonly #limits: ClientLimits;
+  readonly #modules: ClientModules;
+  readonly #runner: CallRunner;
   readonly #updates: KeyUpdates;
   readonly #leases: Leases;
   readonly #counters = new CounterVersions();
-  readonly #inFlight = new Set<Promise<unknown>>();
   /** Aborted by `close`, which ends the watches and rejects further calls. */
   readonly #closing = new AbortController();
 
@@ -170,29 +171,40 @@ export class KvClient implements AsyncDisposable {
     const limits = limitsOf(options);
     const { ca, cert, key, token } = options;
     const allModules = { ...MODULES, ...modules };
-    const { now } = allModules;
+    const closing = this.#closing.signal;
     const credentials = { ca, cert, key, token };
     this.#updates = new KeyUpdates(limits, allModules);
-    const endpoints = new EndpointSet({ urls, limits, credentials }, allModules);
-    this.#callContext = {
-      limits,
-      modules: allModules,
-      endpoints,
-      queue: new CallQueue(limits, { endpoints, now }),
-      budget: new RetryBudget({ ratio: limits.retryRatio, burst: limits.retryBurst }, now),
-    };
-    this.#leases = new Leases(this.#closing.signal, {
+    this.#limits = limits;
+    this.#modules = allModules;
+    this.#runner = new CallRunner({ urls, limits, credentials, closing }, allModules);
+    this.#leases = new Leases(closing, {
       ...allModules,
       limits,
       wallNow: () => Date.now(),
-      perform: async (call) => (await perform(call, this.#callContext)).value,
+      perform: async (call) => (await this.#runner.performOwn(call)).value,
     });
   }
 
   /** Reads a key. The result's `kind` is `value`, `absent`, or `siblings` (concurrent values for you to merge). */
   async get(key: string | Uint8Array, options: GetOptions = {}): Promise<Reading> {
     const { bucket, r, version } = options;
-    return this.#read(targetOf(key, bucket, { r, version }), options, interpretReading);
+    const target = targetOf(key, bucket, { r, version });
+    checkOptions(options);
+    const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
+    const { value } = await this.#runner.perform({
+      method: "GET",
+      target,
+      headers: {},
+      body: undefined,
+      writeId: undefined,
+      timeoutMs,
+      signal: options.signal,
+      sharedStart: options[SHARED_START],
+      session: options.session,
+      batchable: this.#limits.autoBatch ? batchableRead(key, options, timeoutMs) : undefined,
+      interpret: interpretReading,
+    });
+    return value;
   }
 
   /**
@@ -211,7 +223,7 @@ export class KvClient implements AsyncDisposable {
     const shown = new ShownVersions();
     for (;;) {
       if (shown.add(reading)) {
-        await this.#callContext.modules.sleep(RETURNED_MS, signal);
+        await this.#modules.sleep(RETURNED_MS, signal);
         signal.throwIfAborted();
       }
       yield reading;
@@ -248,16 +260,19 @@ export class KvClient implements AsyncDisposable {
     checkOptions(options, INCREMENT_ONLY);
     // Only streams are awaited, so that other calls are queued in the order in which they were made.
     const buffered = isStream(value) ? await streamBytes(value) : value;
-    const call = putCall(key, buffered, { options, ...this.#identity(options) });
-    if (options.wait !== true) return this.#write(call);
-    const { now } = this.#callContext.modules;
-    return waitingPut(call, { now, perform: (one) => this.#perform(one) });
+    const call = putCall(key, buffered, this.#writing(options));
+    if (options.wait === true) {
+      const { now } = this.#modules;
+      return waitingPut(call, { now, perform: (one) => this.#runner.perform(one) });
+    }
+    return writtenResult(await this.#write(key, options, call), call.writeId);
   }
 
   /** Deletes a key by writing a tombstone. Also succeeds if the key is absent; in mode `strong`, see `removed`. */
   async delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<Written> {
-    checkOptions(options, ["ifAbsent", "wait", ...INCREMENT_ONLY]);
-    return this.#write(deleteCall(key, { options, ...this.#identity(options) }));
+    checkOptions(options, UNFIT_FOR_DELETE);
+    const call = deleteCall(key, this.#writing(options));
+    return writtenResult(await this.#write(key, options, call), call.writeId);
   }
 
   /**
@@ -266,8 +281,8 @@ export class KvClient implements AsyncDisposable {
    */
   async touch(key: string | Uint8Array, options: TouchOptions): Promise<TouchResult> {
     checkTouchOptions(options);
-    const call = touchCall(key, { options, ...this.#identity(options) });
-    const { value, attempts } = await this.#perform(call);
+    const call = touchCall(key, this.#writing(options));
+    const { value, attempts } = await this.#runner.perform(call);
     return value.kind === "absent" ? value : { ...value, writeId: call.writeId, attempts };
   }
 
@@ -280,11 +295,11 @@ export class KvClient implements AsyncDisposable {
     key: string | Uint8Array,
     options: IncrementOptions = {},
   ): Promise<IncrementResult> {
-    checkOptions(options, ["ifAbsent", "wait"]);
+    checkOptions(options, PUT_ONLY);
     const counter = { key, bucket: options.bucket };
     const after = this.#counters.get(counter);
-    const call = incrementCall(key, { options, ...this.#identity(options) }, after);
-    const { value, attempts } = await this.#perform(call);
+    const call = incrementCall(key, this.#writing(options), after);
+    const { value, attempts } = await this.#runner.perform(call);
     if (value.kind === "limited") return value;
     this.#counters.set(counter, value.etag);
     return { ...value, writeId: call.writeId, attempts };
@@ -312,8 +327,8 @@ export class KvClient implements AsyncDisposable {
       "wait",
       ...INCREMENT_ONLY,
     ]);
-    const { limits, modules } = this.#callContext;
-    const timeoutMs = options.timeoutMs ?? limits.timeoutMs;
+    const modules = this.#modules;
+    const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
     const { bucket, signal } = options;
     return this.#updates.inTurn(targetOf(key, bucket, {}), { timeoutMs, signal }, (backoff) =>
       update(key, merge, { options: { ...options, timeoutMs }, calls: this, modules, backoff }),
@@ -401,18 +416,18 @@ export class KvClient implements AsyncDisposable {
     options: RequestOptions = {},
   ): Promise<readonly (BatchResult | BatchUpdateResult)[]> {
     checkOptions(options);
-    const { mintWriteId } = this.#callContext.modules;
+    const { mintWriteId } = this.#modules;
     const counters = this.#counters;
     const { bodyOf, bytes, repeats } = batchBodies(operations, { mintWriteId, counters });
     const writes = operations.some(({ op }) => op !== "get");
-    const { value, attempts } = await this.#perform({
+    const { value, attempts } = await this.#runner.perform({
       method: "POST",
       target: "/v1/batch",
       headers: { "content-type": "application/json" },
       ...(writes ? { body: undefined, batchBody: bodyOf, bytes } : { body: bodyOf(1) }),
       writeId: undefined,
       repeats,
-      timeoutMs: options.timeoutMs ?? this.#callContext.limits.timeoutMs,
+      timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
       signal: options.signal,
       interpret: (response) => interpretBatch(response, operations),
     });
@@ -420,7 +435,9 @@ export class KvClient implements AsyncDisposable {
       const result = value[at];
       if (result?.kind === "counted") counters.set(operation, result.etag);
     }
-    return value.map((result) => (isWritten(result) ? { ...result, attempts } : result));
+    return value.map((result) =>
+      isWritten(result) ? Object.assign(result, { attempts }) : result,
+    );
   }
 
   /**
@@ -487,7 +504,7 @@ export class KvClient implements AsyncDisposable {
   changesPage(bucket: string, options?: ChangesPageOptions): Promise<ChangesPage>;
   async changesPage(bucket: string, options: ChangesPageOptions = {}): Promise<ChangesPage> {
     const call = changesCall(bucket, options);
-    const { waitMs = 0, timeoutMs = this.#callContext.limits.timeoutMs } = options;
+    const { waitMs = 0, timeoutMs = this.#limits.timeoutMs } = options;
     const signal = waitMs > 0 ? this.#untilClosed(options.signal) : options.signal;
     return this.#idempotent(call, { timeoutMs: timeoutMs + waitMs, signal });
   }
@@ -576,7 +593,7 @@ export class KvClient implements AsyncDisposable {
 
   /** Returns the cluster status as the node at this endpoint sees it. Not retried. */
   cluster(endpoint: string, options: RequestOptions = {}): Promise<ClusterStatus> {
-    return this.#requestOnce(endpoint, "/v1/cluster", options, (response) => {
+    return this.#runner.requestOnce(endpoint, "/v1/cluster", options, (response) => {
       const status = response.status === 200 ? clusterStatusOf(response.body) : undefined;
       if (status === undefined) throw refusalOf(response).error;
       return status;
@@ -592,7 +609,7 @@ export class KvClient implements AsyncDisposable {
     ...options
   }: RequestOptions & { readonly endpoint?: string } = {}): Promise<ClusterUsage> {
     if (endpoint === undefined) return this.#idempotent(SHOW_USAGE, options);
-    return this.#requestOnce(endpoint, SHOW_USAGE.target, options, (response) => {
+    return this.#runner.requestOnce(endpoint, SHOW_USAGE.target, options, (response) => {
       const interpreted = interpretUsage(response);
       if ("error" in interpreted) throw interpreted.error;
       return interpreted.value;
@@ -601,12 +618,12 @@ export class KvClient implements AsyncDisposable {
 
   /** Checks whether the node at this endpoint is ready for requests. Not retried. */
   ready(endpoint: string, options: RequestOptions = {}): Promise<Readiness> {
-    return this.#requestOnce(endpoint, "/readyz", options, interpretReady);
+    return this.#runner.requestOnce(endpoint, "/readyz", options, interpretReady);
   }
 
   /** Internal: the body of a path at this endpoint. Not retried. */
   [GET_ONCE](endpoint: string, path: string, options: RequestOptions): Promise<Uint8Array> {
-    return this.#requestOnce(endpoint, path, options, (response) => {
+    return this.#runner.requestOnce(endpoint, path, options, (response) => {
       if (response.status !== 200) throw refusalOf(response).error;
       return response.body;
     });
@@ -615,8 +632,8 @@ export class KvClient implements AsyncDisposable {
   /** Rejects further calls, ends watches, releases leases, waits for the calls in flight, then disconnects. */
   async close(): Promise<void> {
     this.#closing.abort(new KvError("unreachable", "the client is closed"));
-    await Promise.allSettled([this.#leases.close(), ...this.#inFlight]);
-    await this.#callContext.endpoints.close();
+    await Promise.allSettled([this.#leases.close(), this.#runner.idle()]);
+    await this.#runner.disconnect();
   }
 
   /** `await using client = new KvClient(…)` */
@@ -632,7 +649,7 @@ export class KvClient implements AsyncDisposable {
 
   #observing(options: ObserveOptions): Observing {
     checkLeaseOptions(options, OBSERVE_OPTIONS);
-    const { sleep } = this.#callContext.modules;
+    const { sleep } = this.#modules;
     return [
       { ...options, signal: this.#untilClosed(options.signal) },
       { calls: this, sleep },
@@ -655,7 +672,7 @@ export class KvClient implements AsyncDisposable {
   ): Promise<T> {
     checkOptions(options);
     const { signal, session } = options;
-    const timeoutMs = options.timeoutMs ?? this.#callContext.limits.timeoutMs;
+    const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
     const about = {
       writeId: undefined,
       timeoutMs,
@@ -663,61 +680,23 @@ export class KvClient implements AsyncDisposable {
       session,
       sharedStart: options[SHARED_START],
     };
-    const { value } = await this.#perform({ ...call, ...about });
+    const { value } = await this.#runner.perform({ ...call, ...about });
     return value;
   }
 
-  #identity(options: DeleteOptions): { readonly writeId: WriteId; readonly timeoutMs: number } {
-    const { limits, modules } = this.#callContext;
+  #write(key: string | Uint8Array, options: PutOptions, call: WriteCall) {
+    const batchable = this.#limits.autoBatch ? batchableWrite(key, options, call) : undefined;
+    return this.#runner.perform(Object.assign(call, { batchable }));
+  }
+
+  /** A write's options, with its write id and timeout. */
+  #writing<Options extends DeleteOptions>(
+    options: Options,
+  ): Identity & { readonly options: Options } {
     return {
-      writeId: parseWriteId(options.writeId ?? modules.mintWriteId()),
-      timeoutMs: options.timeoutMs ?? limits.timeoutMs,
+      options,
+      writeId: parseWriteId(options.writeId ?? this.#modules.mintWriteId()),
+      timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
     };
-  }
-
-  async #write(call: ReturnType<typeof deleteCall>): Promise<Written> {
-    const { value, attempts } = await this.#perform(call);
-    return { ...value, writeId: call.writeId, attempts };
-  }
-
-  #perform<T>(call: Call<T>): Promise<Performed<T>> {
-    const traceparent = activeTraceparent();
-    const traced =
-      traceparent === undefined ? call : { ...call, headers: { ...call.headers, traceparent } };
-    const work = (): Promise<Performed<T>> => perform(traced, this.#callContext);
-    const { session } = call;
-    return this.#tracked(session === undefined ? work : () => session.inTurn(work, call.signal));
-  }
-
-  async #requestOnce<T>(
-    url: string,
-    path: string,
-    options: RequestOptions,
-    read: (response: HttpResponse) => T,
-  ): Promise<T> {
-    checkOptions(options);
-    const { timeoutMs = this.#callContext.limits.timeoutMs, signal } = options;
-    signal?.throwIfAborted();
-    const endpoint = this.#callContext.endpoints.named(url);
-    const request = { method: "GET", path, headers: {}, body: undefined } as const;
-    // Uses the watch pool, so that a health check does not queue behind other calls.
-    const { headers, watchPool: pool } = endpoint;
-    const exchanged = await this.#tracked(() =>
-      exchange({ pool, headers }, request, { timeoutMs, signal }),
-    );
-    signal?.throwIfAborted();
-    if (exchanged.kind === "responded") return read(exchanged.response);
-    throw connectionError(url, exchanged.cause);
-  }
-
-  async #tracked<T>(work: () => Promise<T>): Promise<T> {
-    this.#closing.signal.throwIfAborted();
-    const promise = work();
-    this.#inFlight.add(promise);
-    try {
-      return await promise;
-    } finally {
-      this.#inFlight.delete(promise);
-    }
   }
 }

@@ -37,7 +37,12 @@ export interface ClientOptions {
   readonly retryBurst?: number;
   /** How long a failed endpoint is tried last; up to ten times as long if it keeps failing. Default 1,000. */
   readonly endpointRestMs?: number;
-  /** Maximum concurrent calls per endpoint, one per connection. Further calls are queued. Default 64. */
+  /** Sends concurrent `get`, `put` and `delete` calls together as batch requests. Default true. */
+  readonly autoBatch?: boolean | undefined;
+  /**
+   * Maximum concurrent calls per endpoint. Further calls are queued. Default: 64 connections, which carry up to 1,024
+   * calls in batches.
+   */
   readonly connectionsMax?: number;
   /**
    * Maximum bytes in flight per endpoint, counting only requests over 64 KiB. A single request may exceed it. Default 8
@@ -63,14 +68,18 @@ export interface ClientSettings extends Omit<ClientOptions, "endpoints"> {
 /** The options with which a client and its endpoints authenticate each other. */
 export type ClientCredentials = Pick<ClientOptions, "ca" | "cert" | "key" | "token">;
 
-type Unlimited = "endpoints" | "attemptTimeoutMs" | keyof ClientCredentials;
+type Unlimited = "endpoints" | "attemptTimeoutMs" | "autoBatch" | keyof ClientCredentials;
 export type ClientLimits = Required<Omit<ClientOptions, Unlimited>> & {
   readonly attemptTimeoutMs: number | undefined;
+  readonly autoBatch: boolean;
+  /** Maximum calls in flight per endpoint, alone or in batches. */
+  readonly callsMax: number;
 };
 
 const MiB = 1024 * 1024;
+const COALESCED_CALLS_MAX = 1_024;
 
-const LIMITS: Omit<ClientLimits, "attemptTimeoutMs"> = {
+const LIMITS: Required<Omit<ClientOptions, Unlimited>> = {
   timeoutMs: 5_000,
   attemptsMax: 4,
   backoffMs: 50,
@@ -91,6 +100,7 @@ const NAMES = [
   "key",
   "token",
   "attemptTimeoutMs",
+  "autoBatch",
   ...Object.keys(LIMITS),
 ];
 
@@ -107,7 +117,19 @@ export function limitsOf(options: ClientSettings): ClientLimits {
     }
     throw new TypeError(`the option ${name} takes a number, not ${shown(value)}`);
   });
-  return Object.fromEntries(limits) as ClientLimits;
+  const numbers = Object.fromEntries(limits) as Omit<ClientLimits, "autoBatch" | "callsMax">;
+  // A response limit that suits single values may be too low for the results of a batch.
+  const autoBatch = autoBatchOf(options.autoBatch ?? true) && numbers.answerBytesMax >= MiB;
+  // A program that sets `connectionsMax` relies on it to limit its concurrent calls.
+  const isLimited = !autoBatch || (options.connectionsMax ?? undefined) !== undefined;
+  const callsMax = isLimited ? numbers.connectionsMax : COALESCED_CALLS_MAX;
+  return { ...numbers, autoBatch, callsMax };
+}
+
+function autoBatchOf(value: unknown): boolean {
+  if (value === true || value === "true") return true;
+  if (value === false || value === "false") return false;
+  throw new TypeError(`the option autoBatch takes true or false, not ${shown(value)}`);
 }
 
 /** @throws TypeError unless the endpoints are strings or URLs */

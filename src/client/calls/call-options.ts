@@ -1,5 +1,5 @@
 import type { Durability } from "../../core/buckets/bucket.ts";
-import type { SharedStart } from "../sending/attempts.ts";
+import type { SharedStart } from "../sending/call.ts";
 import type { Value } from "./content.ts";
 import type { SiblingContent } from "../responses/reading.ts";
 import type { Session } from "../session.ts";

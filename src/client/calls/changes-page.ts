@@ -8,7 +8,7 @@ import type { Conflict, Found } from "../responses/reading.ts";
 import { contentsIn } from "../responses/value-fields.ts";
 import type { Contents } from "../responses/value-fields.ts";
 import { checkOptions, checkWord } from "../arguments.ts";
-import type { Call } from "../sending/attempts.ts";
+import type { Call } from "../sending/call.ts";
 import type { ChangesPageOptions } from "./call-options.ts";
 import { keyOf } from "./list-page.ts";
 import { keyBytes, percentText } from "./target.ts";

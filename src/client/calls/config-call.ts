@@ -1,6 +1,6 @@
 import { jsonObject, refusalOf } from "../responses/response.ts";
 import type { HttpResponse, Refusal } from "../responses/response.ts";
-import type { Call } from "../sending/attempts.ts";
+import type { Call } from "../sending/call.ts";
 
 /** A call that reads or changes the cluster configuration. Such changes are idempotent. */
 export type ConfigCall<T> = Pick<

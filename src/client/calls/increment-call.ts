@@ -1,6 +1,6 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { KvError } from "../../core/errors.ts";
-import type { Call } from "../sending/attempts.ts";
+import type { Call } from "../sending/call.ts";
 import { quorumOf } from "../responses/response.ts";
 import type { HttpResponse, Refusal } from "../responses/response.ts";
 import type { Counted, Limited } from "../responses/results.ts";

@@ -1,5 +1,6 @@
+import { Buffer } from "node:buffer";
 import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
-import { base64url, latin1Text, utf8 } from "../../core/encoding/bytes.ts";
+import { base64url, latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { parseBucketName, parseKey } from "../../core/ids.ts";
 import { isTextOrBytes, shown } from "../arguments.ts";
@@ -10,11 +11,15 @@ export function targetOf(
   bucket: string = DEFAULT_BUCKET,
   query: Readonly<Record<string, string | number | undefined>>,
 ): string {
-  const path = `/v1/kv64/${parseBucketName(bucket)}/${base64url(parseKey(keyBytes(key)))}`;
-  const parameters = Object.entries(query)
-    .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);
-  return parameters.length === 0 ? path : `${path}?${parameters.join("&")}`;
+  let target = `/v1/kv64/${parseBucketName(bucket)}/${base64url(parseKey(keyBytes(key)))}`;
+  let separator = "?";
+  for (const name of Object.keys(query)) {
+    const value = query[name];
+    if (value === undefined) continue;
+    target += `${separator}${name}=${encodeURIComponent(String(value))}`;
+    separator = "&";
+  }
+  return target;
 }
 
 /** Path and query of a bucket's listing; the prefix is percent-encoded byte by byte. */
@@ -60,5 +65,10 @@ export function keyBytes(key: string | Uint8Array): Uint8Array {
       "key-invalid",
       "the key is not valid Unicode (it has a lone surrogate); pass arbitrary bytes as a Uint8Array",
     );
-  return utf8(key);
+  return textBytes(key);
+}
+
+/** UTF-8 in a pooled Buffer, which is several times cheaper than a `TextEncoder`'s allocation. */
+export function textBytes(text: string): Uint8Array {
+  return Buffer.from(text);
 }

@@ -1,4 +1,4 @@
-import type { Call } from "../sending/attempts.ts";
+import type { Call } from "../sending/call.ts";
 import { quorumOf } from "../responses/response.ts";
 import type { HttpResponse, Refusal } from "../responses/response.ts";
 import type { Touched, TouchResult } from "../responses/results.ts";

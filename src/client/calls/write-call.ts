@@ -1,5 +1,5 @@
 import type { WriteId } from "../../core/ids.ts";
-import type { Call } from "../sending/attempts.ts";
+import type { Call } from "../sending/call.ts";
 import { SHARED_START } from "./call-options.ts";
 import type { DeleteOptions, PutOptions } from "./call-options.ts";
 import { contentOf } from "./content.ts";
@@ -15,51 +15,47 @@ export interface Identity {
   readonly timeoutMs: number;
 }
 
+type Writing<Options> = Identity & { readonly options: Options };
+/** A call that its maker may still extend. */
+interface Draft extends Omit<WriteCall, "batchable"> {
+  method: WriteCall["method"];
+  body: WriteCall["body"];
+  readonly headers: Record<string, string>;
+}
+
 /** @param value a string, bytes or a JSON value; a stream must have been read already */
-export function putCall(
-  key: Key,
-  value: unknown,
-  { options, ...identity }: Identity & { readonly options: PutOptions },
-): WriteCall {
-  const { ttlSeconds, ifAbsent } = options;
+export function putCall(key: Key, value: unknown, writing: Writing<PutOptions>): Draft {
+  const { options } = writing;
   const wait = options.wait === true ? "" : undefined;
   const contentEncoding = options.contentEncoding ?? undefined;
   const { body, contentType } = contentOf(value, options);
-  const call = writeCall(key, { options, ...identity }, { ttl: ttlSeconds, wait });
-  return {
-    ...call,
-    method: "PUT",
-    headers: {
-      ...(contentType !== undefined && { "content-type": contentType }),
-      ...(contentEncoding !== undefined && { "content-encoding": contentEncoding }),
-      ...(ifAbsent === true && { "if-none-match": "*" }),
-      ...call.headers,
-    },
-    body,
-  };
+  const call = writeCall(key, writing, { ttl: options.ttlSeconds, wait });
+  call.method = "PUT";
+  call.body = body;
+  if (contentType !== undefined) call.headers["content-type"] = contentType;
+  if (contentEncoding !== undefined) call.headers["content-encoding"] = contentEncoding;
+  if (options.ifAbsent === true) call.headers["if-none-match"] = "*";
+  return call;
 }
 
-export function deleteCall(
-  key: Key,
-  { options, ...identity }: Identity & { readonly options: DeleteOptions },
-): WriteCall {
-  return writeCall(key, { options, ...identity }, {});
+export function deleteCall(key: Key, writing: Writing<DeleteOptions>): Draft {
+  return writeCall(key, writing, {});
 }
 
 /** A DELETE, which the other writes extend. */
 export function writeCall(
   key: Key,
-  { options, writeId, timeoutMs }: Identity & { readonly options: DeleteOptions },
+  { options, writeId, timeoutMs }: Writing<DeleteOptions>,
   query: Readonly<Record<string, number | string | undefined>>,
-): WriteCall {
+): Draft {
   const { bucket, w, durability, context, ifMatch, repeats, signal, session } = options;
+  const headers: Record<string, string> = {};
+  if (context !== undefined) headers["kv-context"] = context;
+  if (ifMatch !== undefined) headers["if-match"] = ifMatch;
   return {
     method: "DELETE",
-    target: targetOf(key, bucket, { w, durability, ...query }),
-    headers: {
-      ...(context !== undefined && { "kv-context": context }),
-      ...(ifMatch !== undefined && { "if-match": ifMatch }),
-    },
+    target: targetOf(key, bucket, Object.assign({ w, durability }, query)),
+    headers,
     body: undefined,
     writeId,
     repeats,

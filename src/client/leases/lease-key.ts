@@ -10,7 +10,7 @@ import { targetOf } from "../calls/target.ts";
 import { deleteCall, putCall } from "../calls/write-call.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import { interpretReading, UNTYPED } from "../responses/reading.ts";
-import type { Call } from "../sending/attempts.ts";
+import type { Call } from "../sending/call.ts";
 import { labelled } from "./lease-label.ts";
 import { LEASE_SECONDS } from "./lease-options.ts";
 import type { LeaseOptions } from "./lease-options.ts";

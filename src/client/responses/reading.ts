@@ -1,8 +1,8 @@
 import { fromBase64 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
-import { jsonOf, quorumOf, refusalOf } from "./response.ts";
-import type { HttpResponse, QuorumFacts, Refusal } from "./response.ts";
+import { jsonOf, problemOf, quorumOf, refusalOf, textOf } from "./response.ts";
+import type { HttpResponse, JsonObject, QuorumFacts, Refusal } from "./response.ts";
 import { readable } from "./readable.ts";
 import type { HasNone, HasSeveral, HasValue, MayHaveValue } from "./readable.ts";
 
@@ -98,15 +98,22 @@ export function interpretReading(response: HttpResponse): { readonly value: Read
       return { value: readable<Conflict>({ kind: "siblings", siblings, etag, context, quorum }) };
     }
   }
-  const refusal = refusalOf(response);
-  if (refusal.error.code !== "key-not-found") return refusal;
-  return { value: absentOf(refusal.error, context) };
+  const problem = problemOf(response);
+  if (problem?.get("code") !== "key-not-found") return refusalOf(response);
+  return { value: absentIn(Object.fromEntries(problem), context) };
 }
 
 /** @returns undefined if the text is not a date. */
-function isoOf(httpDate = ""): string | undefined {
+export function isoOf(httpDate = ""): string | undefined {
   const ms = Date.parse(httpDate);
   return Number.isNaN(ms) ? undefined : new Date(ms).toISOString();
+}
+
+/** Converts a `key-not-found` problem document into a read result, without the cost of an Error's stack trace. */
+export function absentIn(problem: JsonObject, context: string | undefined): Absent {
+  const detail = textOf(problem["detail"]) ?? textOf(problem["title"]) ?? "";
+  const [deleted, writeId] = [problem["deleted"] === true, textOf(problem["writeId"])];
+  return readable({ kind: "absent", deleted, detail, writeId, context });
 }
 
 /** Converts a `key-not-found` error into a read result. */

@@ -25,10 +25,17 @@ export interface QuorumFacts {
 /** Only nodes send a quorum: a 200 or 204 without one comes from some other server. */
 export function quorumOf(response: HttpResponse): QuorumFacts | undefined {
   const text = response.headers.get("kv-quorum") ?? "";
-  const [needed, acked, epoch] = ["needed", "acked", "epoch"].map((name) =>
-    Number(new RegExp(`(?:^|[ ,])${name}=(\\d+)`).exec(text)?.[1]),
-  ) as [number, number, number];
+  const needed = Number(/(?:^|[ ,])needed=(\d+)/.exec(text)?.[1]);
+  const acked = Number(/(?:^|[ ,])acked=(\d+)/.exec(text)?.[1]);
+  const epoch = Number(/(?:^|[ ,])epoch=(\d+)/.exec(text)?.[1]);
   return Number.isNaN(needed + acked + epoch) ? undefined : { needed, acked, epoch };
+}
+
+/** Parsed JSON, read in place: for the results of a batch, a Map each would cost more than the parsing. */
+export type JsonObject = Readonly<Record<string, unknown>>;
+
+export function isJsonObject(json: unknown): json is JsonObject {
+  return typeof json === "object" && json !== null && !Array.isArray(json);
 }
 
 /** Parses the error in a response that is not the expected success. */
@@ -62,7 +69,7 @@ export function refusalOfProblem(problem: ReadonlyMap<string, unknown>, status: 
   };
 }
 
-function problemOf(response: HttpResponse): ReadonlyMap<string, unknown> | undefined {
+export function problemOf(response: HttpResponse): ReadonlyMap<string, unknown> | undefined {
   const type = response.headers.get("content-type") ?? "";
   if (!type.startsWith("application/problem+json")) return undefined;
   return jsonObject(response.body);
@@ -133,7 +140,7 @@ function retryOf(value: unknown): Retry | undefined {
   return value === "no" || value === "same-write-id" || value === "after" ? value : undefined;
 }
 
-function textOf(value: unknown): string | undefined {
+export function textOf(value: unknown): string | undefined {
   return typeof value === "string" ? value : undefined;
 }
 

@@ -93,6 +93,17 @@ export function interpretWrite(
   return refusalOf(response);
 }
 
+/** Completes the result of a put or delete with what only the client knows. */
+export function writtenResult(
+  {
+    value,
+    attempts,
+  }: { readonly value: Omit<Written, "attempts" | "writeId">; readonly attempts: number },
+  writeId: string,
+): Written {
+  return Object.assign(value, { writeId, attempts });
+}
+
 export function interpretReady(response: HttpResponse): Readiness {
   const ready = response.status === 200;
   const detail = ready ? "" : refusalOf(response).error.message;

@@ -1,4 +1,9 @@
+import { nextTick } from "node:process";
+import { setImmediate as afterIo } from "node:timers";
 import type { Pool } from "undici";
+import type { Refusal } from "../responses/response.ts";
+import type { Call } from "./call.ts";
+import { CallGroups } from "./call-groups.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
 import { Fifo } from "./fifo.ts";
 import { SignalGroups } from "../shared-signal.ts";
@@ -11,18 +16,18 @@ import { TIMER_MS_MAX } from "./timer.ts";
 const SMALL_BYTES_MAX = 64 * 1024;
 /** Minimum interval between sweeps for timed-out calls, because each sweep visits every queued call. */
 const SWEEP_MS_MIN = 10;
+/**
+ * With this many calls in flight, new calls are collected for a whole turn of the event loop instead of one tick.
+ * Otherwise callers that were once served by single requests would never meet in a batch again.
+ */
+const BUSY_CALLS = 16;
 
 /** What a call needs for its next attempt. */
 export interface QueueRequest {
-  /** Size of the request's body. */
-  readonly bytes: number;
   /** Endpoints to avoid if there is another. */
   readonly tried: ReadonlySet<Endpoint>;
   /** The call, or the update it belongs to, has sent a request before. It goes ahead of new calls. */
   readonly hasBegun: boolean;
-  /** The call fails if no endpoint has responded to any request for this long. */
-  readonly timeoutMs: number;
-  readonly signal: AbortSignal | undefined;
 }
 
 /** How an attempt that started at `from` ended. `unsent` says nothing about the endpoint's capacity. */
@@ -33,6 +38,7 @@ export interface AttemptEnd {
 
 /** Capacity reserved at an endpoint for one attempt. */
 export interface Reservation {
+  readonly kind: "single";
   readonly endpoint: Endpoint;
   readonly pool: Pool;
   /**
@@ -50,16 +56,51 @@ export interface Reservation {
 /** The queue is full, or no endpoint has responded for the length of the call's timeout. */
 export type AdmissionFailure = "too-many" | "silence";
 
-interface Waiting extends QueueRequest {
+/** Capacity for one batch request. The call that receives it sends the batch, and settles its followers. */
+export interface BatchReservation {
+  readonly kind: "batch";
+  readonly reservation: Reservation;
+  readonly followers: readonly BatchMember[];
+}
+
+export interface BatchMember {
+  readonly call: Call<unknown>;
+  resolve(attempt: CoalescedAttempt<unknown>): void;
+  reject(reason: unknown): void;
+}
+
+/** A call's finished attempt as part of a batch. */
+export interface CoalescedAttempt<T> {
+  readonly kind: "coalesced";
+  readonly endpoint: Endpoint;
+  readonly sentAt: number;
+  /** undefined: the call had no effect and needs a request of its own. */
+  readonly result: { readonly value: T } | (Refusal & { readonly unsent: boolean }) | undefined;
+}
+
+export type Admission<T> = Reservation | BatchReservation | CoalescedAttempt<T> | AdmissionFailure;
+
+interface Waiting extends QueueRequest, BatchMember {
+  /** The size of a large request's body, otherwise 0. */
+  readonly bytes: number;
+  /** Present if the call may be coalesced. */
+  readonly group: string | undefined;
   readonly since: number;
-  readonly resolve: (reservation: Reservation | AdmissionFailure) => void;
-  readonly reject: (reason: unknown) => void;
+  resolve(admission: Admission<unknown>): void;
   isOver: boolean;
+}
+
+/** What one request takes of an endpoint's capacity. */
+interface Load {
+  readonly calls: number;
+  readonly bytes: number;
 }
 
 /**
  * The client's admission queue: calls wait here until an endpoint has capacity. Waiting does not count towards a call's
  * timeout, or all calls of a burst would time out together. They keep waiting as long as any endpoint responds.
+ *
+ * Calls that may be coalesced are admitted at the end of the tick, and take the waiting calls of their group along.
  */
 export class CallQueue {
   readonly #endpoints: EndpointSet;
@@ -70,6 +111,10 @@ export class CallQueue {
   /** The queue that is served next. */
   #next = this.#small;
   #count = 0;
+  readonly #groups = new CallGroups<Waiting>();
+  /** While admission is deferred: the shortest timeout of the calls that have arrived since. */
+  #deferredTimeoutMs: number | undefined;
+  #callsInFlight = 0;
   readonly #bySignal = new SignalGroups<Waiting>((waiting, reason) => {
     this.#leave(waiting);
     waiting.reject(reason);
@@ -93,20 +138,53 @@ export class CallQueue {
    * Waits for capacity at an endpoint.
    * @throws the signal's reason
    */
-  take(request: QueueRequest): Promise<Reservation | AdmissionFailure> {
-    if (this.#count >= this.#waitingMax && !request.hasBegun) return Promise.resolve("too-many");
-    return new Promise((resolve, reject) => {
-      const isLarge = request.bytes > SMALL_BYTES_MAX;
-      const bytes = isLarge ? request.bytes : 0;
-      const waiting = { ...request, bytes, since: this.#now(), resolve, reject, isOver: false };
-      (isLarge ? this.#large : this.#small).push(waiting);
-      this.#count += 1;
+  take<T>(call: Call<T>, { tried, hasBegun }: QueueRequest): Promise<Admission<T>> {
+    if (this.#count >= this.#waitingMax && !hasBegun) {
+      // Only calls that lack capacity count, not those that wait for the end of the tick.
+      this.#admit();
+      if (this.#count >= this.#waitingMax) return Promise.resolve("too-many");
+    }
+    const admission = new Promise<Admission<unknown>>((resolve, reject) => {
+      const size = call.bytes ?? call.body?.length ?? 0;
+      const bytes = size > SMALL_BYTES_MAX ? size : 0;
+      const group = hasBegun ? undefined : call.batchable?.group;
+      const since = this.#now();
+      const isOver = false;
+      this.#enter({ call, tried, hasBegun, bytes, group, since, resolve, reject, isOver });
+    });
+    // A coalesced attempt's value comes from this call's own `batchable`.
+    return admission as Promise<Admission<T>>;
+  }
+
+  #enter(waiting: Waiting): void {
+    const { signal, timeoutMs } = waiting.call;
+    (waiting.bytes > 0 ? this.#large : this.#small).push(waiting);
+    this.#count += 1;
+    this.#groups.add(waiting);
+    if (waiting.group !== undefined || this.#deferredTimeoutMs !== undefined)
+      this.#defer(timeoutMs);
+    else {
       this.#admit();
       if (waiting.isOver) return;
-      if (request.signal !== undefined) this.#bySignal.add(request.signal, waiting);
       this.#scheduleSweep(this.#endOf(waiting));
-    });
+    }
+    if (signal !== undefined) this.#bySignal.add(signal, waiting);
   }
+
+  #defer(timeoutMs: number): void {
+    if (this.#deferredTimeoutMs === undefined) {
+      if (this.#callsInFlight < BUSY_CALLS) nextTick(this.#admitDeferred);
+      else afterIo(this.#admitDeferred);
+    }
+    this.#deferredTimeoutMs = Math.min(this.#deferredTimeoutMs ?? Infinity, timeoutMs);
+  }
+
+  readonly #admitDeferred = (): void => {
+    const timeoutMs = this.#deferredTimeoutMs ?? 0;
+    this.#deferredTimeoutMs = undefined;
+    this.#admit();
+    if (this.#count > 0) this.#scheduleSweep(this.#now() + timeoutMs);
+  };
 
   #begin(): number {
     const now = this.#now();
@@ -115,8 +193,10 @@ export class CallQueue {
     return now;
   }
 
-  #end(endpoint: Endpoint, bytes: number, attempt: AttemptEnd | undefined): void {
-    endpoint.calls.leave(1);
+  #end(endpoint: Endpoint, { calls, bytes }: Load, attempt: AttemptEnd | undefined): void {
+    this.#callsInFlight -= calls;
+    endpoint.requests.leave(1);
+    endpoint.calls.leave(calls);
     endpoint.bytes.leave(bytes);
     if (attempt !== undefined) {
       const to = this.#now();
@@ -127,11 +207,12 @@ export class CallQueue {
       }
       if (end !== "unsent") {
         const sample = { from, to, ok: end === "responded" };
-        endpoint.calls.observe(1, sample);
+        endpoint.requests.observe(1, sample);
+        endpoint.calls.observe(calls, sample);
         if (bytes > 0) endpoint.bytes.observe(bytes, sample);
       }
     }
-    this.#admit();
+    if (this.#deferredTimeoutMs === undefined) this.#admit();
   }
 
   /** Admits calls while there is capacity, alternating between small and large ones. */
@@ -147,30 +228,39 @@ export class CallQueue {
     const waiting = lane.first;
     const endpoint = waiting && this.#endpoints.pickFree(waiting.tried, waiting.bytes);
     if (waiting === undefined || endpoint === undefined) return false;
-    endpoint.calls.enter(1);
-    endpoint.bytes.enter(waiting.bytes);
+    const followers = this.#groups.followersOf(waiting, endpoint, this.#callsInFlight);
+    const load = { calls: 1 + followers.length, bytes: waiting.bytes };
+    this.#callsInFlight += load.calls;
+    endpoint.requests.enter(1);
+    endpoint.calls.enter(load.calls);
+    endpoint.bytes.enter(load.bytes);
     this.#leave(waiting);
-    waiting.resolve({
+    for (const follower of followers) this.#leave(follower);
+    const reservation: Reservation = {
+      kind: "single",
       endpoint,
       pool: endpoint.pool,
       begin: () => this.#begin(),
-      end: (ended) => this.#end(endpoint, waiting.bytes, ended),
-    });
+      end: (ended) => this.#end(endpoint, load, ended),
+    };
+    waiting.resolve(load.calls === 1 ? reservation : { kind: "batch", reservation, followers });
     return true;
   }
 
   #leave(waiting: Waiting): void {
     waiting.isOver = true;
     this.#count -= 1;
-    if (waiting.signal !== undefined) this.#bySignal.delete(waiting.signal, waiting);
+    this.#groups.remove(waiting);
+    const { signal } = waiting.call;
+    if (signal !== undefined) this.#bySignal.delete(signal, waiting);
     if (this.#count > 0 || this.#sweep === undefined) return;
     clearTimeout(this.#sweep.timer);
     this.#sweep = undefined;
   }
 
   /** When the call times out, unless an endpoint responds to any request before then. */
-  #endOf({ since, timeoutMs }: Waiting): number {
-    return Math.max(since, this.#silentSince ?? this.#now()) + timeoutMs;
+  #endOf({ since, call }: Waiting): number {
+    return Math.max(since, this.#silentSince ?? this.#now()) + call.timeoutMs;
   }
 
   #scheduleSweep(at: number): void {
@@ -210,17 +300,11 @@ class Lane {
   }
 
   get first(): Waiting | undefined {
-    return firstOf(this.#begun) ?? firstOf(this.#fresh);
+    return this.#begun.firstWaiting() ?? this.#fresh.firstWaiting();
   }
 
   *[Symbol.iterator](): Generator<Waiting, void, undefined> {
     for (const waiting of this.#begun) if (!waiting.isOver) yield waiting;
     for (const waiting of this.#fresh) if (!waiting.isOver) yield waiting;
   }
-}
-
-/** Finished calls are removed lazily, when they reach the front, which avoids a search. */
-function firstOf(calls: Fifo<Waiting>): Waiting | undefined {
-  while (calls.first?.isOver === true) calls.shift();
-  return calls.first;
 }

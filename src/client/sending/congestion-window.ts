@@ -35,6 +35,11 @@ export class CongestionWindow {
     return amount === 0 || this.#used === 0 || this.#used + amount <= this.#size;
   }
 
+  /** How much more the window admits now. */
+  get available(): number {
+    return Math.floor(this.#size - this.#used);
+  }
+
   enter(amount: number): void {
     this.#used += amount;
   }

@@ -1,11 +1,13 @@
 import { Pool } from "undici";
 import { KvError } from "../../core/errors.ts";
 import type { ClientCredentials, ClientLimits, ClientModules } from "../options.ts";
+import { BatchPolicy } from "./batch-policy.ts";
 import { CongestionWindow } from "./congestion-window.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
-/** The initial and minimum sizes of an endpoint's congestion windows, in requests and in bytes. */
-const CALLS = { start: 16, min: 16 };
+/** The initial and minimum sizes of an endpoint's congestion windows, in requests, calls and bytes. */
+const REQUESTS = { start: 16, min: 16 };
+const CALLS = { start: 256, min: 16 };
 const BYTES = { start: 2 * 1024 * 1024, min: 1 };
 /** An endpoint that keeps failing is avoided for at most this many times `endpointRestMs`. */
 const COOLDOWN_FACTOR_MAX = 10;
@@ -21,9 +23,11 @@ export interface Endpoint {
   cooldownUntil: number;
   /** The current cooldown; 0 if the endpoint has responded since it last failed. */
   cooldownMs: number;
-  /** Limits on the requests in flight, and on the bytes of the large ones. */
+  /** Limits on the requests in flight, on the calls that they carry, and on the bytes of the large ones. */
+  readonly requests: CongestionWindow;
   readonly calls: CongestionWindow;
   readonly bytes: CongestionWindow;
+  readonly batching: BatchPolicy;
 }
 
 /** A client's endpoints and their connection pools, used round-robin. */
@@ -55,7 +59,7 @@ export class EndpointSet {
 
   /** Prefers endpoints that this call has not tried, and among those the ones that are not in cooldown. */
   pick(tried: ReadonlySet<Endpoint>): Endpoint {
-    return this.#select(this.#inOrder(tried)[0] as Endpoint);
+    return this.#select(this.#best(tried, () => true) as Endpoint);
   }
 
   /**
@@ -63,20 +67,33 @@ export class EndpointSet {
    * @returns undefined if the call should wait, because only endpoints in cooldown, or none, have capacity
    */
   pickFree(tried: ReadonlySet<Endpoint>, bytes: number): Endpoint | undefined {
-    const free = this.#inOrder(tried).find(
-      (endpoint, index) =>
-        endpoint.calls.hasCapacity(1) &&
-        endpoint.bytes.hasCapacity(bytes) &&
-        (index === 0 || !this.#isCoolingDown(endpoint)),
-    );
+    const isFree = (endpoint: Endpoint): boolean =>
+      endpoint.requests.hasCapacity(1) &&
+      endpoint.calls.hasCapacity(1) &&
+      endpoint.bytes.hasCapacity(bytes);
+    const best = this.#best(tried, () => true) as Endpoint;
+    const free = isFree(best)
+      ? best
+      : this.#best(tried, (endpoint) => isFree(endpoint) && !this.#isCoolingDown(endpoint));
     return free && this.#select(free);
   }
 
-  #inOrder(tried: ReadonlySet<Endpoint>): readonly Endpoint[] {
-    const rank = (endpoint: Endpoint) =>
-      (tried.has(endpoint) ? 2 : 0) + (this.#isCoolingDown(endpoint) ? 1 : 0);
-    const rotated = [...this.#endpoints.slice(this.#next), ...this.#endpoints.slice(0, this.#next)];
-    return rotated.sort((one, other) => rank(one) - rank(other));
+  /** The eligible endpoint of the best rank; of several, the next in round-robin order. */
+  #best(
+    tried: ReadonlySet<Endpoint>,
+    isEligible: (endpoint: Endpoint) => boolean,
+  ): Endpoint | undefined {
+    const { length } = this.#endpoints;
+    let best: Endpoint | undefined;
+    let bestRank = Infinity;
+    for (let step = 0; step < length && bestRank > 0; step++) {
+      const endpoint = this.#endpoints[(this.#next + step) % length] as Endpoint;
+      const rank = (tried.has(endpoint) ? 2 : 0) + (this.#isCoolingDown(endpoint) ? 1 : 0);
+      if (rank >= bestRank || !isEligible(endpoint)) continue;
+      best = endpoint;
+      bestRank = rank;
+    }
+    return best;
   }
 
   #select(endpoint: Endpoint): Endpoint {
@@ -87,7 +104,7 @@ export class EndpointSet {
   }
 
   #isCoolingDown({ cooldownUntil }: Endpoint): boolean {
-    return cooldownUntil > this.#now();
+    return cooldownUntil > 0 && cooldownUntil > this.#now();
   }
 
   /** How many this call has not tried yet. */
@@ -139,10 +156,19 @@ export class EndpointSet {
     const pool = new Pool(url, { ...options, connections: this.#limits.connectionsMax });
     const watchPool = new Pool(url, { ...options, connections: this.#limits.watchesMax });
     const headers = token === undefined ? {} : { authorization: `Bearer ${checkedToken(token)}` };
-    const { connectionsMax, bytesInFlightMax } = this.#limits;
-    const calls = new CongestionWindow({ ...CALLS, max: connectionsMax });
-    const bytes = new CongestionWindow({ ...BYTES, max: bytesInFlightMax });
-    return { url, pool, watchPool, headers, cooldownUntil: 0, cooldownMs: 0, calls, bytes };
+    const { connectionsMax, callsMax, bytesInFlightMax } = this.#limits;
+    return {
+      url,
+      pool,
+      watchPool,
+      headers,
+      cooldownUntil: 0,
+      cooldownMs: 0,
+      requests: new CongestionWindow({ ...REQUESTS, max: connectionsMax }),
+      calls: new CongestionWindow({ ...CALLS, max: callsMax }),
+      bytes: new CongestionWindow({ ...BYTES, max: bytesInFlightMax }),
+      batching: new BatchPolicy(this.#now),
+    };
   }
 }
 

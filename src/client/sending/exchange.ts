@@ -38,7 +38,7 @@ export function exchange(
     const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, TIMER_MS_MAX));
     if (signal !== undefined) onAbort(signal, abort);
     const { method, path, body } = request;
-    const headers = { ...endpoint.headers, ...request.headers };
+    const headers = Object.assign({}, endpoint.headers, request.headers);
     endpoint.pool.dispatch({ method, path, headers, body: body ?? null }, handler);
   });
 }
@@ -53,7 +53,7 @@ class ExchangeHandler implements Dispatcher.DispatchHandler {
   #abandoned: Error | undefined;
   #isSettled = false;
   #status = 0;
-  #headers = new Map<string, string>();
+  readonly #headers = new Map<string, string>();
   readonly #chunks: Uint8Array[] = [];
 
   constructor(settle: (exchanged: Exchanged) => void) {
@@ -82,9 +82,11 @@ class ExchangeHandler implements Dispatcher.DispatchHandler {
     headers: Readonly<Record<string, string | string[] | undefined>>,
   ): void {
     this.#status = status;
-    this.#headers = new Map(
-      Object.entries(headers).map(([name, value]) => [name.toLowerCase(), String(value)]),
-    );
+    // An informational response may have come first.
+    if (this.#headers.size > 0) this.#headers.clear();
+    for (const name of Object.keys(headers)) {
+      this.#headers.set(name.toLowerCase(), String(headers[name]));
+    }
   }
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Uint8Array): void {

@@ -23,6 +23,12 @@ export class Fifo<T extends { readonly isOver: boolean }> {
     return this.#items[this.#first];
   }
 
+  /** Finished items are removed when they reach the front, which avoids a search. */
+  firstWaiting(): T | undefined {
+    while (this.first?.isOver === true) this.shift();
+    return this.first;
+  }
+
   shift(): void {
     this.#items[this.#first] = undefined;
     this.#first += 1;

@@ -1,5 +1,5 @@
 import { hasCode, KvError } from "../../core/errors.ts";
-import type { SharedStart } from "../sending/attempts.ts";
+import type { SharedStart } from "../sending/call.ts";
 import { SHARED_START } from "../calls/call-options.ts";
 import type {
   DeleteOptions,

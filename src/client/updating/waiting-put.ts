@@ -1,7 +1,7 @@
 import { isStillHeld } from "../../core/version/strong/condition.ts";
 import type { WriteCall } from "../calls/write-call.ts";
 import type { Written } from "../responses/results.ts";
-import type { Call, Performed } from "../sending/attempts.ts";
+import type { Call, Performed } from "../sending/call.ts";
 
 /** How long one request waits. It also limits how long a node that hangs delays its waiters. */
 const WAIT_MS_MAX = 10_000;

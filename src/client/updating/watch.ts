@@ -1,5 +1,5 @@
 import type { HttpResponse, Refusal } from "../responses/response.ts";
-import type { Call } from "../sending/attempts.ts";
+import type { Call } from "../sending/call.ts";
 import { etagOf, interpretReading } from "../responses/reading.ts";
 import type { Reading } from "../responses/reading.ts";
 

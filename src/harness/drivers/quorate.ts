@@ -38,8 +38,10 @@ async function open(target: Target, { credentials, ...sizes }: QuorateOptions): 
     void (await Promise.all(clients.map((it) => it.close())));
   try {
     const endpoints = await endpointsOf(urls, { timeoutMs }, (url) => {
-      // One attempt, because a retry would hide exactly what a run looks for.
-      const client = new KvClient({ ...credentials, endpoints: [url], attemptsMax: 1 });
+      // One attempt, because a retry would hide exactly what a run looks for. No batches, because they would tie
+      // the start and end of independent operations together.
+      const single = { attemptsMax: 1, autoBatch: false };
+      const client = new KvClient({ ...credentials, ...single, endpoints: [url] });
       clients.push(client);
       return client;
     });

@@ -406,7 +406,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: a node out of its group", () => {
         ? "hang"
         : { ...FOUND, headers: { "kv-quorum": "needed=2, acked=2, epoch=1" } };
     });
-    const client = new KvClient({ endpoints: [`127.0.0.1:${port}`] });
+    const client = new KvClient({ endpoints: [`127.0.0.1:${port}`], autoBatch: false });
     const read60 = () => Promise.allSettled(Array.from({ length: 60 }, () => client.get("k")));
     await read60();
     const before = deliveries.filter(({ node }) => node === hung).length;

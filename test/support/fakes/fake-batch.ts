@@ -52,7 +52,9 @@ function requestOf(operation: Operation): SeenRequest {
       operation[field] === undefined ? [] : [[name, String(operation[field])]],
     ),
   );
-  const body = Buffer.from(String(value64), "base64");
+  const { value } = operation;
+  const body =
+    value === undefined ? Buffer.from(String(value64), "base64") : Buffer.from(String(value));
   const path = `/v1/kv64/${bucket}/${key64}`;
   return { method: METHODS[op], path, query, search: `?${query.toString()}`, headers, body };
 }

@@ -22,7 +22,7 @@ const BUNDLE: BuildOptions = {
   platform: "node",
   format: "esm",
   target: "es2023",
-  external: ["level"],
+  external: ["level", "classic-level"],
   banner: {
     js: 'import { createRequire as requireFrom } from "node:module";\nconst require = requireFrom(import.meta.url);',
   },

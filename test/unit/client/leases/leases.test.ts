@@ -4,7 +4,7 @@ import { KvClient } from "../../../../src/client/client.ts";
 import { tokenOf } from "../../../../src/client/leases/lease-label.ts";
 import { Leases } from "../../../../src/client/leases/leases.ts";
 import { limitsOf, MODULES } from "../../../../src/client/options.ts";
-import type { Call } from "../../../../src/client/sending/attempts.ts";
+import type { Call } from "../../../../src/client/sending/call.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { FakeNode, found, problem, WRITTEN } from "../../../support/fakes/fake-node.ts";
 import type { Reply } from "../../../support/fakes/fake-node.ts";

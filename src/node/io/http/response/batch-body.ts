@@ -37,6 +37,7 @@ function writtenJson(result: WriteResult): EntryJson {
     etag: etagOf(version),
     expiresAt: expiresAt === undefined ? undefined : isoTime(expiresAt),
     removed,
+    fencingToken: result.fencingToken,
     context,
     quorum,
   };

@@ -1,0 +1,103 @@
+import { base64, base64url } from "../../core/encoding/bytes.ts";
+import { quorumIn, readingOf, writtenOf } from "../responses/batch-results.ts";
+import type { Reading } from "../responses/reading.ts";
+import type { JsonObject } from "../responses/response.ts";
+import type { Batchable } from "../sending/call.ts";
+import { SHARED_START } from "./call-options.ts";
+import type { GetOptions, PutOptions } from "./call-options.ts";
+import { textBytes } from "./target.ts";
+import type { WriteCall } from "./write-call.ts";
+
+/** A larger value gains little from a batch, and is cheaper as a request body than as JSON. */
+const VALUE_BYTES_MAX = 8 * 1024;
+/** Text that arrives as a header exactly as it does in JSON: HTTP trims a header, and rejects some characters. */
+const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
+const SECONDS_LENGTH = "2000-01-01T00:00:00".length;
+
+type Key = string | Uint8Array;
+
+/**
+ * A `get` as an operation of a batch. The group holds whatever decides how long the call may take, because a batch's
+ * response waits for its slowest operation.
+ * @returns undefined if the call needs a request of its own
+ */
+export function batchableRead(
+  given: Key,
+  options: GetOptions,
+  timeoutMs: number,
+): Batchable<Reading> | undefined {
+  if (!isIndependent(options, timeoutMs) || options.version !== undefined) return undefined;
+  const { bucket, r } = options;
+  const key = typeof given === "string" ? given : undefined;
+  const key64 = typeof given === "string" ? undefined : base64url(given);
+  return {
+    group: `get ${bucket} ${r} ${timeoutMs}`,
+    bytes: given.length,
+    operation: () => ({ op: "get", bucket, key, key64, r }),
+    valueIn: readingIn,
+  };
+}
+
+/** Like {@link batchableRead}, for a `put` or `delete`. */
+export function batchableWrite(
+  given: Key,
+  options: PutOptions,
+  { method, headers, body, writeId, timeoutMs }: WriteCall,
+): WriteCall["batchable"] {
+  const { bucket, w, durability, context, ifMatch, ifAbsent, repeats } = options;
+  const contentType = headers["content-type"];
+  const contentEncoding = headers["content-encoding"];
+  const size = body?.length ?? 0;
+  const isPlain = ifMatch === undefined && ifAbsent !== true && repeats !== true;
+  if (!isPlain || !isIndependent(options, timeoutMs) || size > VALUE_BYTES_MAX) return undefined;
+  if (!isVerbatim(contentType) || !isVerbatim(contentEncoding) || !isVerbatim(context)) {
+    return undefined;
+  }
+  const key = typeof given === "string" ? given : undefined;
+  const key64 = typeof given === "string" ? undefined : base64url(given);
+  const op = method === "PUT" ? "put" : "delete";
+  const ttl = op === "put" ? options.ttlSeconds : undefined;
+  return {
+    group: `write ${bucket} ${w} ${durability} ${timeoutMs}`,
+    bytes: given.length + size + (context?.length ?? 0),
+    operation: () => ({
+      op,
+      bucket,
+      key,
+      key64,
+      w,
+      durability,
+      writeId,
+      context,
+      value: typeof body === "string" ? body : undefined,
+      value64: typeof body === "object" ? base64(body) : undefined,
+      contentType,
+      contentEncoding,
+      ttl,
+    }),
+    valueIn: writtenIn,
+  };
+}
+
+/** A batch has no session, and its deadline starts when it is sent. */
+function isIndependent(options: GetOptions | PutOptions, timeoutMs: number): boolean {
+  return options.session === undefined && options[SHARED_START] === undefined && timeoutMs > 0;
+}
+
+function isVerbatim(header: unknown): boolean {
+  return header === undefined || (typeof header === "string" && HEADER_TEXT.test(header));
+}
+
+/** As from a single request, the value is a Buffer, and its time is in whole seconds and not after the response's. */
+function readingIn(result: JsonObject, date: string | undefined): Reading | undefined {
+  return readingOf(result, {
+    bytesOf: textBytes,
+    timeOf: (iso) =>
+      date !== undefined && iso > date ? date : `${iso.slice(0, SECONDS_LENGTH)}.000Z`,
+  });
+}
+
+function writtenIn(result: JsonObject): ReturnType<typeof writtenOf> | undefined {
+  const quorum = quorumIn(result);
+  return result["status"] === 204 && quorum !== undefined ? writtenOf(result, quorum) : undefined;
+}

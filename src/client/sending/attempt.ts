@@ -1,0 +1,157 @@
+import { ERRORS, KvError } from "../../core/errors.ts";
+import type { ErrorCode } from "../../core/errors.ts";
+import type { ClientLimits, ClientModules } from "../options.ts";
+import { connectionError, causeText } from "../responses/connection-error.ts";
+import type { Refusal } from "../responses/response.ts";
+import { changesCluster, isWrite } from "./call.ts";
+import type { Call } from "./call.ts";
+import type { AttemptEnd, CallQueue, Reservation } from "./call-queue.ts";
+import type { Endpoint, EndpointSet } from "./endpoints.ts";
+import { exchange } from "./exchange.ts";
+import type { Exchanged, HttpRequest } from "./exchange.ts";
+import type { RetryBudget } from "./retry-budget.ts";
+
+export interface CallContext {
+  readonly limits: ClientLimits;
+  readonly endpoints: EndpointSet;
+  readonly queue: CallQueue;
+  readonly budget: RetryBudget;
+  readonly modules: ClientModules;
+}
+
+export interface Failed extends Refusal {
+  /** The request was never sent, so it cost no node any work. */
+  readonly unsent: boolean;
+}
+
+const ATTEMPT_TIMEOUT_MIN_MS = 1_000;
+/** The default of a node's `requestTimeoutMaxMs`. */
+const NODE_TIMEOUT_MAX_MS = 30_000;
+/** The node's timeout is this much shorter than the client's, because its error is more informative than a timeout. */
+const RESPONSE_MARGIN_MAX_MS = 100;
+/** A node reserves this much of a long poll's timeout for its final read. */
+const FINAL_READ_MS = 250;
+
+/** Errors that may be specific to one node (its state, clock or connectivity), so that another node may succeed. */
+export const NODE_LOCAL_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  "starting-or-draining",
+  "clock-unsafe",
+  "read-unavailable",
+  "write-unavailable",
+]);
+
+/** How long one attempt may take. */
+export function attemptMs<T>(
+  { isLongPoll = false, waitMs, attemptTimeoutMs }: Call<T>,
+  { remainingMs, isLast }: { readonly remainingMs: number; readonly isLast: boolean },
+  limits: ClientLimits,
+): number {
+  // A long poll needs its waiting time on top of the usual response time.
+  if (waitMs !== undefined) {
+    const responseMs = attemptTimeoutMs ?? limits.attemptTimeoutMs ?? limits.timeoutMs / 2;
+    return waitMs + Math.max(responseMs, ATTEMPT_TIMEOUT_MIN_MS);
+  }
+  if (attemptTimeoutMs !== undefined) return attemptTimeoutMs;
+  const shareMs = isLast ? remainingMs : Math.max(ATTEMPT_TIMEOUT_MIN_MS, remainingMs / 2);
+  const cappedMs = limits.attemptTimeoutMs ?? shareMs;
+  return isLongPoll ? Math.max(cappedMs, ATTEMPT_TIMEOUT_MIN_MS) : cappedMs;
+}
+
+interface AttemptPlan<T> {
+  readonly timeoutMs: number;
+  /** The attempt number that the node sees. */
+  readonly nth: number;
+  /** For a coalesced batch: the errors of its calls, which say as much about the endpoint as an error response. */
+  readonly errorsIn?: (value: T) => readonly ErrorCode[];
+}
+
+/** Makes one attempt, and updates the endpoint's health before releasing its capacity to the next call. */
+export async function attemptAt<T>(
+  { endpoint, pool, begin, end }: Reservation,
+  call: Call<T>,
+  { timeoutMs, nth, errorsIn }: AttemptPlan<T>,
+  { endpoints }: CallContext,
+): Promise<{ readonly value: T } | Failed> {
+  const { signal } = call;
+  const from = begin();
+  let ended: AttemptEnd["end"] = "unsent";
+  try {
+    signal?.throwIfAborted();
+    const request = requestOf(call, { timeoutMs, attempt: nth });
+    const { headers } = endpoint;
+    const exchanged = await exchange({ pool, headers }, request, { timeoutMs, signal });
+    if (exchanged.kind === "responded") {
+      ended = "responded";
+      endpoints.responded(endpoint);
+      call.session?.note(exchanged.response);
+      if (call.batchable !== undefined && call.method === "GET") {
+        endpoint.batching.observeReads(1, exchanged.response.body.length);
+      }
+    }
+    signal?.throwIfAborted();
+    const result = classify(call, endpoint, exchanged);
+    const codes = "value" in result ? errorsIn?.(result.value) : [result.error.code];
+    if (codes === undefined) return result;
+    if (exchanged.kind !== "responded" || codes.some((code) => NODE_LOCAL_ERRORS.has(code))) {
+      endpoints.failed(endpoint);
+    }
+    if (exchanged.kind !== "responded" && exchanged.timedOut) ended = "silent";
+    if (codes.includes("overloaded")) ended = "overloaded";
+    return result;
+  } finally {
+    end({ from, end: ended });
+  }
+}
+
+function requestOf<T>(
+  { method, target, headers, body, batchBody, writeId, session, waitMs = 0 }: Call<T>,
+  { timeoutMs, attempt }: { timeoutMs: number; attempt: number },
+): HttpRequest {
+  const marginMs = Math.min(RESPONSE_MARGIN_MAX_MS, timeoutMs / 10);
+  const requestedMs = Math.min(
+    waitMs > 0 ? waitMs + FINAL_READ_MS : Infinity,
+    timeoutMs - marginMs,
+  );
+  const nodeTimeoutMs = Math.floor(Math.min(requestedMs, NODE_TIMEOUT_MAX_MS));
+  const sent: Record<string, string> = Object.assign({}, headers);
+  if (session !== undefined) sent["kv-session"] = session.token;
+  if (writeId !== undefined) sent["kv-write-id"] = writeId;
+  if (writeId !== undefined && attempt >= 2) sent["kv-attempt"] = String(attempt);
+  const separator = target.includes("?") ? "&" : "?";
+  return {
+    method,
+    path: `${target}${separator}timeout=${Math.max(1, nodeTimeoutMs)}`,
+    headers: sent,
+    body: batchBody === undefined ? body : batchBody(attempt),
+  };
+}
+
+function classify<T>(
+  call: Call<T>,
+  { url, pool }: Endpoint,
+  exchanged: Exchanged,
+): { readonly value: T } | Failed {
+  if (exchanged.kind === "responded") {
+    const interpreted = call.interpret(exchanged.response);
+    return "value" in interpreted ? interpreted : { ...interpreted, unsent: false };
+  }
+  const { cause } = exchanged;
+  // Other calls are using all connections to the endpoint, so a node runs there.
+  if (exchanged.kind === "unsent" && exchanged.timedOut && pool.stats.connected > 0) {
+    const code = isWrite(call) ? "write-unavailable" : "read-timeout";
+    const busy = `${url}: no connection was free in time; nothing was sent`;
+    return { error: new KvError(code, busy, {}, { cause }), retry: "after", unsent: true };
+  }
+  if (exchanged.kind === "unsent") {
+    const error = connectionError(url, cause);
+    return { error, retry: ERRORS[error.code].retry, unsent: true };
+  }
+  const readCode = exchanged.timedOut ? "read-timeout" : "unreachable";
+  const writeCode = changesCluster(call) ? "change-unknown" : "write-unknown";
+  const code = isWrite(call) ? writeCode : readCode;
+  return {
+    error: new KvError(code, `${url}: ${causeText(cause)}`, {}, { cause }),
+    retry: ERRORS[code].retry,
+    unsent: false,
+  };
+}

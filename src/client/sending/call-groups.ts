@@ -1,0 +1,74 @@
+import type { Call } from "./call.ts";
+import type { Endpoint } from "./endpoints.ts";
+import { Fifo } from "./fifo.ts";
+
+/** Fewer calls gain too little from a batch to wait for each other. */
+const BATCH_CALLS_MIN = 4;
+/** The calls in progress are spread over this many batches, so that the client and the nodes work in parallel. */
+const BATCHES_IN_FLIGHT = 4;
+/** The range of the batch size that this aims for. */
+const TARGET_CALLS = { min: 32, max: 128 };
+/** Even if JSON escapes every character, the request stays below the 1 MiB that the supplied proxies can retry. */
+const BATCH_BYTES_MAX = 128 * 1024;
+
+const NONE: readonly never[] = [];
+
+interface Grouped {
+  readonly call: Call<unknown>;
+  /** undefined if the call needs a request of its own. */
+  readonly group: string | undefined;
+  readonly isOver: boolean;
+}
+
+/** Indexes the waiting calls by the group within which they may be coalesced, and chooses the calls of each batch. */
+export class CallGroups<T extends Grouped> {
+  readonly #groups = new Map<string, { readonly calls: Fifo<T>; count: number }>();
+
+  add(waiting: T): void {
+    if (waiting.group === undefined) return;
+    let group = this.#groups.get(waiting.group);
+    if (group === undefined) {
+      group = { calls: new Fifo(), count: 0 };
+      this.#groups.set(waiting.group, group);
+    }
+    group.calls.push(waiting);
+    group.count += 1;
+  }
+
+  /** Call it once for each added call, when that is over. */
+  remove({ group: name }: T): void {
+    if (name === undefined) return;
+    const group = this.#groups.get(name);
+    if (group !== undefined && --group.count === 0) this.#groups.delete(name);
+  }
+
+  /**
+   * Takes the calls that go to the endpoint in one batch with `leader`, which must be the oldest of its group.
+   * @returns none if the leader should be sent alone
+   */
+  followersOf(leader: T, endpoint: Endpoint, callsInFlight: number): readonly T[] {
+    const group = leader.group === undefined ? undefined : this.#groups.get(leader.group);
+    if (group === undefined || group.count < BATCH_CALLS_MIN) return NONE;
+    const size = Math.min(batchSize(group.count, callsInFlight), endpoint.calls.available);
+    // An endpoint that has failed is probed with one call.
+    if (size < BATCH_CALLS_MIN || endpoint.cooldownMs > 0) return NONE;
+    if (!endpoint.batching.allows(leader.call.method === "GET" ? "reads" : "writes")) return NONE;
+    const followers: T[] = [];
+    let bytes = 0;
+    while (followers.length < size - 1) {
+      const next = group.calls.firstWaiting();
+      bytes += next?.call.batchable?.bytes ?? 0;
+      if (next === undefined || bytes > BATCH_BYTES_MAX) break;
+      group.calls.shift();
+      if (next !== leader) followers.push(next);
+    }
+    return followers;
+  }
+}
+
+/** Divides the waiting calls evenly, so that no small remainder is left. */
+function batchSize(waiting: number, inFlight: number): number {
+  const share = (waiting + inFlight) / BATCHES_IN_FLIGHT;
+  const target = Math.min(Math.max(share, TARGET_CALLS.min), TARGET_CALLS.max);
+  return Math.ceil(waiting / Math.max(1, Math.round(waiting / target)));
+}

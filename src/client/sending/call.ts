@@ -1,0 +1,74 @@
+import type { HttpResponse, JsonObject, Refusal } from "../responses/response.ts";
+import type { Session } from "../session.ts";
+import type { HttpRequest } from "./exchange.ts";
+
+/** The start time that several calls share, so that one timeout covers them all. */
+export interface SharedStart {
+  /** When the first request was sent. */
+  begunAt: number | undefined;
+}
+
+/** One client call, which may take several attempts. */
+export interface Call<T> {
+  readonly method: HttpRequest["method"];
+  /** Path and query, without `timeout`. */
+  readonly target: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array | string | undefined;
+  /** Whether it changes the cluster; undefined: a PUT or DELETE without a write id does. */
+  readonly changes?: boolean | undefined;
+  /** The size of the request body, if it differs from that of `body`. */
+  readonly bytes?: number | undefined;
+  /** Present on writes; the same on every attempt. */
+  readonly writeId: string | undefined;
+  /** An earlier call under this write id may have reached a node. */
+  readonly repeats?: boolean | undefined;
+  /** Replaces `body` for a batch that writes: each write in it has its own id, and the number of the attempt. */
+  readonly batchBody?: (attempt: number) => Uint8Array;
+  readonly timeoutMs: number;
+  /** A long poll: neither `attemptsMax` nor the retry budget ends the call. */
+  readonly isLongPoll?: boolean;
+  /** Replaces the client's timeout for one attempt. */
+  readonly attemptTimeoutMs?: number | undefined;
+  /** How long the node may wait for a change. Each attempt's timeout is extended by this much. */
+  readonly waitMs?: number | undefined;
+  readonly signal: AbortSignal | undefined;
+  /** Calls with the same start share a deadline, and are queued ahead of calls that have not started. */
+  readonly sharedStart?: SharedStart | undefined;
+  readonly session?: Session | undefined;
+  /** Present if the first attempt may share a batch request with other calls. */
+  readonly batchable?: Batchable<T> | undefined;
+  /** Parses the value from a successful response, or the error from any other. */
+  readonly interpret: (response: HttpResponse) => { readonly value: T } | Refusal;
+}
+
+/** A call as an operation of a batch. */
+export interface Batchable<T> {
+  /** Only calls of the same group share a request. */
+  readonly group: string;
+  /** Roughly the size of the operation. */
+  readonly bytes: number;
+  /** The operation in its wire format. */
+  operation(): object;
+  /**
+   * @param date the response's `Date` header in ISO 8601
+   * @returns what `interpret` returns for the same result of a single request; undefined for an error or invalid JSON
+   */
+  valueIn(result: JsonObject, date: string | undefined): T | undefined;
+}
+
+export interface Performed<T> {
+  readonly value: T;
+  readonly attempts: number;
+  /** No later than when the successful attempt was sent. */
+  readonly sentAt: number;
+}
+
+export function isWrite<T>(call: Call<T>): boolean {
+  return call.writeId !== undefined || call.batchBody !== undefined || changesCluster(call);
+}
+
+/** Whether the call changes the cluster configuration. Such a change is idempotent, so it needs no write id. */
+export function changesCluster<T>({ changes, method, writeId }: Call<T>): boolean {
+  return writeId === undefined && (changes ?? (method === "PUT" || method === "DELETE"));
+}

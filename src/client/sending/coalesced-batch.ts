@@ -1,0 +1,183 @@
+import { fieldsOf } from "../../core/encoding/json-fields.ts";
+import { KvError } from "../../core/errors.ts";
+import type { ErrorCode } from "../../core/errors.ts";
+import { textBytes } from "../calls/target.ts";
+import { resultsOf } from "../responses/batch-results.ts";
+import { isoOf } from "../responses/reading.ts";
+import { isJsonObject, problemOf, refusalOf, refusalOfProblem } from "../responses/response.ts";
+import type { HttpResponse } from "../responses/response.ts";
+import { SignalGroups } from "../shared-signal.ts";
+import { attemptAt, attemptMs } from "./attempt.ts";
+import type { CallContext, Failed } from "./attempt.ts";
+import type { Call } from "./call.ts";
+import type { BatchMember, BatchReservation, CoalescedAttempt, Reservation } from "./call-queue.ts";
+import type { Endpoint } from "./endpoints.ts";
+
+/** How long an endpoint gets only single requests, after it has rejected a batch or failed on one in a foreign way. */
+const REJECTED_MS = 5 * 60_000;
+const FAILED_MS = 10_000;
+
+/** undefined: the call had no effect, and is sent again alone. */
+type Result = CoalescedAttempt<unknown>["result"];
+
+/**
+ * Makes the first attempt of a call and of its followers in one batch request. Each call gets what its own request
+ * would have got, and decides about retries itself.
+ */
+export function leadBatch<T>(
+  call: Call<T>,
+  { reservation, followers }: BatchReservation,
+  callContext: CallContext,
+): Promise<CoalescedAttempt<T>> {
+  const attempt = new Promise<CoalescedAttempt<unknown>>((resolve, reject) => {
+    const members: readonly BatchMember[] = [{ call, resolve, reject }, ...followers];
+    send(members, reservation, callContext).catch((error: unknown) => {
+      for (const member of members) member.reject(error);
+    });
+  });
+  return attempt as Promise<CoalescedAttempt<T>>;
+}
+
+async function send(
+  admitted: readonly BatchMember[],
+  reservation: Reservation,
+  callContext: CallContext,
+): Promise<void> {
+  const { members, signal, release } = watchSignals(admitted);
+  const calls = members.map(({ call }) => call);
+  const [first] = calls;
+  if (first === undefined) return reservation.end();
+  const { endpoint } = reservation;
+  const sentAt = callContext.modules.now();
+  const remainingMs = first.timeoutMs;
+  const limitMs = attemptMs(first, { remainingMs, isLast: false }, callContext.limits);
+  const plan = { timeoutMs: Math.min(remainingMs, limitMs), nth: 1, errorsIn };
+  try {
+    const batch = batchCall(first, calls, { endpoint, signal });
+    const outcome = await attemptAt(reservation, batch, plan, callContext);
+    for (const [at, member] of members.entries()) {
+      const result = "value" in outcome ? outcome.value[at] : withoutResponse(outcome, first);
+      member.resolve({ kind: "coalesced", endpoint, sentAt, result });
+    }
+  } finally {
+    release();
+  }
+}
+
+interface Watched {
+  /** The calls that have not been aborted yet. */
+  readonly members: readonly BatchMember[];
+  /** Aborts when all calls have been aborted. */
+  readonly signal: AbortSignal | undefined;
+  readonly release: () => void;
+}
+
+/** Rejects each call as soon as its signal aborts. The request continues for the others. */
+function watchSignals(admitted: readonly BatchMember[]): Watched {
+  if (admitted.every(({ call }) => call.signal === undefined)) {
+    return { members: admitted, signal: undefined, release: () => undefined };
+  }
+  const abandoned = new AbortController();
+  const members: BatchMember[] = [];
+  let aborted = 0;
+  const bySignal = new SignalGroups<BatchMember>((member, reason) => {
+    member.reject(reason);
+    aborted += 1;
+    if (aborted === members.length) abandoned.abort(reason);
+  });
+  for (const member of admitted) {
+    const { signal } = member.call;
+    if (signal?.aborted === true) member.reject(signal.reason);
+    else members.push(member);
+    if (signal?.aborted === false) bySignal.add(signal, member);
+  }
+  const release = (): void => {
+    for (const member of members) {
+      if (member.call.signal !== undefined) bySignal.delete(member.call.signal, member);
+    }
+  };
+  return { members, signal: abandoned.signal, release };
+}
+
+/** The calls of a group agree in their timeout and trace context, and either all read or all write. */
+function batchCall(
+  { method, headers: { traceparent }, timeoutMs }: Call<unknown>,
+  calls: readonly Call<unknown>[],
+  { endpoint, signal }: { readonly endpoint: Endpoint; readonly signal: AbortSignal | undefined },
+): Call<readonly Result[]> {
+  const operations = calls.map(({ batchable }) => batchable?.operation());
+  const body = textBytes(JSON.stringify({ operations }));
+  const reads = method === "GET";
+  return {
+    method: "POST",
+    target: "/v1/batch",
+    headers: {
+      "content-type": "application/json",
+      ...(traceparent !== undefined && { traceparent }),
+    },
+    ...(reads ? { body } : { body: undefined, batchBody: () => body }),
+    writeId: undefined,
+    timeoutMs,
+    signal,
+    interpret: (response) => {
+      const results = resultsOf(response, calls.length);
+      if (results === undefined) return { value: withoutResults(response, calls, endpoint) };
+      if (reads) endpoint.batching.observeReads(calls.length, response.body.length);
+      const date = isoOf(response.headers.get("date"));
+      return { value: calls.map((call, at) => resultOf(results[at], call, date)) };
+    },
+  };
+}
+
+function resultOf(item: unknown, call: Call<unknown>, date: string | undefined): Result {
+  const result = isJsonObject(item) ? item : {};
+  const value = call.batchable?.valueIn(result, date);
+  if (value !== undefined) return { value };
+  const { status } = result;
+  const problem = fieldsOf(result["error"]);
+  if (problem === undefined || typeof status !== "number") {
+    return inDoubt(call, new KvError("answer-invalid", "the batch has an invalid result"));
+  }
+  const { error, retry } = refusalOfProblem(problem, status);
+  // These errors may be due to the batch, or name its JSON fields, which the caller never wrote.
+  const isOfForm = status === 400 || error.code === "batch-too-large";
+  return isOfForm && error.outcome === "not-applied" ? undefined : { error, retry, unsent: false };
+}
+
+/** The results of a batch that got one response as a whole. */
+function withoutResults(
+  response: HttpResponse,
+  calls: readonly Call<unknown>[],
+  { batching }: Endpoint,
+): readonly Result[] {
+  const { status } = response;
+  const problem = problemOf(response);
+  const isTemporary = status === 408 || status === 429 || (status >= 500 && status !== 501);
+  if (problem !== undefined && (isTemporary || problem.get("outcome") === "unknown")) {
+    return calls.map(() => ({ ...refusalOf(response), unsent: false }));
+  }
+  // A proxy or gateway does not pass batches, or not those of this user.
+  const isRejected = status >= 300 && !isTemporary;
+  batching.suspend(isRejected ? REJECTED_MS : FAILED_MS);
+  return calls.map((call) => (isRejected ? undefined : inDoubt(call, refusalOf(response).error)));
+}
+
+/** After a response that says nothing about the call, a read is simply sent again, but a write may have been applied. */
+function inDoubt({ method }: Call<unknown>, error: KvError): Result {
+  return method === "GET" ? undefined : { error, retry: "same-write-id", unsent: false };
+}
+
+/** Values that exceed `answerBytesMax` together may each be within it. */
+function withoutResponse(failed: Failed, { method }: Call<unknown>): Result {
+  const { cause } = failed.error;
+  const isTooLarge = isJsonObject(cause) && cause["code"] === "UND_ERR_RES_EXCEEDED_MAX_SIZE";
+  return isTooLarge && method === "GET" ? undefined : failed;
+}
+
+function errorsIn(results: readonly Result[]): readonly ErrorCode[] {
+  const codes: ErrorCode[] = [];
+  for (const result of results) {
+    if (result !== undefined && "error" in result) codes.push(result.error.code);
+  }
+  return codes;
+}

@@ -1,0 +1,165 @@
+import { KvError } from "../../core/errors.ts";
+import { attemptAt, attemptMs, NODE_LOCAL_ERRORS } from "./attempt.ts";
+import type { CallContext, Failed } from "./attempt.ts";
+import { isWrite } from "./call.ts";
+import type { Call, Performed } from "./call.ts";
+import type { Admission, AdmissionFailure, QueueRequest, Reservation } from "./call-queue.ts";
+import { leadBatch } from "./coalesced-batch.ts";
+import type { Endpoint } from "./endpoints.ts";
+
+/** Shared by all calls to save memory, because many may be queued. */
+const NONE: ReadonlySet<Endpoint> = new Set();
+
+/**
+ * Retries until an attempt succeeds, the error is permanent, or the timeout, `attemptsMax` or the retry budget runs
+ * out. The timeout starts with the first attempt. Only that attempt may be coalesced with other calls, so the calls of
+ * a batch have the same deadline, and none of them is a retry.
+ */
+export async function perform<T>(call: Call<T>, callContext: CallContext): Promise<Performed<T>> {
+  const { limits, endpoints, budget, modules } = callContext;
+  const { writeId, repeats = false, isLongPoll = false } = call;
+  const writes = isWrite(call);
+  // A batch counts the earlier attempts of each of its writes itself.
+  const earlier = repeats && call.batchBody === undefined ? 1 : 0;
+  let tried = NONE;
+  const sharedStart = call.sharedStart ?? { begunAt: undefined };
+  let mayBeApplied = repeats;
+  let lastError: KvError | undefined;
+  let attempt = 1;
+  budget.earn();
+  for (;;) {
+    const hasBegun = sharedStart.begunAt !== undefined;
+    let admission = await reserve(call, { tried, hasBegun }, callContext);
+    if (typeof admission !== "string" && admission.kind === "batch") {
+      admission = await leadBatch(call, admission, callContext);
+    }
+    const coalesced = typeof admission !== "string" && admission.kind === "coalesced";
+    const sentAt = sentAtOf(admission) ?? modules.now();
+    sharedStart.begunAt ??= sentAt;
+    const deadline = sharedStart.begunAt + call.timeoutMs;
+    const remainingMs = deadline - sentAt;
+    if (typeof admission === "string" || (admission.kind === "single" && remainingMs <= 0)) {
+      if (typeof admission !== "string") admission.end();
+      const error = lastError ?? admissionError(admission, call, callContext);
+      throw finalError(error, { writes, mayBeApplied, writeId });
+    }
+    let result: { readonly value: T } | Failed | undefined;
+    if (admission.kind === "single") {
+      // The last untried endpoint gets all the remaining time.
+      const isLast = attempt > 1 && endpoints.untried(tried) <= 1;
+      const timeoutMs = Math.min(remainingMs, attemptMs(call, { remainingMs, isLast }, limits));
+      const nth = mayBeApplied ? earlier + attempt : 1;
+      result = await attemptAt(admission, call, { timeoutMs, nth }, callContext);
+    } else ({ result } = admission);
+    // The batch could not serve this call, which does not count as an attempt.
+    if (result === undefined) continue;
+    if ("value" in result) return { value: result.value, attempts: attempt, sentAt };
+
+    const { error, retry, unsent } = result;
+    // Without a response, the write may have been applied. `not-applied` guarantees that it never will be.
+    mayBeApplied ||= writes && error.outcome === "unknown";
+    // An error from a request that was sent is more informative than a later connection failure.
+    if (!unsent || lastError === undefined) lastError = error;
+    tried = new Set([...tried, admission.endpoint]);
+
+    const hasUntried = endpoints.untried(tried) > 0;
+    const freeFailover = unsent && hasUntried;
+    // One node's Retry-After does not apply to a different node.
+    const retryAfterMs =
+      NODE_LOCAL_ERRORS.has(error.code) && hasUntried ? undefined : error.data.retryAfterMs;
+    const pauseMs = freeFailover ? 0 : pauseAfter(attempt, retryAfterMs, callContext);
+    if (
+      retry === "no" ||
+      (!freeFailover && !isLongPoll && attempt >= limits.attemptsMax) ||
+      modules.now() + pauseMs >= deadline ||
+      (!unsent && !isLongPoll && !(coalesced ? budget.spendCoalesced() : budget.spend()))
+    ) {
+      throw finalError(lastError, { writes, mayBeApplied, writeId });
+    }
+    if (freeFailover) continue;
+    attempt += 1;
+    await modules.sleep(pauseMs, call.signal);
+  }
+}
+
+function sentAtOf<T>(admission: Admission<T>): number | undefined {
+  return typeof admission !== "string" && admission.kind === "coalesced"
+    ? admission.sentAt
+    : undefined;
+}
+
+/** Waits for capacity at an endpoint. Long polls skip the queue, because they have their own connection pool. */
+function reserve<T>(
+  call: Call<T>,
+  { tried, hasBegun }: Pick<QueueRequest, "tried" | "hasBegun">,
+  { endpoints, queue, modules }: CallContext,
+): Promise<Admission<T>> | Reservation {
+  call.signal?.throwIfAborted();
+  if (call.isLongPoll !== true) return queue.take(call, { tried, hasBegun });
+  const endpoint = endpoints.pick(tried);
+  const pool = endpoint.watchPool;
+  return { kind: "single", endpoint, pool, begin: modules.now, end: () => undefined };
+}
+
+/** The error of a call that was never sent. */
+function admissionError<T>(
+  reservation: Reservation | AdmissionFailure,
+  call: Call<T>,
+  { limits }: CallContext,
+): KvError {
+  if (reservation === "too-many") {
+    const detail = `${limits.waitingMax} calls are waiting in this client (waitingMax): await some before you make more`;
+    return new KvError("overloaded", detail);
+  }
+  const detail =
+    reservation === "silence"
+      ? `no connection was free, and no endpoint responded for ${call.timeoutMs} ms; nothing was sent`
+      : `the timeout of ${call.timeoutMs} ms expired before the request was sent`;
+  return new KvError(isWrite(call) ? "write-unavailable" : "read-timeout", detail);
+}
+
+/** The node's Retry-After plus jitter, or else exponential backoff. */
+function pauseAfter(
+  attempt: number,
+  retryAfterMs: number | undefined,
+  { limits, modules: { random } }: CallContext,
+): number {
+  if (retryAfterMs !== undefined) return retryAfterMs + random() * limits.backoffMs;
+  return backoffMs(attempt, { first: limits.backoffMs, max: limits.backoffMaxMs, random });
+}
+
+/**
+ * Converts the outcome of the last attempt into the outcome of the whole write. `condition-unmet` needs no conversion,
+ * because the node has taken the earlier attempts into account.
+ */
+function finalError(
+  error: KvError,
+  about: {
+    readonly writes: boolean;
+    readonly mayBeApplied: boolean;
+    readonly writeId: string | undefined;
+  },
+): KvError {
+  const { writes, mayBeApplied, writeId } = about;
+  if (!writes) return error;
+  const coversAllAttempts = error.code === "condition-unmet";
+  const outcome = mayBeApplied && !coversAllAttempts ? "unknown" : error.outcome;
+  return new KvError(
+    error.code,
+    error.message,
+    { ...error.data, ...(writeId !== undefined && { writeId }), outcome },
+    { cause: error },
+  );
+}
+
+/**
+ * Exponential backoff with full jitter, so that clients do not retry in step. The upper limit starts at `first` and
+ * doubles with each pause, up to `max`.
+ * @param nth number of the pause, from 1
+ */
+function backoffMs(
+  nth: number,
+  { first, max, random }: { first: number; max: number; random: () => number },
+): number {
+  return random() * Math.min(max, first * 2 ** (nth - 1));
+}

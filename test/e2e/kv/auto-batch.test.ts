@@ -1,0 +1,87 @@
+import { expect, test } from "vitest";
+import { KvClient, KvError } from "../../../src/client/client.ts";
+import { FORMER, kvOfCommit } from "../../support/former/release.ts";
+import { needsCommit } from "../../support/needs.ts";
+import { startCluster } from "../../support/processes/cluster.ts";
+
+const PATIENT = { timeoutMs: 60_000 };
+const VALUES = [
+  "text é",
+  "",
+  "\uFEFFmark",
+  { json: 1 },
+  new Uint8Array([255, 0]),
+  Buffer.from("b"),
+];
+const KEYS = VALUES.map((_, at) => (at % 2 === 0 ? `k/é${at}` : new Uint8Array([255, at])));
+
+function factsOf(error: unknown): object {
+  if (!(error instanceof KvError)) throw error;
+  const { code, status, outcome, message } = error;
+  return { code, status, outcome, message };
+}
+
+/** Sends the same calls in batches and singly. */
+async function expectSameResults(
+  main: string | undefined,
+  modes: readonly ("siblings" | "strong")[],
+) {
+  await using cluster = await startCluster({
+    nodes: 1,
+    main: main === undefined ? main : () => main,
+  });
+  await using batching = new KvClient({ endpoints: cluster.urls, ...PATIENT });
+  await using single = new KvClient({ endpoints: cluster.urls, ...PATIENT, autoBatch: false });
+  const both = async (
+    call: (client: KvClient, key: (typeof KEYS)[0], at: number) => Promise<object>,
+  ) => {
+    const all = (client: KvClient) =>
+      Promise.all(KEYS.map((key, at) => call(client, key, at).catch(factsOf)));
+    expect(await all(batching)).toStrictEqual(await all(single));
+  };
+  for (const mode of modes) await single.putBucket(mode, { mode });
+  for (const bucket of ["default", ...modes, "missing"]) {
+    await both((client, key) => client.get(key, { bucket }));
+    const put = (client: KvClient, key: (typeof KEYS)[0], at: number) =>
+      client.put(key, VALUES[at] ?? "", { bucket, writeId: `put-${at}`, ttlSeconds: 600 });
+    await Promise.allSettled(KEYS.map((key, at) => put(batching, key, at)));
+    // A write with a known id succeeds only if its content is the same, and then returns the same version.
+    await both(put);
+    await both((client, key) => client.get(key, { bucket }));
+    await both((client, key) => client.get(key, { bucket, r: 0 }));
+    await both((client, key) => client.put(key, "v", { bucket, ttlSeconds: -1 }));
+    await Promise.allSettled(KEYS.map((key) => batching.put(key, "concurrent", { bucket })));
+    await both((client, key) => client.get(key, { bucket }));
+    await Promise.allSettled(KEYS.map((key) => batching.delete(key, { bucket })));
+    await both((client, key) => client.get(key, { bucket }));
+  }
+}
+
+test("coalesced calls return what single requests return, in every mode", async () => {
+  await expectSameResults(undefined, ["siblings", "strong"]);
+});
+
+for (const commit of [FORMER, "bbc5f6d"]) {
+  test.runIf(needsCommit(commit))(`and so they do with a node of ${commit}`, async () => {
+    await expectSameResults(kvOfCommit(commit), ["siblings", "strong"]);
+  });
+}
+
+test("a node killed under 256 coalescing writers fails no call and loses no acknowledged write", async () => {
+  await using cluster = await startCluster({ nodes: 3 });
+  await using client = new KvClient({ endpoints: cluster.urls, ...PATIENT, attemptsMax: 10 });
+  const acknowledged: string[] = [];
+  let retried = 0;
+  const write = async (writer: number): Promise<void> => {
+    for (let nth = 0; nth < 12; nth++) {
+      const key = `${writer}/${nth}`;
+      const { attempts } = await client.put(key, key);
+      if (attempts > 1) retried += 1;
+      if (acknowledged.push(key) === 1_000) await cluster.node("n2").kill();
+    }
+  };
+  await Promise.all(Array.from({ length: 256 }, (_, writer) => write(writer)));
+  expect(cluster.node("n2").running).toBe(false);
+  const read = await Promise.all(acknowledged.map(async (key) => (await client.get(key)).text()));
+  expect(read, `${retried} writes were retried`).toEqual(acknowledged);
+});

@@ -1,0 +1,252 @@
+import { EventEmitter, once } from "node:events";
+import { context, ROOT_CONTEXT, trace } from "@opentelemetry/api";
+import { StackContextManager } from "@opentelemetry/sdk-trace";
+import fc from "fast-check";
+import { expect, onTestFinished, test } from "vitest";
+import { KvClient, KvError, Session } from "../../../../src/client/client.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { apart, takesBatches } from "../../../support/fakes/fake-batch.ts";
+import { FakeNode, WRITTEN, found, problem } from "../../../support/fakes/fake-node.ts";
+import type { Behaviour, SeenRequest } from "../../../support/fakes/fake-node.ts";
+import { manualClock } from "../../../support/manual-clock.ts";
+import { errorOf, instant } from "../support.ts";
+
+const succeeds: Behaviour = ({ method }) =>
+  method === "GET" ? found("v", { "content-type": "text/plain" }) : WRITTEN;
+const isBatch = ({ path }: SeenRequest): boolean => path === "/v1/batch";
+/** The number of calls in each request. */
+const sizesAt = ({ requests }: FakeNode): number[] => requests.map((one) => apart(one).length);
+
+function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]> {
+  return Promise.all(Array.from({ length: count }, (_, nth) => call(`k${nth}`)));
+}
+
+test("256 calls of one tick go out as 4 batches, and a lone call as a single request", async () => {
+  await manualClock();
+  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using client = new KvClient({ endpoints: node.url });
+  await times(256, (key) => client.put(key, "v"));
+  await client.get("k");
+  expect(sizesAt(node)).toEqual([64, 64, 64, 64, 1]);
+  expect(node.requests.at(-1)?.method).toBe("GET");
+});
+
+test("autoBatch: false sends single requests, and takes only true or false", async () => {
+  await using node = await FakeNode.open(succeeds);
+  await using client = new KvClient({ endpoints: node.url, autoBatch: false });
+  await times(8, (key) => client.get(key));
+  expect(node.requests.some(isBatch)).toBe(false);
+  const settings = { endpoints: node.url, autoBatch: "no" as unknown as boolean };
+  expect(() => new KvClient(settings)).toThrow("autoBatch takes true or false");
+});
+
+test.for([
+  ["ifAbsent", "v", { ifAbsent: true }],
+  ["ifMatch", "v", { ifMatch: '"e"' }],
+  ["repeats", "v", { writeId: "w", repeats: true }],
+  ["a session", "v", { session: new Session() }],
+  ["a content type that HTTP trims", "v", { contentType: "text/plain " }],
+  ["a large value", "v".repeat(9_000), {}],
+] as const)("puts with %s are not coalesced", async ([, value, options]) => {
+  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using client = new KvClient({ endpoints: node.url });
+  await times(8, (key) => client.put(key, value, options));
+  expect(node.requests.some(isBatch)).toBe(false);
+});
+
+test("reads, writes, buckets, quorums, timeouts and spans each have their own batch", async () => {
+  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using client = new KvClient({ endpoints: node.url });
+  context.setGlobalContextManager(new StackContextManager().enable());
+  onTestFinished(() => context.disable());
+  const span = { traceId: "a".repeat(32), spanId: "b".repeat(16), traceFlags: 1 };
+  const traced = trace.setSpanContext(ROOT_CONTEXT, span);
+  await times(4, (key) =>
+    Promise.all([
+      client.delete(key),
+      client.get(key),
+      client.get(key, { bucket: "other" }),
+      client.get(key, { r: "all" }),
+      client.get(key, { timeoutMs: 60_000 }),
+      context.with(traced, () => client.get(key)),
+    ]),
+  );
+  expect(sizesAt(node)).toEqual([4, 4, 4, 4, 4, 4]);
+  expect(node.requests.filter(({ headers }) => "traceparent" in headers)).toHaveLength(1);
+});
+
+test("connectionsMax, if set, limits the calls in flight, in batches too", async () => {
+  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using client = new KvClient({ endpoints: node.url, connectionsMax: 5 });
+  await times(20, (key) => client.get(key));
+  expect(sizesAt(node)).toEqual([5, 5, 5, 5]);
+});
+
+test("aborting calls of a batch ends them at once; close waits for the others", async () => {
+  await manualClock();
+  const gate = new EventEmitter();
+  await using node = await FakeNode.open(async (request) => {
+    await once(gate, "open");
+    return takesBatches(succeeds)(request);
+  });
+  const client = new KvClient({ endpoints: node.url });
+  const [early, late] = [new AbortController(), new AbortController()];
+  const unsent = client.put("unsent", "v", { signal: early.signal });
+  const leader = client.put("leader", "v", { signal: late.signal });
+  const others = times(4, (key) => client.put(key, "v"));
+  early.abort(new Error("early"));
+  await expect(unsent).rejects.toThrow("early");
+  await new Promise((resolve) => gate.once("newListener", resolve));
+  late.abort(new Error("late"));
+  await expect(leader).rejects.toThrow("late");
+  const closed = client.close();
+  gate.emit("open");
+  await closed;
+  expect((await others).map(({ attempts }) => attempts)).toEqual([1, 1, 1, 1]);
+  expect(sizesAt(node)).toEqual([5]);
+});
+
+test("a batch whose calls have all been aborted frees its capacity", async () => {
+  await using node = await FakeNode.open(() => "hang", succeeds);
+  await using client = new KvClient({ endpoints: node.url, connectionsMax: 4, timeoutMs: 1e7 });
+  const control = new AbortController();
+  const calls = times(4, (key) => client.get(key, { signal: control.signal }));
+  await eventually(() => expect(sizesAt(node)).toEqual([4]));
+  control.abort(new Error("enough"));
+  await expect(calls).rejects.toThrow("enough");
+  expect((await client.get("k")).kind).toBe("value");
+});
+
+test.for([
+  ["route-not-found", problem("route-not-found")],
+  ["forbidden", problem("forbidden")],
+  ["a foreign 405", { status: 405 }],
+] as const)("after %s for a batch, calls go alone for five minutes", async ([, reply]) => {
+  const clock = await manualClock();
+  await using node = await FakeNode.open((one) => (isBatch(one) ? reply : succeeds(one)));
+  await using client = new KvClient({ endpoints: node.url, attemptsMax: 1, retryBurst: 0 });
+  const written = await times(8, (key) => client.put(key, "v"));
+  expect(new Set(written.map(({ attempts }) => attempts))).toEqual(new Set([1]));
+  expect(node.requests.some(({ headers }) => "kv-attempt" in headers)).toBe(false);
+  await times(8, (key) => client.put(key, "v"));
+  expect(node.requests.filter(isBatch)).toHaveLength(1);
+  await clock.advance(5 * 60_000);
+  await times(8, (key) => client.put(key, "v"));
+  expect(node.requests.filter(isBatch)).toHaveLength(2);
+});
+
+test("after a foreign 500 for a batch, its writes are retried as possibly applied", async () => {
+  await using node = await FakeNode.open((one) => (isBatch(one) ? { status: 500 } : WRITTEN));
+  await using client = new KvClient({ endpoints: node.url }, instant().modules);
+  await times(4, (key) => client.put(key, "v"));
+  const attempts = node.requests.map(({ headers }) => headers["kv-attempt"]);
+  expect(attempts).toEqual([undefined, "2", "2", "2", "2"]);
+});
+
+test("a read that does not fit into the batch's response is resent alone", async () => {
+  const full = takesBatches(() => problem("batch-too-large"));
+  await using node = await FakeNode.open(full, succeeds);
+  await using client = new KvClient({ endpoints: node.url, attemptsMax: 1 });
+  expect(await times(4, async (key) => (await client.get(key)).text())).toEqual([..."vvvv"]);
+});
+
+test("large values end the batching of reads, also when they exceed answerBytesMax together", async () => {
+  await using node = await FakeNode.open(takesBatches(() => found(new Uint8Array(300_000))));
+  await using client = new KvClient({
+    endpoints: node.url,
+    answerBytesMax: 2 ** 20,
+    attemptsMax: 1,
+  });
+  await times(4, (key) => client.get(key));
+  await times(4, (key) => client.get(key));
+  expect(node.requests.filter(isBatch)).toHaveLength(1);
+});
+
+test("256 calls survive the loss of their batches, although retryBurst is 100", async () => {
+  await using node = await FakeNode.open((one) => (isBatch(one) ? "reset" : WRITTEN));
+  await using client = new KvClient({ endpoints: node.url, timeoutMs: 60_000 }, instant().modules);
+  const written = await times(256, (key) => client.put(key, "v"));
+  expect(new Set(written.map(({ attempts }) => attempts))).toEqual(new Set([2]));
+});
+
+test("the writes of a batch without a response time out as unknown, each with its id", async () => {
+  const clock = await manualClock();
+  const gate = new EventEmitter();
+  await using node = await FakeNode.open(() => (gate.emit("sent"), "hang"));
+  await using client = new KvClient({ endpoints: node.url, timeoutMs: 1_000 });
+  const errors = times(4, (key) => errorOf(client.put(key, "v", { writeId: key })));
+  await once(gate, "sent");
+  await clock.advance(1_000);
+  expect((await errors).map(({ code, data }) => [code, data.outcome, data.writeId])).toEqual(
+    [0, 1, 2, 3].map((nth) => ["write-unknown", "unknown", `k${nth}`]),
+  );
+});
+
+const FAULT = fc.constantFrom(
+  ...(["overloaded", "write-unavailable", "write-unknown", "internal"] as const),
+  ...(["starting-or-draining", "read-timeout", "forbidden", "key-not-found"] as const),
+);
+const SCENARIO = fc.record({
+  /** What happens to every first request as a whole. */
+  opening: fc.constantFrom(undefined, undefined, "reset", "overloaded", "gateway-timeout"),
+  hasDeadEndpoint: fc.boolean(),
+  attemptsMax: fc.integer({ min: 1, max: 4 }),
+  calls: fc.array(
+    fc.record({
+      op: fc.constantFrom("get", "put", "delete"),
+      faults: fc.array(FAULT, { maxLength: 4 }),
+    }),
+    { minLength: 12, maxLength: 24 },
+  ),
+});
+type Scenario = typeof SCENARIO extends fc.Arbitrary<infer Value> ? Value : never;
+
+/** Each call's result, and what the node saw of its attempts. */
+async function run({ opening, calls, ...scenario }: Scenario, autoBatch: boolean) {
+  const seen = calls.map((): unknown[] => []);
+  const indexOf = ({ path }: SeenRequest): number =>
+    Number(Buffer.from(path.split("/").at(-1) ?? "", "base64url").toString());
+  const respond = takesBatches((one) => {
+    const fault = calls[indexOf(one)]?.faults[(seen[indexOf(one)]?.length ?? 0) - 1];
+    return fault === undefined ? succeeds(one) : problem(fault);
+  });
+  await using node = await FakeNode.open((request) => {
+    const counts = apart(request).map((one) => {
+      const { "kv-write-id": id, "kv-attempt": attempt, "content-type": type } = one.headers;
+      return seen[indexOf(one)]?.push([one.method, id, attempt, type, one.body.toString()]);
+    });
+    if (opening === undefined || counts[0] !== 1) return respond(request);
+    return opening === "reset" ? opening : problem(opening);
+  });
+  // With two endpoints, the number of free failovers depends on the order of the calls, unless nothing is retried.
+  const endpoints = scenario.hasDeadEndpoint ? [await FakeNode.closedUrl(), node.url] : [node.url];
+  const attemptsMax = scenario.hasDeadEndpoint ? 1 : scenario.attemptsMax;
+  let ids = 0;
+  await using client = new KvClient(
+    { endpoints, attemptsMax, autoBatch, timeoutMs: 60_000 },
+    { ...instant().modules, mintWriteId: () => `w${ids++}` },
+  );
+  const results = await Promise.all(
+    calls.map(({ op }, at) =>
+      (op === "put" ? client.put(`${at}`, `é${at}`) : client[op](`${at}`)).catch(factsOf),
+    ),
+  );
+  return { observed: { results, seen }, isBatched: node.requests.some(isBatch) };
+}
+
+function factsOf(error: unknown): object {
+  if (!(error instanceof KvError)) throw error;
+  const { code, status, outcome, data, message } = error;
+  return { code, status, outcome, data, message: message.replace(/:\d+/, "") };
+}
+
+test("under failures, coalesced calls have the same results and attempts as single ones", async () => {
+  let batched = 0;
+  const property = fc.asyncProperty(SCENARIO, async (scenario) => {
+    const [coalesced, single] = [await run(scenario, true), await run(scenario, false)];
+    expect(coalesced.observed).toStrictEqual(single.observed);
+    if (coalesced.isBatched) batched += 1;
+  });
+  await fc.assert(property, { numRuns: 30 });
+  expect(batched).toBeGreaterThan(10);
+});
