@@ -76,7 +76,7 @@ export const COMMANDS: readonly BenchCommand[] = [
     name: "members",
     summary: "membership changes under load; fails on a failed request or a lost write",
     options: [
-      "--only dead|growth",
+      "--only dead|growth|times",
       "--rate 200",
       "--keys 1000",
       "--value-bytes 1000",

@@ -2861,6 +2861,27 @@ components:
                 properties:
                   node: { type: string }
                   why: { enum: [unreachable, outdated, resynchronising, dropping, copying] }
+        drain:
+          description: Set while a rebalance waits for requests that began before its current stage; otherwise null.
+          type: [object, "null"]
+          required: [awaited, leftMs]
+          additionalProperties: false
+          properties:
+            awaited:
+              description: The nodes that may still run such requests, as seen by this node, and why.
+              type: array
+              items:
+                type: object
+                required: [node, why]
+                additionalProperties: false
+                properties:
+                  node: { type: string }
+                  why:
+                    enum: [unreachable, older-release, outdated, requests, coordinator, restarted]
+            leftMs:
+              description: The longest that the wait can still take; null until the stage is in effect.
+              type: [integer, "null"]
+              minimum: 0
         arriving:
           description: Partitions in inbound transfer that this node has not copied yet.
           type: integer

@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 import { atLeastOne, positive } from "../options.ts";
 
-export const SCENARIOS = ["dead", "growth"] as const;
+export const SCENARIOS = ["dead", "growth", "times"] as const;
 export type ScenarioName = (typeof SCENARIOS)[number];
 
 export interface MembersOptions {
@@ -11,7 +11,7 @@ export interface MembersOptions {
   /** Keys per bucket. */
   readonly keys: number;
   readonly valueBytes: number;
-  /** The nodes' option: every transfer starts this long after its stage begins. */
+  /** The nodes' option: a transfer waits this long for a node that does not respond. */
   readonly requestTimeoutMaxMs: number;
   readonly out: string;
 }
@@ -30,7 +30,7 @@ export function parseOptions(args: readonly string[]): MembersOptions {
     },
   });
   const only = SCENARIOS.find((name) => name === values.only);
-  if (values.only !== only) throw new Error(`--only must be ${SCENARIOS.join(" or ")}`);
+  if (values.only !== only) throw new Error(`--only must be one of ${SCENARIOS.join(", ")}`);
   return {
     only,
     rate: positive("rate", values.rate),

@@ -15,13 +15,17 @@ const HEAD = [
   "longest answer, ms",
   "driver late by up to, ms",
 ];
-const TITLES = { dead: "Changes while members are dead", growth: "Growth" } as const;
+const TITLES = {
+  dead: "Changes while members are dead",
+  growth: "Growth",
+  times: "Adding and removing nodes",
+} as const;
 
 export function pageOf({ machine, options, scenarios }: Members): string {
   return htmlPage("Quorate, changed under load", [
     paragraph(`${machineText(machine)}.`),
     paragraph(
-      `${options.rate} requests/s, half of them writes, by the TypeScript client, on ${options.keys} keys of ${options.valueBytes} bytes in each bucket. Every copy begins ${options.requestTimeoutMaxMs / 1_000} s after its stage (--request-timeout-max-ms).`,
+      `${options.rate} requests/s, half of them writes, by the TypeScript client, on ${options.keys} keys of ${options.valueBytes} bytes in each bucket. A copy waits up to ${options.requestTimeoutMaxMs / 1_000} s for a node that does not respond (--request-timeout-max-ms).`,
     ),
     ...scenarios.flatMap(({ name, steps }) => [
       paragraph(`${TITLES[name]}:`),

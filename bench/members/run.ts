@@ -5,11 +5,13 @@ import { changeWithoutDead } from "./dead.ts";
 import { grow } from "./growth.ts";
 import { SCENARIOS } from "./options.ts";
 import type { MembersOptions, ScenarioName } from "./options.ts";
+import { timeChanges } from "./times.ts";
 
-const PLAY = { dead: changeWithoutDead, growth: grow } as const satisfies Record<
-  ScenarioName,
-  unknown
->;
+const PLAY = {
+  dead: changeWithoutDead,
+  growth: grow,
+  times: timeChanges,
+} as const satisfies Record<ScenarioName, unknown>;
 
 export interface Scenario {
   readonly name: ScenarioName;

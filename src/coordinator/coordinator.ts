@@ -300,7 +300,7 @@ export class Coordinator implements Operations {
   }
 
   async #readAndRepair(key: RecordKey, replicas: number): Promise<KvRecord | undefined> {
-    const { clock, clusterConfig } = this.#modules;
+    const { clock, clusterConfig, running } = this.#modules;
     const bucket = propertiesOf(clusterConfig(), bucketOfRecordKey(key));
     const { mode } = bucket;
     const set = clusterConfig().layout.replicaSet(partitionOfRecordKey(key), bucket);
@@ -308,10 +308,12 @@ export class Coordinator implements Operations {
     // N may have been lowered since the caller counted the replicas.
     const r = Math.min(set.n, Math.max(1, replicas - extra));
     const deadline = new Deadline(clock, this.#admission.timeoutMs(undefined));
+    const cohort = running.begin();
     try {
       const plan = { key, preferenceList, extra, r, w, deadline };
       return await PROTOCOLS[mode].repair(plan, this.#modules);
     } finally {
+      running.end(cohort);
       deadline.cancel();
     }
   }

@@ -35,10 +35,13 @@ function stateOf(
   { stage }: TransferStatus,
 ): string {
   const awaited = awaitedOf(statuses, newest);
+  const drain = drainOf(statuses, newest);
+  if (drain !== undefined) return drainText(drain, awaited ?? [], statuses);
   if (awaited === undefined && stage === "planned") {
     return "this begins once all members are up and have finished the previous change";
   }
-  const waiting = (awaited ?? []).length === 0 ? "" : `; ${waitingFor(awaited ?? [], statuses)}`;
+  const waiting =
+    (awaited ?? []).length === 0 ? "" : `; waiting for ${nodesText(awaited ?? [], statuses)}`;
   const step = stage === "planned" ? "this is about to begin" : leftOf(statuses, newest);
   return `${step}${waiting}`;
 }
@@ -67,16 +70,46 @@ function awaitedOf(
     .toSorted((a, b) => a.length - b.length)[0];
 }
 
+type Drain = NonNullable<ClusterStatus["drain"]>;
+
+/** The wait for earlier requests. Each member decides when it is over, so those that have to copy know best. */
+function drainOf(
+  statuses: readonly ClusterStatus[],
+  { documentVersion }: ClusterStatus,
+): Drain | undefined {
+  const current = statuses.filter(
+    (status) => status.documentVersion === documentVersion && status.drain !== undefined,
+  );
+  const gaining = current.filter(({ arriving = 0 }) => arriving > 0);
+  return (gaining.length > 0 ? gaining : current).flatMap(({ drain }) => drain ?? [])[0];
+}
+
+/** The countdown is rounded up to this, so that a command that waits does not print a line every second. */
+const COUNTDOWN_STEP_MS = 5_000;
+
+function drainText(drain: Drain, awaited: Awaited, statuses: readonly ClusterStatus[]): string {
+  const leftMs = Math.ceil((drain.leftMs ?? 0) / COUNTDOWN_STEP_MS) * COUNTDOWN_STEP_MS;
+  const limit = leftMs === 0 ? "" : ` up to ${durationText(leftMs)}`;
+  const first = `waiting${limit} for earlier requests to end on ${nodesText(drain.awaited, statuses)}`;
+  // No timeout ends the wait for these.
+  const blocked = awaited.filter(({ why }) => why === "unreachable" || why === "resynchronising");
+  return blocked.length === 0 ? first : `${first}, then for ${nodesText(blocked, statuses)}`;
+}
+
 const WHY: ReadonlyMap<string, string> = new Map([
   ["unreachable", "not reachable"],
   ["outdated", "has not received the change"],
   ["resynchronising", "resynchronising"],
   ["dropping", "cleaning up after the previous rebalance"],
   ["copying", "copying"],
+  ["requests", "still running"],
+  ["older-release", "its release cannot report them"],
+  ["coordinator", "a coordinator-only node that has not reported their end"],
+  ["restarted", "restarted, so it cannot report for coordinator-only nodes"],
 ]);
 
 /** `n1, n2 (copying) and n3 (not reachable: connect ECONNREFUSED 10.0.0.3:7180)` */
-function waitingFor(awaited: Awaited, statuses: readonly ClusterStatus[]): string {
+function nodesText(awaited: Awaited, statuses: readonly ClusterStatus[]): string {
   const labelled = awaited.map(({ node, why }) => {
     const reason = why === "unreachable" ? unreachableReason(node, statuses) : undefined;
     return { node, label: `${WHY.get(why) ?? why}${reason === undefined ? "" : `: ${reason}`}` };
@@ -85,7 +118,7 @@ function waitingFor(awaited: Awaited, statuses: readonly ClusterStatus[]): strin
     const nodes = labelled.filter((one) => one.label === label).map(({ node }) => node);
     return `${nodes.join(", ")} (${label})`;
   });
-  return `waiting for ${groups.join(" and ")}`;
+  return groups.join(" and ");
 }
 
 function unreachableReason(node: string, statuses: readonly ClusterStatus[]): string | undefined {

@@ -1,3 +1,4 @@
+import { RunningOperations } from "../coordinator/admission/running-operations.ts";
 import type { Hedging } from "../coordinator/rounds/hedging.ts";
 import type { CoordinatorModules } from "../coordinator/coordinator.ts";
 import { ClusterSecret } from "../core/access/cluster-secret.ts";
@@ -69,6 +70,7 @@ export interface ClusterParts {
   readonly client: ConfigClient;
   readonly configManager: ConfigManager;
   readonly reports: Reports;
+  readonly running: RunningOperations;
   /** The checks that a request must pass before this node coordinates it. */
   readonly guards: Pick<CoordinatorModules, "caughtUp" | "checkClock" | "awaitLease">;
 }
@@ -114,7 +116,8 @@ export function createClusterParts(
     checkClock: (): void => membership.clockGuard.check(),
     awaitLease: membership.configLease.whenValid.bind(membership.configLease),
   };
-  return { membership, client, configManager, reports, guards };
+  const running = new RunningOperations(options, clusterConfig);
+  return { membership, client, configManager, reports, running, guards };
 }
 
 /** How the two kinds of node differ in coordinating requests. */
@@ -130,7 +133,7 @@ interface CoordinationRole extends Pick<
 export function createCoordination(
   options: CoordinationOptions,
   { buggify, clock, clusterConfig, rng, secret, telemetry }: Environment,
-  { guards }: ClusterParts,
+  { guards, running }: ClusterParts,
   { tombstoneGc, sequencers, replicas, hedging, timestamps }: CoordinationRole,
 ): Coordination {
   const { caughtUp, checkClock, awaitLease } = guards;
@@ -145,6 +148,7 @@ export function createCoordination(
     replicas,
     awaitLease,
     rng,
+    running,
     secret,
     hedging,
     timestamps,

@@ -178,7 +178,7 @@ export function passingId(id: NodeId, rng: Rng): NodeId {
 function createHeartbeats(
   options: CoordinatorNodeOptions,
   { clock, clusterConfig, rng }: Environment,
-  { configManager, membership, reports }: ClusterParts,
+  { configManager, membership, reports, running }: ClusterParts,
   watermarks: PeerWatermarks,
 ): CoordinatorHeartbeat {
   return new CoordinatorHeartbeat(options, {
@@ -194,6 +194,7 @@ function createHeartbeats(
     },
     onTold: () => {},
     rng,
+    running,
   });
 }
 

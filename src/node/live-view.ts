@@ -59,6 +59,9 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get awaited() {
       return status?.awaited ?? [];
     },
+    get drain() {
+      return status?.drain;
+    },
     get timestamp() {
       return status?.timestamp;
     },

@@ -1,3 +1,4 @@
+import type { RunningOperations } from "../coordinator/admission/running-operations.ts";
 import type { Coordinator } from "../coordinator/coordinator.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
@@ -47,6 +48,7 @@ interface MaintenanceModules {
   readonly releases: () => readonly MemberReleaseInfo[];
   readonly replicas: MemberReplicas;
   readonly rng: Rng;
+  readonly running: RunningOperations;
   readonly store: Store;
   readonly telemetry: Telemetry;
 }
@@ -174,7 +176,7 @@ export class Maintenance {
 
 function createDamageRepair(
   options: MaintenanceOptions,
-  { clock, clusterConfig, replicas, store, telemetry }: MaintenanceModules,
+  { clock, clusterConfig, replicas, running, store, telemetry }: MaintenanceModules,
 ): DamageRepair {
   return new DamageRepair(options, {
     actor: () => store.directory.actor,
@@ -184,6 +186,7 @@ function createDamageRepair(
     quarantine: store.quarantine,
     renewActor: () => store.renewActor(),
     replicas,
+    running,
     telemetry,
   });
 }

@@ -124,10 +124,11 @@ export class Node extends BaseNode implements ServedNode {
       storage,
       telemetry,
     });
-    const coordinators = await Coordinators.open(storage, {
+    const coordinators = await Coordinators.open(options, {
       clock,
       clusterConfig,
       put: (write) => store.put(write),
+      storage,
       telemetry,
     });
     const cluster = createClusterParts(options, environment, {
@@ -136,7 +137,7 @@ export class Node extends BaseNode implements ServedNode {
       store,
       voter: () => store.directory.voter,
     });
-    const { configManager, guards, membership } = cluster;
+    const { configManager, guards, membership, running } = cluster;
     const timestamps = await TimestampLease.open(store.directory, {
       checkClock: guards.checkClock,
       clock,
@@ -148,7 +149,9 @@ export class Node extends BaseNode implements ServedNode {
       clock,
       clusterConfig,
       configManager,
+      coordinators,
       membership,
+      running,
       store,
       telemetry,
     });
@@ -270,6 +273,7 @@ function createRequestParts(
     replicas,
     awaitLease: guards.awaitLease,
     rng,
+    running: cluster.running,
     hedging,
     timestamps,
     telemetry,
@@ -295,7 +299,7 @@ function createControlParts(
   zone: string | undefined,
 ): ControlParts {
   const { self, clock, clusterConfig, rng, telemetry, transport } = parts.environment;
-  const { configManager, membership, reports } = parts.cluster;
+  const { configManager, membership, reports, running } = parts.cluster;
   const { ballots, coordinators, ownership, store } = parts.persistent;
   const { coordination, sequencer, replica, replicas } = parts.requests;
   const introductions = new Introductions({
@@ -320,6 +324,7 @@ function createControlParts(
     releases,
     replicas,
     rng,
+    running,
     store,
     telemetry,
   });
@@ -402,6 +407,9 @@ function memberStatusOf({ cluster, control, persistent }: NodeParts): MemberStat
     },
     get awaited() {
       return control.maintenance.stage.awaited;
+    },
+    get drain() {
+      return ownership.drainProgress;
     },
     get coordinators() {
       return coordinators.present;

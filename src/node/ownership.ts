@@ -1,20 +1,24 @@
+import type { RunningOperations } from "../coordinator/admission/running-operations.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
 import { FEATURES } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { HeartbeatResponse } from "../core/messages/heartbeat.ts";
+import type { DrainProgress } from "../core/plans/drain.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { ConfigManager } from "./cluster-config/config-manager.ts";
 import { LogKeeper } from "./changes/log-keeper.ts";
 import { TombstoneGc } from "./tombstone-gc/tombstone-gc.ts";
 import type { TombstoneGcOptions } from "./tombstone-gc/tombstone-gc.ts";
+import type { Coordinators } from "./membership/coordinators.ts";
 import type { Membership } from "./membership/membership.ts";
 import { Copying } from "./resync/copying.ts";
 import type { CopierOptions } from "./resync/copier.ts";
 import { Resync } from "./resync/resync.ts";
 import type { ResyncStateOptions } from "./resync/resync-state.ts";
 import type { Store } from "./store/store.ts";
+import { EpochDrain } from "./transfer/epoch-drain.ts";
 import { InboundTransfers } from "./transfer/inbound-transfers.ts";
 import { HandoffCleanup } from "./transfer/handoff-cleanup.ts";
 
@@ -24,12 +28,16 @@ interface OwnershipModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   readonly configManager: ConfigManager;
+  readonly coordinators: Coordinators;
   readonly membership: Membership;
+  readonly running: RunningOperations;
   readonly store: Store;
   readonly telemetry: Telemetry;
 }
 
 interface OwnershipParts {
+  readonly clusterConfig: () => ClusterConfig;
+  readonly epochDrain: EpochDrain;
   readonly changes: LogKeeper;
   readonly resync: Resync;
   readonly inboundTransfers: InboundTransfers;
@@ -43,14 +51,18 @@ interface OwnershipParts {
  * cleanup, tombstone GC and the change log.
  */
 export class Ownership {
+  readonly epochDrain: EpochDrain;
   readonly changes: LogKeeper;
   readonly resync: Resync;
   readonly inboundTransfers: InboundTransfers;
   readonly handoffCleanup: HandoffCleanup;
   readonly tombstoneGc: TombstoneGc;
   readonly copying: Copying;
+  readonly #clusterConfig: () => ClusterConfig;
 
   private constructor(parts: OwnershipParts) {
+    this.#clusterConfig = parts.clusterConfig;
+    this.epochDrain = parts.epochDrain;
     this.changes = parts.changes;
     this.resync = parts.resync;
     this.inboundTransfers = parts.inboundTransfers;
@@ -63,7 +75,6 @@ export class Ownership {
     const { clock, clusterConfig, configManager, membership, store, telemetry } = modules;
     const { changeLog, commits, directory, floor, quarantine, storage, stored } = store;
     const put = store.put.bind(store);
-    const checkInEffect = (): boolean => membership.propagation.checkInEffect();
     const resync = await Resync.open(options, {
       clock,
       directory,
@@ -74,24 +85,7 @@ export class Ownership {
       isBehind: () => configManager.isBehind,
       onDamaged: (key, reason) => quarantine.add(key, reason),
     });
-    const inboundTransfers = await InboundTransfers.open(options.id, {
-      clock,
-      clusterConfig,
-      checkInEffect,
-      put,
-      storage,
-      telemetry,
-    });
-    const handoffCleanup = await HandoffCleanup.open(options, {
-      clock,
-      commits,
-      clusterConfig,
-      checkInEffect,
-      put,
-      storage,
-      telemetry,
-      renewActor: () => store.renewActor(),
-    });
+    const { epochDrain, inboundTransfers, handoffCleanup } = await openTransfers(options, modules);
     const tombstoneGc = new TombstoneGc(options, {
       clock,
       commits,
@@ -131,6 +125,8 @@ export class Ownership {
       transport: membership.transport,
     });
     return new Ownership({
+      clusterConfig,
+      epochDrain,
       changes,
       resync,
       inboundTransfers,
@@ -157,6 +153,13 @@ export class Ownership {
     return !this.inboundTransfers.isFullyInSync || !this.handoffCleanup.isDone;
   }
 
+  /** The nodes whose earlier operations the rebalance waits for; undefined if there are none. */
+  get drainProgress(): DrainProgress | undefined {
+    const stage = this.#clusterConfig().layout.transfer?.stage;
+    const isNeeded = stage === "moving" || (stage === "planned" && this.handoffCleanup.needsDrain);
+    return isNeeded ? this.epochDrain.progress : undefined;
+  }
+
   /** Called with a peer's heartbeat response, before `Membership` records it. */
   onHeartbeatResponse(peer: NodeId, response: HeartbeatResponse): void {
     this.resync.onHeartbeatResponse(peer, response);
@@ -174,7 +177,41 @@ export class Ownership {
 
   /** Called after heartbeat responses, because there may be more to copy or to delete. */
   wake(): void {
+    // A node with nothing to copy or delete checks too, so that it reports the same progress as the others.
+    this.epochDrain.checkDrained();
     this.copying.wake();
     this.handoffCleanup.wake();
   }
+}
+
+async function openTransfers(
+  options: OwnershipOptions,
+  { clock, clusterConfig, coordinators, membership, running, store, telemetry }: OwnershipModules,
+): Promise<Pick<OwnershipParts, "epochDrain" | "inboundTransfers" | "handoffCleanup">> {
+  const checkInEffect = (): boolean => membership.propagation.checkInEffect();
+  const epochDrain = new EpochDrain(options, {
+    checkInEffect,
+    clock,
+    clusterConfig,
+    coordinators,
+    responseOf: (peer) => membership.responseOf(peer),
+    running,
+    telemetry,
+  });
+  const shared = {
+    checkDrained: (): boolean => epochDrain.checkDrained(),
+    clock,
+    clusterConfig,
+    put: store.put.bind(store),
+    storage: store.storage,
+    telemetry,
+  };
+  const inboundTransfers = await InboundTransfers.open(options.id, shared);
+  const handoffCleanup = await HandoffCleanup.open(options, {
+    ...shared,
+    checkInEffect,
+    commits: store.commits,
+    renewActor: () => store.renewActor(),
+  });
+  return { epochDrain, inboundTransfers, handoffCleanup };
 }

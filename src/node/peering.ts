@@ -116,6 +116,7 @@ export class Peering {
         lagging: coordinators.areLagging,
         claims: clusterConfig().voters !== undefined && store.directory.claims,
         floor: tombstoneGc.state,
+        drain: ownership.epochDrain.report,
       }),
       remembered: (peer) => resync.remembered(peer),
       onHeartbeatResponse: (peer, response) => {

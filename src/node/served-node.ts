@@ -3,6 +3,7 @@ import type { NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { AwaitedMember } from "../core/plans/blockers.ts";
+import type { DrainProgress } from "../core/plans/drain.ts";
 import type { MemberView, ResyncView, UpgradeView } from "../ports/node-view.ts";
 import type { Operations } from "../ports/operations.ts";
 import type { Reports } from "./peers/reports.ts";
@@ -54,6 +55,8 @@ export interface MemberStatus {
   readonly arrivingMs: number | undefined;
   /** The nodes that the current stage of the rebalance waits for, and why. */
   readonly awaited: readonly AwaitedMember[];
+  /** The nodes whose earlier operations the rebalance waits for; undefined if there are none. */
+  readonly drain: DrainProgress | undefined;
   /** The coordinator-only nodes that are connected to this member. */
   readonly coordinators: readonly NodeId[];
   /** The disk is too full for client writes. */

@@ -5,6 +5,7 @@ import type { Report } from "../core/messages/report.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ClockOffset } from "../core/membership/peer-clock.ts";
 import type { AwaitedMember } from "../core/plans/blockers.ts";
+import type { DrainProgress } from "../core/plans/drain.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import type { PeerState } from "./transport.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
@@ -95,6 +96,8 @@ export interface NodeView {
   readonly arriving: number;
   /** The members that the current stage of the rebalance is waiting for, and why. */
   readonly awaited: readonly AwaitedMember[];
+  /** The nodes whose earlier operations the rebalance waits for; undefined if there are none. */
+  readonly drain?: DrainProgress | undefined;
   /** The member's HLC, which may be ahead of its wall clock; undefined on a coordinator-only node. */
   readonly timestamp?: number | undefined;
   readonly upgrade: UpgradeView;

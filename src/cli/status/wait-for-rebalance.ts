@@ -9,6 +9,9 @@ import { supportsPlans } from "../../health/plan-support.ts";
 import { newestOf, progressOf, progressText } from "../../health/progress.ts";
 
 const POLL_INTERVAL_MS = 1_000;
+/** A small rebalance ends within `EARLY_MS`, so polls are more frequent until then. Progress notes are not. */
+const EARLY_POLL_INTERVAL_MS = 200;
+const EARLY_MS = 5_000;
 /** Longest wait for one endpoint. */
 const POLL_TIMEOUT_MS = 2_000;
 const CONTINUES = "The change continues in the background; `kv status` shows the progress.";
@@ -31,7 +34,9 @@ export async function waitForRebalance(
   { endpoints, since, deadline, signal, isBrief = false }: WaitOptions,
 ): Promise<ClusterStatus> {
   let noted = "";
+  let notedAt = -Infinity;
   let hasPlans = true;
+  const earlyUntil = performance.now() + EARLY_MS;
   try {
     for (;;) {
       const statuses = await queryStatuses(client, endpoints, signal);
@@ -42,12 +47,17 @@ export async function waitForRebalance(
         return newest;
       }
       const message = progress ?? "no responding endpoint has received the change";
-      if (message !== noted) await output.note(message);
-      noted = message;
-      if (performance.now() + POLL_INTERVAL_MS > deadline) {
+      const now = performance.now();
+      const isEarly = now < earlyUntil;
+      if (message !== noted && (!isEarly || now - notedAt >= POLL_INTERVAL_MS)) {
+        await output.note(message);
+        [noted, notedAt] = [message, now];
+      }
+      const intervalMs = isEarly ? EARLY_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
+      if (now + intervalMs > deadline) {
         throw new CliError(EXIT.unknown, `--timeout has passed: ${message}`, CONTINUES);
       }
-      await sleep(POLL_INTERVAL_MS, undefined, { signal });
+      await sleep(intervalMs, undefined, { signal });
     }
   } catch (error) {
     throw withConsequence(error, hasPlans ? PLAN_CONTINUES : CONTINUES);

@@ -31,6 +31,8 @@ export interface ClusterStatus {
   readonly kept?: Readonly<Record<string, readonly string[]>>;
   /** The rebalance in progress, or null. Older nodes omit it. */
   readonly transfer?: TransferStatus | null;
+  /** Set while the rebalance waits for requests that began before its current stage. Older nodes omit it. */
+  readonly drain?: DrainStatus | null;
   /** Partitions in inbound transfer that the node has not copied yet. */
   readonly arriving?: number;
   /** Estimated time until the inbound transfer completes; null if unknown. Older nodes omit it. */
@@ -73,6 +75,13 @@ export interface TransferStatus {
   readonly adjust?: readonly Pick<MemberStatus, "id" | "zone" | "weight">[];
   /** The members that the current stage is waiting for, as seen by this node, and why. */
   readonly awaited?: readonly { readonly node: string; readonly why: string }[];
+}
+
+interface DrainStatus {
+  /** The nodes that may still run such requests, and why. */
+  readonly awaited: readonly { readonly node: string; readonly why: string }[];
+  /** The longest that the wait can still take; null until the stage is in effect. */
+  readonly leftMs: number | null;
 }
 
 export interface UpgradeStatus {

@@ -12,6 +12,7 @@ import { Deadline } from "../rounds/deadline.ts";
 import { OperationLog } from "./operation-log.ts";
 import type { OperationLogOptions } from "./operation-log.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
+import type { RunningOperations } from "./running-operations.ts";
 
 export interface AdmissionOptions extends OperationLogOptions {
   readonly requestTimeoutMs: number;
@@ -22,6 +23,7 @@ export interface AdmissionOptions extends OperationLogOptions {
 export interface AdmissionModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
+  readonly running: RunningOperations;
   readonly telemetry: Telemetry;
   /** @throws KvError `clock-unsafe` if clock skew is too large to coordinate requests */
   readonly checkClock: () => void;
@@ -144,12 +146,15 @@ export class Admission {
     this.#inflight -= 1;
   }
 
-  /** Admits the operation, creates its deadline and records its result in metrics and the log. */
+  /**
+   * Admits the operation, creates its deadline and records its result in metrics and the log. A rebalance waits for this
+   * call, so the operation's replicas must be picked inside it, or in the same synchronous step.
+   */
   async run<T>(
     { op, mode, key, keys, request, timeoutMs: requestedMs, begun, refused }: OperationFacts,
     operation: (deadline: Deadline) => Promise<T>,
   ): Promise<T> {
-    const { clock, telemetry } = this.#modules;
+    const { clock, running, telemetry } = this.#modules;
     const { metrics } = telemetry;
     const { operationsMax, requestTimeoutMaxMs } = this.#options;
     const timeoutMs = this.timeoutMs(requestedMs);
@@ -175,15 +180,19 @@ export class Admission {
     const deadline = new Deadline(clock, timeoutMs - spentMs, requestTimeoutMaxMs - spentMs, span);
     this.#inflight += keys?.count ?? 1;
     metrics.inflightRequests.with().set(this.#inflight);
+    const cohort = running.begin();
     let failure: unknown;
     try {
       // `explain` is a diagnostic, so it must also work while the clock is unsafe.
       if (op !== "explain") this.#modules.checkClock();
-      return await operation(deadline);
+      const result = await operation(deadline);
+      running.checkNotOvertaken(cohort, op === "write" || op === "delete" ? "unknown" : refused);
+      return result;
     } catch (error) {
       failure = refused === "unknown" ? inDoubt(error) : error;
       throw failure;
     } finally {
+      running.end(cohort);
       deadline.cancel();
       const error = failure ?? keys?.errors[0];
       span?.end(error === undefined ? undefined : resultOf(error));

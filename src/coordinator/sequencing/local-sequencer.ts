@@ -16,6 +16,7 @@ import type { Sequencer } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { OperationLog } from "../admission/operation-log.ts";
 import type { OperationLogOptions } from "../admission/operation-log.ts";
+import type { RunningOperations } from "../admission/running-operations.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { SiblingsSequencer } from "../siblings/siblings-sequencer.ts";
 import type { SiblingsSequencerModules } from "../siblings/siblings-sequencer.ts";
@@ -45,6 +46,7 @@ interface LocalSequencerModules
   readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
   /** Whether the local disk is too full for client writes, and so would reject the versions created here. */
   readonly isReadOnly: () => boolean;
+  readonly running: RunningOperations;
 }
 
 /**
@@ -111,7 +113,7 @@ export class LocalSequencer implements Sequencer {
     onResponse: OnResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    const { clock, telemetry } = this.#modules;
+    const { clock, running, telemetry } = this.#modules;
     if (this.#isStopping) return onResponse({ kind: "refused", reason: "stopping" });
     if (this.#inflight >= this.#operationsMax) {
       telemetry.metrics.refused.with("operationsMax").add();
@@ -119,6 +121,7 @@ export class LocalSequencer implements Sequencer {
     }
     if (deadline <= clock.now()) return onResponse({ kind: "refused", reason: "expired" });
     this.#inflight += 1;
+    const cohort = running.begin();
     const begun = clock.now();
     const until = new Deadline(clock, deadline - begun, deadline - begun, span);
     // The local disk may hang. If the write has not started after half the time, leave the rest for another replica.
@@ -137,6 +140,7 @@ export class LocalSequencer implements Sequencer {
       })
       .then((value) => {
         until.cancel();
+        running.end(cohort);
         this.#inflight -= 1;
         this.#log.ended({
           op: "mint",

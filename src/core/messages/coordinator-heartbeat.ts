@@ -10,16 +10,19 @@ export interface CoordinatorHeartbeatMessage {
   readonly documentVersion: number;
   /** The node has stopped coordinating requests. */
   readonly isLeaving: boolean;
+  /** The oldest layout epoch that its operations still use. Only for members with the feature `drain-reports`. */
+  readonly oldestEpoch?: number | undefined;
 }
 
 export function encodeCoordinatorHeartbeat(
   writer: ByteWriter,
   heartbeat: CoordinatorHeartbeatMessage,
 ): void {
-  const { from, documentVersion, isLeaving } = heartbeat;
+  const { from, documentVersion, isLeaving, oldestEpoch } = heartbeat;
   writer.shortText(from);
   writer.u32(documentVersion);
   writer.u8(isLeaving ? 1 : 0);
+  if (oldestEpoch !== undefined) writer.u32(oldestEpoch);
 }
 
 /** @throws DecodeError */
@@ -29,6 +32,7 @@ export function decodeCoordinatorHeartbeat(reader: ByteReader): CoordinatorHeart
   const documentVersion = reader.u32();
   const leaving = reader.u8();
   if (leaving > 1) throw new DecodeError("invalid flag");
+  const drain = reader.ended ? {} : { oldestEpoch: reader.u32() };
   reader.finish();
-  return { from, documentVersion, isLeaving: leaving === 1 };
+  return { from, documentVersion, isLeaving: leaving === 1, ...drain };
 }

@@ -49,6 +49,15 @@ export interface WatermarkState {
   readonly highestFence: HlcTimestamp;
 }
 
+/**
+ * The oldest layout epoch that an operation may still use, on a member or on a coordinator-only node that it serves.
+ * `cause` says whose operation that is. `restarted`: the member no longer knows which nodes it served.
+ */
+export type DrainReport = { readonly oldestEpoch: number } & (
+  | { readonly cause: "requests" | "restarted" }
+  | { readonly cause: "coordinator"; readonly coordinator: NodeId }
+);
+
 /** A node's own state, returned in response to a heartbeat. */
 export interface HeartbeatResponse {
   readonly directory: DirectoryState;
@@ -76,11 +85,15 @@ export interface HeartbeatResponse {
   /** Requests a status report from the sender of the heartbeat. */
   readonly wantsReport?: boolean | undefined;
   readonly floor: WatermarkState;
+  /** Only from and to peers with the feature `drain-reports`. */
+  readonly drain?: DrainReport | undefined;
 }
 
 const DIRECTORY_ID_BYTES = 8;
 /** Limit on the earlier data directories recorded. Evicting one can cause a needless resync, but never data loss. */
 export const SUCCEEDED_MAX = 16;
+/** By their codes on the wire. */
+const DRAIN_CAUSES = ["requests", "restarted", "coordinator"] as const;
 const FLAG_RESYNCHRONISING = 1;
 const FLAG_READ_ONLY = 2;
 const FLAG_TRANSFERRING = 4;
@@ -142,6 +155,23 @@ export function encodeHeartbeatResponse(writer: ByteWriter, response: HeartbeatR
   writer.u8(flagsOf(response));
   const { fence, compared, floor, highestFence } = response.floor;
   for (const stamp of [fence, compared, floor, highestFence]) writer.u64(stamp);
+  if (response.drain !== undefined) encodeDrainReport(writer, response.drain);
+}
+
+function encodeDrainReport(writer: ByteWriter, report: DrainReport): void {
+  writer.u32(report.oldestEpoch);
+  writer.u8(DRAIN_CAUSES.indexOf(report.cause));
+  if (report.cause === "coordinator") writer.shortText(report.coordinator);
+}
+
+function decodeDrainReport(reader: ByteReader): DrainReport {
+  const oldestEpoch = reader.u32();
+  const cause = DRAIN_CAUSES[reader.u8()];
+  if (cause === undefined) throw new DecodeError("unknown cause");
+  if (cause !== "coordinator") return { oldestEpoch, cause };
+  const coordinator = reader.shortText();
+  if (!isNodeId(coordinator)) throw new DecodeError("invalid node id");
+  return { oldestEpoch, cause, coordinator };
 }
 
 function flagsOf(response: HeartbeatResponse): number {
@@ -165,6 +195,7 @@ export function isSameState(a: HeartbeatResponse, b: HeartbeatResponse): boolean
     a.directory.directoryId === b.directory.directoryId &&
     a.documentVersion === b.documentVersion &&
     flagsOf(a) === flagsOf(b) &&
+    a.drain?.oldestEpoch === b.drain?.oldestEpoch &&
     a.floor.fence === b.floor.fence &&
     a.floor.compared === b.floor.compared &&
     a.floor.floor === b.floor.floor &&
@@ -182,6 +213,7 @@ export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse 
   if ((flags & ~FLAGS_KNOWN) !== 0) throw new DecodeError("unknown flags");
   const stamp = (): HlcTimestamp => reader.u64() as HlcTimestamp;
   const floor = { fence: stamp(), compared: stamp(), floor: stamp(), highestFence: stamp() };
+  const drain = reader.ended ? undefined : decodeDrainReport(reader);
   reader.finish();
   return {
     directory,
@@ -196,6 +228,7 @@ export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse 
     ...((flags & FLAG_LAGGING) !== 0 && { lagging: true }),
     ...((flags & FLAG_WANTS_REPORT) !== 0 && { wantsReport: true }),
     floor,
+    ...(drain !== undefined && { drain }),
   };
 }
 

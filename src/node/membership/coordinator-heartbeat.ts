@@ -1,12 +1,18 @@
+import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
 import type { PeerRequest } from "../../core/messages/request.ts";
+import { isKnownTo } from "../../core/releases/features.ts";
 import { requestPeer } from "../request-peer.ts";
 import { HeartbeatSender } from "./heartbeat-sender.ts";
 import type { HeartbeatSenderModules } from "./heartbeat-sender.ts";
 
 /** How long a stopping node waits for the members to acknowledge that it is leaving. */
 const LEAVE_MS_MAX = 500;
+
+interface CoordinatorHeartbeatModules extends HeartbeatSenderModules {
+  readonly running: Pick<RunningOperations, "oldestEpoch">;
+}
 
 /** Sends a coordinator-only node's heartbeats to the members. Members send no heartbeats back. */
 export class CoordinatorHeartbeat {
@@ -16,13 +22,17 @@ export class CoordinatorHeartbeat {
 
   constructor(
     options: { readonly id: NodeId; readonly heartbeatEveryMs: number },
-    modules: HeartbeatSenderModules,
+    modules: CoordinatorHeartbeatModules,
   ) {
     this.#self = options.id;
     this.#modules = modules;
     this.#sender = new HeartbeatSender(options, {
       ...modules,
-      question: () => this.#buildRequest(false),
+      question: (peer) => {
+        const isKnown = isKnownTo(modules.membership.introductionOf(peer), "drain-reports");
+        const oldestEpoch = isKnown ? modules.running.oldestEpoch : undefined;
+        return this.#buildRequest({ isLeaving: false, oldestEpoch });
+      },
     });
   }
 
@@ -47,7 +57,7 @@ export class CoordinatorHeartbeat {
     const { clock, clusterConfig, membership } = this.#modules;
     this.#sender.close();
     const { transport } = membership;
-    const request = this.#buildRequest(true);
+    const request = this.#buildRequest({ isLeaving: true });
     const deadline = clock.now() + LEAVE_MS_MAX;
     const told = membership.peers
       .filter((peer) => membership.isAtLeast(peer, "met"))
@@ -57,14 +67,11 @@ export class CoordinatorHeartbeat {
     await Promise.all(told);
   }
 
-  #buildRequest(isLeaving: boolean): PeerRequest {
+  #buildRequest(
+    state: Pick<CoordinatorHeartbeatMessage, "isLeaving" | "oldestEpoch">,
+  ): PeerRequest {
     const documentVersion = this.#modules.clusterConfig().version;
-    const attendance: CoordinatorHeartbeatMessage = {
-      from: this.#self,
-      documentVersion,
-      isLeaving,
-    };
-    return { kind: "attend", attendance };
+    return { kind: "attend", attendance: { from: this.#self, documentVersion, ...state } };
   }
 }
 

@@ -1,6 +1,8 @@
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
+import type { DrainReport } from "../../core/messages/heartbeat.ts";
+import { awakeNow } from "../../ports/clock.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -21,6 +23,18 @@ interface KnownCoordinator {
   previousLeaseGrantedAt: Instant | undefined;
 }
 
+/** The operations that a coordinator-only node may be running. */
+interface KnownOperations {
+  /** 0 if its release does not report it. */
+  readonly oldestEpoch: number;
+  /** By `awakeNow`: when they have ended, even if the node is never heard again. */
+  readonly endBy: number;
+}
+
+interface CoordinatorsOptions {
+  readonly requestTimeoutMaxMs: number;
+}
+
 interface CoordinatorsModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
@@ -39,19 +53,33 @@ export class Coordinators {
   readonly #known = new Map<NodeId, KnownCoordinator>();
   /** Until this time, leases that this node confirmed before its restart may still be valid. */
   readonly #unknownUntil: Instant;
+  readonly #operations = new Map<NodeId, KnownOperations>();
+  /** An operation may begin as a lease ends, so it may end this long after the lease was confirmed. */
+  readonly #operationsMs: number;
+  /** By `awakeNow`: when the operations under leases from before this node's restart have ended. */
+  readonly #unknownOperationsEndBy: number;
   #isNoted: boolean;
   #isNoting = false;
   #sweepTimer: Timer | undefined;
 
-  private constructor(modules: CoordinatorsModules, isNoted: boolean) {
+  private constructor(
+    options: CoordinatorsOptions,
+    modules: CoordinatorsModules,
+    isNoted: boolean,
+  ) {
     this.#modules = modules;
     this.#isNoted = isNoted;
     this.#unknownUntil = isNoted ? modules.clock.now() + LEASE_EXPIRY_MS : 0;
+    this.#operationsMs = LEASE_EXPIRY_MS + options.requestTimeoutMaxMs;
+    this.#unknownOperationsEndBy = isNoted ? awakeNow(modules.clock) + this.#operationsMs : 0;
   }
 
-  static async open(storage: Storage, modules: CoordinatorsModules): Promise<Coordinators> {
-    const [noted] = await storage.getMany([HAD_COORDINATORS_KEY]);
-    return new Coordinators(modules, noted !== undefined);
+  static async open(
+    options: CoordinatorsOptions,
+    modules: CoordinatorsModules & { readonly storage: Storage },
+  ): Promise<Coordinators> {
+    const [noted] = await modules.storage.getMany([HAD_COORDINATORS_KEY]);
+    return new Coordinators(options, modules, noted !== undefined);
   }
 
   /** The coordinator-only nodes that have sent a heartbeat recently. */
@@ -67,9 +95,11 @@ export class Coordinators {
    * @returns whether the response may include the configuration version. That extends a lease, so it is allowed only
    * once `HAD_COORDINATORS_KEY` is on disk: after a restart, that entry shows that such leases may still be valid.
    */
-  recordRequest({ documentVersion, from, isLeaving }: CoordinatorHeartbeatMessage): boolean {
+  recordRequest(heartbeat: CoordinatorHeartbeatMessage): boolean {
+    const { documentVersion, from, isLeaving, oldestEpoch = 0 } = heartbeat;
     if (isLeaving) {
       this.#known.delete(from);
+      this.#operations.delete(from);
       return false;
     }
     if (!this.#isNoted) {
@@ -83,6 +113,8 @@ export class Coordinators {
     const previousLeaseGrantedAt =
       version >= this.#modules.clusterConfig().version ? undefined : known?.previousLeaseGrantedAt;
     this.#known.set(from, { version, lastHeartbeatAt: now, previousLeaseGrantedAt });
+    const endBy = awakeNow(this.#modules.clock) + this.#operationsMs;
+    this.#operations.set(from, { oldestEpoch, endBy });
     this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
     return true;
   }
@@ -111,19 +143,35 @@ export class Coordinators {
     return this.quietMs < LEASE_EXPIRY_MS;
   }
 
+  /** The layouts that the operations of coordinator-only nodes may still use. */
+  get drainReports(): readonly DrainReport[] {
+    const now = awakeNow(this.#modules.clock);
+    if (now < this.#unknownOperationsEndBy) return [{ oldestEpoch: 0, cause: "restarted" }];
+    return [...this.#operations]
+      .filter(([, { endBy }]) => now < endBy)
+      .map(([coordinator, { oldestEpoch }]) => ({
+        oldestEpoch,
+        cause: "coordinator",
+        coordinator,
+      }));
+  }
+
   close(): void {
     this.#sweepTimer?.cancel();
   }
 
-  /** Removes the nodes whose last heartbeat is so old that their lease has expired. */
+  /** Removes the nodes whose last heartbeat is so old that their lease has expired, or their operations have ended. */
   #sweep(): void {
     const { clock } = this.#modules;
     const before = clock.now() - LEASE_EXPIRY_MS;
     for (const [id, { lastHeartbeatAt }] of this.#known) {
       if (lastHeartbeatAt < before) this.#known.delete(id);
     }
+    for (const [id, { endBy }] of this.#operations) {
+      if (endBy <= awakeNow(clock)) this.#operations.delete(id);
+    }
     this.#sweepTimer =
-      this.#known.size === 0 ? undefined : clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
+      this.#operations.size === 0 ? undefined : clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
   }
 
   async #note(): Promise<void> {

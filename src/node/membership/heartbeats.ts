@@ -1,6 +1,7 @@
 import type { NodeId } from "../../core/ids.ts";
 import type {
   DirectoryState,
+  DrainReport,
   WatermarkState,
   Heartbeat,
   HeartbeatResponse,
@@ -31,6 +32,7 @@ interface SelfReport {
   readonly lagging?: boolean;
   readonly listening?: boolean;
   readonly floor: WatermarkState;
+  readonly drain?: DrainReport;
 }
 
 interface HeartbeatsModules extends HeartbeatSenderModules {

@@ -1,7 +1,7 @@
 import type { Config } from "../../core/config/config.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import type { Member } from "../../core/layout/layout.ts";
+import type { Layout, Member } from "../../core/layout/layout.ts";
 import type { FailureDetectorOptions } from "../../core/membership/failure-detector.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -28,25 +28,33 @@ export class PeerConnections {
   readonly #options: PeerConnectionsOptions;
   readonly #modules: PeerConnectionsModules;
   #targets: readonly Member[];
+  /** The layout of the last update. */
+  #layout: Layout;
   readonly #disconnectTimers = new Set<Timer>();
 
   constructor(options: PeerConnectionsOptions, modules: PeerConnectionsModules) {
     this.#options = options;
     this.#modules = modules;
-    this.#targets = modules.clusterConfig().layout.members;
+    this.#layout = modules.clusterConfig().layout;
+    this.#targets = this.#layout.members;
   }
 
   /**
    * Applies a change of the members. A joining node is connected at once. A leaving node stays connected for
    * `requestTimeoutMaxMs`, because requests in flight may still need it, and because it must learn that it has left.
+   * That ends when partitions move again, and a dead member gets no such time. No transfer waits for their operations
+   * (see `EpochDrain`), so this node must not acknowledge them.
    *
    * @returns the peers that have joined
    */
   update(): readonly NodeId[] {
     const { clock, clusterConfig } = this.#modules;
-    const { members } = clusterConfig().layout;
+    const before = this.#layout;
+    this.#layout = clusterConfig().layout;
+    const { members, transfer } = this.#layout;
     const ids = new Set(members.map(({ id }) => id));
-    const leaving = this.#targets.filter(({ id }) => !ids.has(id));
+    const former = this.#targets.filter(({ id }) => !ids.has(id) && !before.isDead(id));
+    const leaving = transfer?.stage === "moving" ? [] : former;
     if (leaving.length > 0 || !this.#needsConnections(members)) {
       const timer = clock.after(this.#options.requestTimeoutMaxMs, () => {
         this.#disconnectTimers.delete(timer);

@@ -3,6 +3,7 @@ import type { OnGroupResponse, ReplicaResponse, Refusal } from "../../core/respo
 import { DecodeError, NewerFormatError } from "../../core/encoding/codec.ts";
 import type { ByteWriter } from "../../core/encoding/codec.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
+import { isKnownTo } from "../../core/releases/features.ts";
 import type { Feature, Introduction } from "../../core/releases/features.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { areCompatible, isFarFrom } from "../../core/layout/layout.ts";
@@ -70,6 +71,7 @@ type SendResponse = (encode: (writer: ByteWriter) => void) => void;
 
 interface Requester {
   readonly send: SendResponse;
+  readonly introduction: Introduction | undefined;
   /** The peer understands all failure reasons of this release. */
   readonly knowsNewer: boolean;
   /** The peer is a coordinator-only node. */
@@ -112,6 +114,7 @@ export class PeerServer {
   handle(payload: Uint8Array, send: SendResponse, requester?: Introduction): void {
     const to: Requester = {
       send,
+      introduction: requester,
       knowsNewer: requester?.features.includes(NEWER_FORMATS) === true,
       isCoordinator: requester?.role === "coordinator",
       span: undefined,
@@ -207,14 +210,10 @@ export class PeerServer {
         const write = { ...request, durability: "sync", purpose: "repair", above } as const;
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to), to.span);
       }
-      case "heartbeat": {
-        const reported = this.#modules.onHeartbeat(request.heartbeat);
-        return to.send((writer) => encodeHeartbeatResponse(writer, reported));
-      }
-      case "attend": {
-        const reported = this.#modules.onCoordinatorHeartbeat(request.attendance);
-        return to.send((writer) => encodeHeartbeatResponse(writer, reported));
-      }
+      case "heartbeat":
+        return sendState(to, this.#modules.onHeartbeat(request.heartbeat));
+      case "attend":
+        return sendState(to, this.#modules.onCoordinatorHeartbeat(request.attendance));
       case "missed":
         this.#modules.onMissed(request.missed);
         return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
@@ -271,6 +270,11 @@ function encodedBy<T>(
     span?.end(result.kind === "ok" ? undefined : result.reason);
     send((writer) => encode(writer, knowsNewer ? result : inLegacyFormat(result)));
   };
+}
+
+function sendState({ introduction, send }: Requester, state: HeartbeatResponse): void {
+  const known = isKnownTo(introduction, "drain-reports") ? state : { ...state, drain: undefined };
+  send((writer) => encodeHeartbeatResponse(writer, known));
 }
 
 function refuse(to: Requester, reason: Refusal): void {

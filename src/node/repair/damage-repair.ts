@@ -1,3 +1,4 @@
+import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ActorId } from "../../core/ids.ts";
 import { bucketOfRecordKey } from "../../core/record-key.ts";
@@ -28,6 +29,7 @@ interface DamageRepairModules {
   /** Switches this node to a new actor. */
   readonly renewActor: () => Promise<void>;
   readonly replicas: Replicas;
+  readonly running: RunningOperations;
   readonly telemetry: Telemetry;
 }
 
@@ -87,7 +89,10 @@ export class DamageRepair {
   }
 
   async #run(task: Task): Promise<void> {
+    const { running } = this.#modules;
+    const cohort = running.begin();
     const result = await this.#repair(task);
+    running.end(cohort);
     this.#modules.telemetry.metrics.recordRepairs.with(result).add();
     this.#inFlight -= 1;
     if (result !== "repaired") {

@@ -78,9 +78,10 @@ interface Range {
  * Copies the partitions that this node is missing from enough other replicas, page by page. Copied records are merged
  * like any others, so writes continue during the copy.
  *
- * Copying starts `requestTimeoutMaxMs` after the loss was detected. A write that the lost data directory acknowledged
+ * A resync starts `requestTimeoutMaxMs` after the loss was detected. A write that the lost data directory acknowledged
  * may still be in flight to the other replicas, and its coordinator may count this node towards W. After that delay,
- * either the coordinator has given up or enough other replicas have the write.
+ * either the coordinator has given up or enough other replicas have the write. An inbound transfer waits for
+ * `EpochDrain` instead.
  */
 export class Copier {
   readonly #options: CopierOptions;
@@ -133,7 +134,8 @@ export class Copier {
       if (waitedFor !== missingPartitions.generation) {
         waitedFor = missingPartitions.generation;
         this.#incomplete.clear();
-        await this.#pauses.pause(this.#options.requestTimeoutMaxMs);
+        if (!missingPartitions.areInbound)
+          await this.#pauses.pause(this.#options.requestTimeoutMaxMs);
         continue;
       }
       this.#blockers.clear();

@@ -26,7 +26,6 @@ const RETRY_MS = 5_000;
 
 export interface HandoffCleanupOptions {
   readonly id: NodeId;
-  readonly requestTimeoutMaxMs: number;
   readonly resyncBytesPerSecond: number;
 }
 
@@ -36,6 +35,8 @@ interface HandoffCleanupModules {
   readonly clusterConfig: () => ClusterConfig;
   /** Whether the current cluster configuration is in effect on all nodes. */
   readonly checkInEffect: () => boolean;
+  /** Whether all operations that use an earlier layout have ended, on all nodes. */
+  readonly checkDrained: () => boolean;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
   /** Switches this node to a new actor. */
@@ -89,12 +90,24 @@ export class HandoffCleanup {
     return lastUnmoved(this.#modules.clusterConfig().layout) <= this.#cleared;
   }
 
+  /**
+   * Whether the cleanup has to wait for operations of earlier layouts, which may still use the records. That is so after
+   * partitions have moved, even if the next rebalance was planned before this node could clean up.
+   */
+  get needsDrain(): boolean {
+    const { layout } = this.#modules.clusterConfig();
+    const hadKeys = layout.isFullMember(this.#options.id) || this.#cleared > FIRST_EPOCH_NUMBER;
+    const isOverdue = hadKeys && this.#cleared < layout.epoch.number - 1;
+    return layout.transfer === undefined || isOverdue;
+  }
+
   /** Called when there may be something to delete. */
   wake(): void {
     if (this.#running !== undefined || this.#pauses.ended || this.isDone) return;
     // A node that was declared dead by mistake keeps its data, which may still be needed.
     if (this.#modules.clusterConfig().layout.isDead(this.#options.id)) return;
     if (!this.#modules.checkInEffect()) return;
+    if (this.needsDrain && !this.#modules.checkDrained()) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
     });
@@ -107,18 +120,10 @@ export class HandoffCleanup {
 
   async #run(): Promise<void> {
     const { clusterConfig, put, telemetry } = this.#modules;
-    const { layout } = clusterConfig();
-    // The next rebalance may have been planned before this node could clean up after the last one.
-    const hadKeys = layout.isFullMember(this.#options.id) || this.#cleared > FIRST_EPOCH_NUMBER;
-    const isOverdue = hadKeys && this.#cleared < layout.epoch.number - 1;
-    if (layout.transfer === undefined || isOverdue) {
-      // An operation that uses the previous layout may still be in progress here.
-      await this.#pauses.pause(this.#options.requestTimeoutMaxMs);
-      if (this.#pauses.ended) return;
-    }
-    const epoch = lastUnmoved(clusterConfig().layout);
+    const begunUnder = clusterConfig();
+    const epoch = lastUnmoved(begunUnder.layout);
     try {
-      const cleared = await this.#clear(epoch);
+      const cleared = await this.#clear(begunUnder);
       if (cleared === undefined) return;
       const { dropped, failure } = cleared;
       if (failure !== undefined) throw new Error(`could not delete a record: ${failure}`);
@@ -135,11 +140,12 @@ export class HandoffCleanup {
   }
 
   /**
-   * Deletes all that it can.
+   * Deletes all that it can. Partitions that move away meanwhile are left to the next run, which waits for their drain.
    * @returns the count and the first failure; undefined if this node is stopping.
    */
-  async #clear(epoch: number): Promise<Cleared | undefined> {
+  async #clear(begunUnder: ClusterConfig): Promise<Cleared | undefined> {
     const { clusterConfig, storage } = this.#modules;
+    const epoch = lastUnmoved(begunUnder.layout);
     let dropped = 0;
     let failure: Failure["reason"] | undefined;
     for (let partition = 0; partition < clusterConfig().layout.partitionCount; partition++) {
@@ -148,7 +154,7 @@ export class HandoffCleanup {
       for await (const entries of metadataPages(storage, range, PAGE)) {
         const keys = entries
           .flatMap(({ key }) => parseRecordKey(key) ?? [])
-          .filter((key) => this.#isForeign(key));
+          .filter((key) => this.#isForeign(key, begunUnder) && this.#isForeign(key));
         if (keys.length > 0) await this.#renewActor(epoch);
         const responses = await Promise.all(keys.map((key) => this.#drop(key)));
         const failures = responses.flatMap((response) =>
@@ -194,8 +200,7 @@ export class HandoffCleanup {
    * Whether this node is not a replica of the key. Keys of buckets that it does not know yet are kept, because it may
    * be.
    */
-  #isForeign(key: RecordKey): boolean {
-    const { buckets, layout } = this.#modules.clusterConfig();
+  #isForeign(key: RecordKey, { buckets, layout } = this.#modules.clusterConfig()): boolean {
     const bucket = buckets.get(bucketOfRecordKey(key));
     if (bucket === undefined) return false;
     const list = layout.replicaSet(partitionOfRecordKey(key), bucket).list;

@@ -19,8 +19,8 @@ interface Entry {
 interface InboundTransfersModules {
   readonly clock: Pick<Clock, "now">;
   readonly clusterConfig: () => ClusterConfig;
-  /** Whether the current cluster configuration is in effect on all nodes. */
-  readonly checkInEffect: () => boolean;
+  /** Whether all operations that use an earlier layout have ended, on all nodes. */
+  readonly checkDrained: () => boolean;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly storage: Storage;
@@ -37,8 +37,6 @@ export class InboundTransfers implements MissingPartitions {
   readonly #id: NodeId;
   readonly #modules: InboundTransfersModules;
   #entry: Entry;
-  /** The last epoch that was found to be in effect on all nodes. */
-  #epochInEffect: number | undefined;
   /** The completion times of the most recent partitions in this epoch. */
   #copiedAt: readonly Instant[] = [];
 
@@ -56,12 +54,10 @@ export class InboundTransfers implements MissingPartitions {
     return new InboundTransfers(id, modules, isEntry(stored) ? stored : undefined);
   }
 
-  /** The partitions to copy now; empty until the epoch is in effect on all nodes. Records when it is. */
+  /** The partitions to copy now; empty while an operation may still write to the previous replicas alone. */
   checkToCopy(): readonly number[] {
-    const { epoch, left } = this.#entry;
-    if (left.length > 0 && this.#epochInEffect !== epoch && this.#modules.checkInEffect())
-      this.#epochInEffect = epoch;
-    return this.#epochInEffect === epoch ? left : [];
+    const { left } = this.#entry;
+    return left.length > 0 && this.#modules.checkDrained() ? left : [];
   }
 
   get generation(): number {

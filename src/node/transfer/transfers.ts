@@ -71,8 +71,7 @@ export class Transfers {
   async #run(): Promise<void> {
     while (!this.#pauses.ended) {
       await this.#pauses.pause(POLL_MS);
-      if (this.#pauses.ended || this.#modules.configManager.current.layout.transfer === undefined)
-        continue;
+      if (this.#pauses.ended) return;
       this.#modules.wakeOwnership();
       this.wake();
     }

@@ -2,6 +2,7 @@ import { CLOCKS } from "./clocks.ts";
 import { COORDINATORS } from "./coordinators.ts";
 import { CRASHES } from "./crashes.ts";
 import { DOCUMENTS } from "./cluster-config.ts";
+import { DRAINS } from "./drains.ts";
 import { FOLLOWERS } from "./subscribers.ts";
 import { FORGETTING } from "./tombstone-gc.ts";
 import { LATE } from "./late.ts";
@@ -24,6 +25,7 @@ export const SCHEDULES: readonly Schedule[] = [
   ...LAYOUTS,
   ...DOCUMENTS,
   ...PLANS,
+  ...DRAINS,
   ...LOST_DIRECTORIES,
   ...FORGETTING,
   ...FOLLOWERS,

@@ -145,6 +145,10 @@ export class VirtualNode extends Machine {
     return this.#running.memberStatus?.isTransferring === true;
   }
 
+  get drain(): Node["memberStatus"]["drain"] {
+    return this.#running.memberStatus?.drain;
+  }
+
   /** Whether the node has made contact with its cluster and can serve clients. */
   get isReady(): boolean {
     return this.node?.hasClusterConfig === true;

@@ -171,6 +171,21 @@ describe("the verdict", () => {
     ]);
   });
 
+  test("a rebalance that waits for earlier requests names the nodes, as its gaining member sees them", () => {
+    const awaited = [{ node: "n2", why: "copying" }];
+    const transfer = { stage: "moving", from: ["n1", "n2", "n3"], to: ["n1", "n2"], awaited };
+    const drain = { awaited: [{ node: "n3", why: "older-release" }], leftMs: 21_000 };
+    const textWith = (ofGaining: typeof drain | null) =>
+      assessHealth([
+        report("n1", { transfer, drain }),
+        report("n2", { transfer, drain: ofGaining, arriving: 9 }),
+      ]).transfer;
+    expect(textWith(drain)).toMatch(
+      /: waiting up to 25 s for earlier requests to end on n3 \(its release cannot report them\)$/,
+    );
+    expect(textWith(null)).toMatch(/waiting for n2 \(copying\)$/);
+  });
+
   test("the time that is left is unknown unless every member that copies knows its own", () => {
     const transfer = { stage: "moving", from: ["n1", "n2", "n3"], to: ["n1", "n2"] };
     const told = (...arrivingMs: readonly (number | null)[]) =>

@@ -14,12 +14,16 @@ const HEARTBEAT = { from: parseNodeId("c1"), documentVersion: CONFIG.version, is
 /** A member that has received its first heartbeat from a coordinator-only node. */
 async function afterFirstHeartbeat(put: () => Promise<void>) {
   const time = new VirtualTime({ drain });
-  const coordinators = await Coordinators.open(await new MemoryDisk().open(), {
-    clock: time.clock(),
-    clusterConfig: () => CONFIG,
-    put,
-    telemetry: new RecordingTelemetry(),
-  });
+  const coordinators = await Coordinators.open(
+    { requestTimeoutMaxMs: 30_000 },
+    {
+      clock: time.clock(),
+      clusterConfig: () => CONFIG,
+      put,
+      storage: await new MemoryDisk().open(),
+      telemetry: new RecordingTelemetry(),
+    },
+  );
   expect(coordinators.recordRequest(HEARTBEAT)).toBe(false);
   await drain();
   return { time, coordinators };
@@ -43,5 +47,8 @@ test("a member forgets a vanished coordinator-only node, and then keeps no timer
   expect(coordinators.quietMs).toBe(0);
   await time.advance(2 * LEASE_EXPIRY_MS);
   expect(coordinators.quietMs).toBe(Infinity);
+  expect(coordinators.drainReports).toHaveLength(2);
+  await time.advance(30_000);
+  expect(coordinators.drainReports).toEqual([]);
   expect(await time.step()).toBe(false);
 });

@@ -45,7 +45,7 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
   await storage.batch([cleared, ...records], { sync: true });
   const drops: number[] = [];
   const handoffCleanup = await HandoffCleanup.open(
-    { id, requestTimeoutMaxMs: REQUEST_MS_MAX, resyncBytesPerSecond: 1_000_000 },
+    { id, resyncBytesPerSecond: 1_000_000 },
     {
       clock: time.clock(),
       commits: {
@@ -55,6 +55,7 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
         },
       },
       clusterConfig: () => clusterConfig,
+      checkDrained: () => time.now() >= REQUEST_MS_MAX,
       checkInEffect: () => true,
       put: () => Promise.resolve(),
       renewActor: () => Promise.resolve(),
@@ -62,6 +63,8 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
       telemetry: new RecordingTelemetry(),
     },
   );
+  handoffCleanup.wake();
+  await time.advance(REQUEST_MS_MAX);
   handoffCleanup.wake();
   await time.advance(60_000);
   return drops[0];

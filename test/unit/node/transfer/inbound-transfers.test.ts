@@ -24,7 +24,7 @@ test("a copy that began before the node was taken back and added again counts fo
   const inboundTransfers = await InboundTransfers.open(id, {
     clock: { now: () => now },
     clusterConfig: () => clusterConfig,
-    checkInEffect: () => true,
+    checkDrained: () => true,
     put: (write) => storage.batch([write], { sync: true }),
     storage,
     telemetry: new RecordingTelemetry(),

@@ -147,7 +147,10 @@ describe("while partitions move", () => {
     const four = cluster.node(4);
     await cluster.run(cluster.node(2).change(remove(four)));
     await isMoving(cluster);
-    await cluster.time.advance(1_500);
+    const copies = (): number =>
+      cluster.nodes.flatMap((it) => KEYS.filter((key) => it.record(key))).length;
+    const before = copies();
+    await cluster.time.runUntil(() => copies() > before);
     await cluster.run(cluster.node(2).change(additionOf(four)));
     await cluster.steady();
     expect(cluster.node(1).clusterConfig.layout.members).toHaveLength(4);

@@ -25,8 +25,9 @@ test("a read repairs its replicas while N falls (N=3 to 2, W=3 to 2)", async () 
   await cluster.connected();
   await cluster.whole();
   const one = cluster.node(1);
-  cluster.fate = ({ leg, request }) =>
-    leg === "request" && decodeRequest(request).request.kind === "write" ? [] : [LATENCY_MS];
+  const isLost = (request: Uint8Array): boolean =>
+    ["write", "scan"].includes(decodeRequest(request).request.kind);
+  cluster.fate = ({ leg, request }) => (leg === "request" && isLost(request) ? [] : [LATENCY_MS]);
   await cluster.errorOf(one.put("key", "value", { timeoutMs: 100 }));
   expect(cluster.stored("key")).toEqual(["value", undefined, undefined]);
   expect(valueOf(await cluster.run(one.get("key")))).toBe("value");

@@ -34,6 +34,7 @@ export function clusterJson(view: NodeView): object {
     damaged: view.isDamaged,
     kept: Object.fromEntries(layout.kept),
     transfer: transferJson(view),
+    drain: drainJson(view),
     arriving: view.arriving,
     arrivingMs: view.arrivingMs === undefined ? null : Math.round(view.arrivingMs),
     upgrade: upgradeJson(view),
@@ -91,6 +92,12 @@ function timeText(ms: number | undefined): string | null {
 /** A member's fields from the cluster configuration, which are the same on every node. */
 export function memberFacts({ id, zone, address, weight = 1 }: Member): object {
   return { id, zone: zone ?? null, weight, peerAddress: addressText(address) };
+}
+
+function drainJson({ drain }: Pick<NodeView, "drain">): unknown {
+  if (drain === undefined) return null;
+  const { awaited, leftMs } = drain;
+  return { awaited, leftMs: leftMs === undefined ? null : Math.round(leftMs) };
 }
 
 function transferJson({

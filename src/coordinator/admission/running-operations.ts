@@ -1,0 +1,62 @@
+import type { Config } from "../../core/config/config.ts";
+import { KvError } from "../../core/errors.ts";
+import type { Outcome } from "../../core/errors.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { Layout } from "../../core/layout/layout.ts";
+
+/** The running operations that began under one layout. */
+export interface Cohort {
+  readonly layout: Layout;
+  count: number;
+}
+
+/**
+ * Counts this node's running operations by the layout from which they took their replicas. A rebalance copies and
+ * deletes nothing while an operation of an earlier layout runs anywhere (docs/design/006-members.md).
+ */
+export class RunningOperations {
+  readonly #isMember: boolean;
+  readonly #clusterConfig: () => ClusterConfig;
+  /** Oldest first. */
+  #cohorts: readonly Cohort[] = [];
+  #newest: Cohort | undefined;
+
+  constructor({ role }: Pick<Config, "role">, clusterConfig: () => ClusterConfig) {
+    this.#isMember = role === "member";
+    this.#clusterConfig = clusterConfig;
+  }
+
+  /** Call this before the operation picks its replicas, or in the same synchronous step. */
+  begin(): Cohort {
+    const { layout } = this.#clusterConfig();
+    if (this.#newest?.layout !== layout) {
+      this.#newest = { layout, count: 0 };
+      this.#cohorts = [...this.#cohorts.filter(({ count }) => count > 0), this.#newest];
+    }
+    this.#newest.count += 1;
+    return this.#newest;
+  }
+
+  end(cohort: Cohort): void {
+    cohort.count -= 1;
+  }
+
+  /** No operation that runs now, or begins later, uses a layout before this epoch. */
+  get oldestEpoch(): number {
+    const { layout } = this.#cohorts.find(({ count }) => count > 0) ?? this.#clusterConfig();
+    return layout.epoch.number;
+  }
+
+  /**
+   * Call this before an operation succeeds. A rebalance may have removed every member that knew this coordinator-only
+   * node, and then the next rebalance has not waited for its operations.
+   *
+   * @throws KvError `starting-or-draining` with this outcome
+   */
+  checkNotOvertaken({ layout }: Cohort, outcome: Outcome): void {
+    if (this.#isMember || layout.transfer?.stage !== "moving") return;
+    if (this.#clusterConfig().layout.epoch.number <= layout.epoch.number + 1) return;
+    const detail = "one rebalance ended and another began during the request; retry";
+    throw new KvError("starting-or-draining", detail, { reason: "config-stale", outcome });
+  }
+}

@@ -1,0 +1,46 @@
+import type { NodeId } from "../ids.ts";
+import type { DrainReport } from "../messages/heartbeat.ts";
+
+/**
+ * Why a node may still run an operation that uses an earlier layout:
+ * - `unreachable`: it does not respond.
+ * - `older-release`: its release does not report its operations.
+ * - `outdated`: it does not have the current cluster configuration yet.
+ * - `requests`: it reports such an operation.
+ * - `coordinator`: it is a coordinator-only node, and has not reported the end of its operations.
+ * - `restarted`: it has restarted, and no longer knows which coordinator-only nodes it served.
+ */
+export interface UndrainedNode {
+  readonly node: NodeId;
+  readonly why: "unreachable" | "older-release" | "outdated" | DrainReport["cause"];
+}
+
+/** What a rebalance waits for before it copies or deletes records. */
+export interface DrainProgress {
+  readonly awaited: readonly UndrainedNode[];
+  /** The longest that the wait can still take; undefined until the layout is in effect. */
+  readonly leftMs: number | undefined;
+}
+
+/** The part of a member's heartbeat response that concerns the drain. */
+export interface DrainState {
+  readonly documentVersion: number;
+  readonly drain?: DrainReport | undefined;
+}
+
+/**
+ * @param state undefined if the member does not respond
+ * @returns undefined if neither the member nor a coordinator-only node that it serves uses a layout before `epoch`
+ */
+export function undrainedOf(
+  member: NodeId,
+  state: DrainState | undefined,
+  { epoch, version }: { readonly epoch: number; readonly version: number },
+): UndrainedNode | undefined {
+  if (state === undefined) return { node: member, why: "unreachable" };
+  const { documentVersion, drain } = state;
+  if (drain === undefined) return { node: member, why: "older-release" };
+  if (drain.oldestEpoch >= epoch) return undefined;
+  if (documentVersion < version) return { node: member, why: "outdated" };
+  return { node: drain.cause === "coordinator" ? drain.coordinator : member, why: drain.cause };
+}

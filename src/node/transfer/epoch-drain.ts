@@ -1,0 +1,104 @@
+import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
+import type { DrainReport } from "../../core/messages/heartbeat.ts";
+import { undrainedOf } from "../../core/plans/drain.ts";
+import type { DrainProgress, DrainState, UndrainedNode } from "../../core/plans/drain.ts";
+import { awakeNow } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Coordinators } from "../membership/coordinators.ts";
+
+export interface EpochDrainOptions {
+  readonly id: NodeId;
+  readonly requestTimeoutMaxMs: number;
+}
+
+interface EpochDrainModules {
+  /** Whether the current cluster configuration is in effect on all nodes. */
+  readonly checkInEffect: () => boolean;
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly coordinators: Pick<Coordinators, "drainReports">;
+  /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
+  readonly responseOf: (peer: NodeId) => DrainState | undefined;
+  readonly running: Pick<RunningOperations, "oldestEpoch">;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Decides when no operation that uses an earlier layout can succeed any more. Such an operation could write to a
+ * replica after it was copied, or read from one after its handoff cleanup.
+ *
+ * The current epoch is drained once it is in effect, and either every member reports that those operations have ended,
+ * or the longest request timeout has passed. Members that are declared dead or have left need not report, because no
+ * member accepts their requests while partitions move (see `PeerConnections`).
+ */
+export class EpochDrain {
+  readonly #options: EpochDrainOptions;
+  readonly #modules: EpochDrainModules;
+  /** The newest epoch that was found to be drained. */
+  #drained = 0;
+  /** When the wait for an epoch times out, by `awakeNow`: a step of the wall clock must not shorten it. */
+  #timeout: { readonly epoch: number; readonly at: number } | undefined;
+
+  constructor(options: EpochDrainOptions, modules: EpochDrainModules) {
+    this.#options = options;
+    this.#modules = modules;
+  }
+
+  /** What this node reports in heartbeat responses. */
+  get report(): DrainReport {
+    const { coordinators, running } = this.#modules;
+    return coordinators.drainReports.reduce(
+      (oldest, other) => (other.oldestEpoch < oldest.oldestEpoch ? other : oldest),
+      { oldestEpoch: running.oldestEpoch, cause: "requests" },
+    );
+  }
+
+  /** Checks whether the current epoch is drained, and records it if so. The timeout counts from the first such call. */
+  checkDrained(): boolean {
+    const { checkInEffect, clock, clusterConfig, telemetry } = this.#modules;
+    const epoch = clusterConfig().layout.epoch.number;
+    if (this.#drained === epoch) return true;
+    if (this.#timeout?.epoch !== epoch) {
+      if (!checkInEffect()) return false;
+      this.#timeout = { epoch, at: awakeNow(clock) + this.#options.requestTimeoutMaxMs };
+    }
+    const awaited = this.#awaited();
+    if (awaited.length > 0 && awakeNow(clock) < this.#timeout.at) return false;
+    this.#drained = epoch;
+    if (epoch > FIRST_EPOCH_NUMBER) {
+      const unreported = awaited.map(({ node, why }) => `${node} ${why}`);
+      const how = awaited.length === 0 ? "all nodes have reported" : "the timeout has passed";
+      telemetry.log.info({ epoch, unreported }, `requests of earlier layouts have ended: ${how}`);
+    }
+    return true;
+  }
+
+  /** undefined if no node is awaited. */
+  get progress(): DrainProgress | undefined {
+    const { clock, clusterConfig } = this.#modules;
+    const awaited = this.checkDrained() ? [] : this.#awaited();
+    if (awaited.length === 0) return undefined;
+    const { epoch, at = 0 } = this.#timeout ?? {};
+    const isTimed = epoch === clusterConfig().layout.epoch.number;
+    return { awaited, leftMs: isTimed ? Math.max(0, at - awakeNow(clock)) : undefined };
+  }
+
+  /** This node counts even if it has left the cluster, because its own cleanup must wait for its own operations. */
+  #awaited(): readonly UndrainedNode[] {
+    const { clusterConfig, responseOf } = this.#modules;
+    const { id } = this.#options;
+    const { layout, version } = clusterConfig();
+    const current = { epoch: layout.epoch.number, version };
+    const peers = layout.others(id).filter((peer) => !layout.isDead(peer));
+    const undrained = [
+      undrainedOf(id, { documentVersion: version, drain: this.report }, current),
+      ...peers.map((peer) => undrainedOf(peer, responseOf(peer), current)),
+    ].filter((one) => one !== undefined);
+    // Several members may name the same coordinator-only node.
+    return [...new Map(undrained.map((one) => [one.node, one])).values()];
+  }
+}
