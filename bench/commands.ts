@@ -105,9 +105,9 @@ export const COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
-    name: "backup",
-    summary: "duration of a full and of an incremental backup",
-    options: ["--keys 100000", "--rounds 3"],
+    name: "bulk",
+    summary: "time and memory of import, backup, restore and export; compares with an older commit",
+    options: ["--rows 150000", "--rounds 1", "--before COMMIT"],
   },
   {
     name: "counter",
