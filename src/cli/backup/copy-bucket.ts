@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import type { Bucket, ChangedValue, KeyValue, KvClient } from "../../client/client.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
@@ -85,7 +86,7 @@ export class BucketCopier {
       r: readQuorum(this.#bucket),
       ...this.#limits(),
     } as const;
-    for await (const { entries } of client.list(options)) {
+    for await (const { entries } of readAhead(client.list(options))) {
       for (const entry of entries) await this.#add(entry.key, contentsOf(entry));
     }
     this.#isFullCopy = true;
@@ -144,6 +145,19 @@ export class BucketCopier {
 /** An R that overlaps every write quorum, even if the bucket's own R is smaller. @returns undefined in strong mode, where every read does */
 export function readQuorum({ mode, n, r, w }: Bucket): number | undefined {
   return mode === "strong" ? undefined : Math.max(r, n - w + 1);
+}
+
+/** Requests the next page while the caller processes the current one. */
+async function* readAhead<Page>(pages: AsyncIterator<Page>): AsyncGenerator<Page> {
+  for (let page = await pages.next(); page.done !== true;) {
+    const next = pages.next();
+    // Prevents an unhandled rejection if the caller stops first.
+    next.catch(() => undefined);
+    // The request is sent only when the event loop runs.
+    await setImmediate();
+    yield page.value;
+    page = await next;
+  }
 }
 
 const DELETED: Content = { value: null, contentType: undefined, contentEncoding: undefined };

@@ -20,6 +20,7 @@ import { rowText } from "../rows/row.ts";
 import type { Choice } from "../rows/reading/reading.ts";
 import { openSink } from "../rows/sink.ts";
 import type { Sink } from "../rows/sink.ts";
+import { CONCURRENCY_DEFAULT } from "../rows/concurrency.ts";
 import type { Shell } from "../shell.ts";
 
 interface ExportFlags extends KeyFlags, Choice {
@@ -36,7 +37,12 @@ export function addExport(program: KvCommand, shell: Shell, wrapAction: ActionWr
     .description(DESCRIPTION)
     .requiredOption("--keys <FILE>", "file of the keys to export, - for stdin");
   addReadQuorum(addBucketOptions(addReadingOptions(command)))
-    .option("--concurrency <COUNT>", "keys read concurrently", parseConcurrency, 64)
+    .option(
+      "--concurrency <COUNT>",
+      "most keys read at a time",
+      parseConcurrency,
+      CONCURRENCY_DEFAULT,
+    )
     .examples(
       "kv ls -o jsonl > keys.jsonl && kv export copy.jsonl --keys keys.jsonl",
       "kv export copy.jsonl --keys cities.jsonl",

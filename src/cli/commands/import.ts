@@ -19,6 +19,7 @@ import { ROW_TIMEOUT_MS, RowClient } from "../rows/row-client.ts";
 import { RowErrors } from "../rows/row-errors.ts";
 import { openRowFile } from "../rows/row-file.ts";
 import { RowWriter } from "../rows/row-writer.ts";
+import { CONCURRENCY_DEFAULT } from "../rows/concurrency.ts";
 import type { Shell } from "../shell.ts";
 
 interface ImportFlags extends WriteFlags, Choice {
@@ -39,7 +40,12 @@ export function addImport(program: KvCommand, shell: Shell, wrapAction: ActionWr
     "column, or field of JSON objects, that is the value (default: value)",
   );
   addWriteOptions(addBucketOptions(command))
-    .option("--concurrency <COUNT>", "rows written concurrently", parseConcurrency, 64)
+    .option(
+      "--concurrency <COUNT>",
+      "most rows written at a time",
+      parseConcurrency,
+      CONCURRENCY_DEFAULT,
+    )
     .examples(
       "kv import cities.jsonl",
       "kv import orders.jsonl -b orders-copy     # wherever it was exported from",

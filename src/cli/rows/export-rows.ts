@@ -1,4 +1,5 @@
 import { contentsOf } from "../../client/responses/reading.ts";
+import type { Reading } from "../../client/responses/reading.ts";
 import { exitCodeOf } from "../exit-code.ts";
 import { ordered } from "./ordered.ts";
 import { Outage } from "./outage.ts";
@@ -7,10 +8,11 @@ import type { RowBuckets } from "./row-buckets.ts";
 import type { RowClient, RowGetOptions } from "./row-client.ts";
 import { parseKeyRow } from "./row.ts";
 import type { Row } from "./row.ts";
+import type { Concurrency } from "./concurrency.ts";
 
 export interface ExportOptions extends Pick<RowGetOptions, "r" | "timeoutMs"> {
   readonly buckets: RowBuckets;
-  readonly concurrency: number;
+  readonly concurrency: Concurrency;
   readonly signal: AbortSignal;
   readonly onRow: (row: Row) => Promise<void>;
   readonly onFailed: (entry: Entry, error: unknown) => Promise<void>;
@@ -43,19 +45,10 @@ export async function exportRows(
 ): Promise<ExportTally> {
   const tally = new ExportTally();
   const outage = new Outage(options);
-  const { r, timeoutMs, signal } = options;
-  const read = async (entry: Entry): Promise<Read> => {
-    try {
-      const { key, bucket: own } = parseKeyRow(entry.fields());
-      const bucket = options.buckets.of(own);
-      const reading = await client.get(key, { bucket, r, timeoutMs });
-      const contents = contentsOf(reading).toReversed();
-      return { entry, row: contents.length === 0 ? undefined : { bucket, key, contents } };
-    } catch (error) {
-      return { entry, error };
-    }
-  };
-  for await (const result of ordered(entries, options.concurrency, read)) {
+  const { concurrency, signal } = options;
+  // Values that are too large for a batch are read in the second, narrower stage, which limits the memory they take.
+  const prefetched = ordered(entries, concurrency.max, (entry) => prefetch(entry, client, options));
+  for await (const result of ordered(prefetched, concurrency.base, (read) => read())) {
     signal.throwIfAborted();
     if ("error" in result) {
       tally.failed += 1;
@@ -76,4 +69,24 @@ export async function exportRows(
     options.onDone(result.entry);
   }
   return tally;
+}
+
+/** @returns the function that completes the read */
+async function prefetch(
+  entry: Entry,
+  client: RowClient,
+  { buckets, r, timeoutMs }: ExportOptions,
+): Promise<() => Promise<Read>> {
+  try {
+    const { key, bucket: own } = parseKeyRow(entry.fields());
+    const bucket = buckets.of(own);
+    const get = await client.prefetch(key, { bucket, r, timeoutMs });
+    const readOf = (reading: Reading): Read => {
+      const contents = contentsOf(reading).toReversed();
+      return { entry, row: contents.length === 0 ? undefined : { bucket, key, contents } };
+    };
+    return () => get().then(readOf, (error: unknown) => ({ entry, error }));
+  } catch (error) {
+    return () => Promise.resolve({ entry, error });
+  }
 }

@@ -1,43 +1,65 @@
+/** While other groups are in progress, a partial group waits this long for more items. */
+const LINGER_MS = 5;
+
 interface Waiting<T, R> {
   readonly item: T;
   readonly resolve: (result: R) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** Batches the items that are added in the same turn of the event loop. */
+interface GroupLimits {
+  readonly itemsMax: number;
+  readonly bytesMax: number;
+}
+
+/**
+ * Collects items into groups. A full group starts at once. A partial one starts in the next turn of the event loop, or
+ * lingers if others are in progress: otherwise every pause in the input would split the groups for good.
+ */
 export class Groups<T, R> {
-  readonly #sizeMax: number;
+  readonly #limits: GroupLimits;
   readonly #work: (items: readonly T[]) => Promise<readonly R[]>;
   #waiting: Waiting<T, R>[] = [];
+  #bytes = 0;
+  #running = 0;
 
   /** @param work returns one result for each item, in the order of the items */
-  constructor(sizeMax: number, work: (items: readonly T[]) => Promise<readonly R[]>) {
-    this.#sizeMax = sizeMax;
+  constructor(limits: GroupLimits, work: (items: readonly T[]) => Promise<readonly R[]>) {
+    this.#limits = limits;
     this.#work = work;
   }
 
   /** Resolves with the item's own result; rejects when its whole group failed. */
-  add(item: T): Promise<R> {
+  add(item: T, bytes: number): Promise<R> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ item, resolve, reject });
-      if (this.#waiting.length === 1) setImmediate(() => this.#workAll());
+      if (this.#bytes + bytes > this.#limits.bytesMax) void this.#start(this.#waiting);
+      const group = this.#waiting;
+      group.push({ item, resolve, reject });
+      this.#bytes += bytes;
+      if (group.length === this.#limits.itemsMax) void this.#start(group);
+      else if (group.length === 1) this.#startSoon(group);
     });
   }
 
-  #workAll(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (let at = 0; at < waiting.length; at += this.#sizeMax) {
-      void this.#workOn(waiting.slice(at, at + this.#sizeMax));
-    }
+  #startSoon(group: readonly Waiting<T, R>[]): void {
+    const start = (): void => void this.#start(group);
+    if (this.#running === 0) setImmediate(start);
+    else setTimeout(start, LINGER_MS);
   }
 
-  async #workOn(group: readonly Waiting<T, R>[]): Promise<void> {
+  /** Does nothing if the group has already started. */
+  async #start(group: readonly Waiting<T, R>[]): Promise<void> {
+    if (group !== this.#waiting || group.length === 0) return;
+    this.#waiting = [];
+    this.#bytes = 0;
+    this.#running += 1;
     try {
       const results = await this.#work(group.map(({ item }) => item));
       for (const [at, result] of results.entries()) group[at]?.resolve(result);
     } catch (error) {
       for (const { reject } of group) reject(error);
+    } finally {
+      this.#running -= 1;
     }
   }
 }

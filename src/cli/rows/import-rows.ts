@@ -5,10 +5,12 @@ import type { RowBuckets } from "./row-buckets.ts";
 import type { Entry } from "./reading/entry.ts";
 import { parseRow } from "./row.ts";
 import type { BucketRow, RowResult } from "./row-writer.ts";
+import { WriteWindow } from "./write-window.ts";
+import type { Concurrency } from "./concurrency.ts";
 
 export interface ImportOptions<E extends Entry = Entry> {
   readonly buckets: RowBuckets;
-  readonly concurrency: number;
+  readonly concurrency: Concurrency;
   readonly signal: AbortSignal;
   readonly onRefused: (entry: E, error: unknown) => Promise<void>;
   /** Called after each row, whatever its outcome. */
@@ -46,16 +48,14 @@ export async function importRows<E extends Entry>(
 ): Promise<ImportTally> {
   const tally = new ImportTally();
   const outage = new Outage(options);
-  const { signal, concurrency } = options;
+  const { signal, buckets } = options;
+  const window = new WriteWindow(options.concurrency);
   const lastOfKey = new Map<string, Promise<unknown>>();
-  const writeRow = async (entry: E): Promise<void> => {
+  const writeRow = async (entry: E, row: BucketRow | Invalid): Promise<void> => {
     try {
-      const row = parseRow(entry.fields());
-      const { key } = row;
-      const bucket = options.buckets.of(row.bucket);
-      const { retried, expired } = await serialised(lastOfKey, `${bucket}/${latin1Text(key)}`, () =>
-        writer.write({ ...row, bucket }),
-      );
+      if ("error" in row) throw row.error;
+      const id = `${row.bucket}/${latin1Text(row.key)}`;
+      const { retried, expired } = await serialised(lastOfKey, id, () => writer.write(row));
       outage.done();
       if (expired) tally.expired += 1;
       else tally.imported += 1;
@@ -73,17 +73,43 @@ export async function importRows<E extends Entry>(
     }
     options.onDone(entry);
   };
-  const worker = async (): Promise<void> => {
-    while (tally.stopped === undefined) {
-      const next = await nextOf(entries, tally);
-      // Another worker may have stopped the import meanwhile.
-      if (next === undefined || tally.stopped !== undefined) break;
-      await writeRow(next);
-    }
-  };
-  await Promise.all(Array.from({ length: concurrency }, worker));
+  /** Errors of the callbacks, such as a closed stderr. */
+  const thrown: unknown[] = [];
+  const isStopped = (): boolean => tally.stopped !== undefined || thrown.length > 0;
+  while (!isStopped()) {
+    const entry = await nextOf(entries, tally);
+    if (entry === undefined) break;
+    const row = rowOf(entry, buckets);
+    const bytes = "error" in row ? 0 : valueBytesOf(row);
+    while (!window.hasCapacity(bytes)) await window.nextLeave();
+    if (isStopped()) break;
+    const leave = window.enter(bytes);
+    writeRow(entry, row).then(leave, (error: unknown) => {
+      thrown.push(error);
+      leave();
+    });
+  }
+  while (!window.isEmpty) await window.nextLeave();
+  if (thrown.length > 0) throw thrown[0];
   if (signal.aborted) tally.stopped = signal.reason;
   return tally;
+}
+
+interface Invalid {
+  readonly error: unknown;
+}
+
+function rowOf(entry: Entry, buckets: RowBuckets): BucketRow | Invalid {
+  try {
+    const { bucket, key, contents } = parseRow(entry.fields());
+    return { bucket: buckets.of(bucket), key, contents };
+  } catch (error) {
+    return { error };
+  }
+}
+
+function valueBytesOf({ contents }: BucketRow): number {
+  return contents.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
 }
 
 /** Does not reject when the file cannot be read any further: what was written until then is still reported. */

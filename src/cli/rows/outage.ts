@@ -1,5 +1,6 @@
 import { hasCode } from "../../core/errors.ts";
 import { MixedBuckets } from "./row-buckets.ts";
+import type { Concurrency } from "./concurrency.ts";
 
 /** The minimum run of failures that counts as an outage. A few consecutive keys may share replicas that are down. */
 const ROWS_MIN = 8;
@@ -9,8 +10,8 @@ export class Outage {
   readonly #rowsMax: number;
   #rows = 0;
 
-  constructor({ concurrency }: { readonly concurrency: number }) {
-    this.#rowsMax = Math.max(concurrency, ROWS_MIN);
+  constructor({ concurrency }: { readonly concurrency: Concurrency }) {
+    this.#rowsMax = Math.max(concurrency.base, ROWS_MIN);
   }
 
   /** Records a successful row. */

@@ -55,9 +55,10 @@ export class Progress {
   /** @param done `rows`: how many were done since the last call */
   row({ end, rows = 1 }: { readonly end: number; readonly rows?: number }): void {
     this.#rows += rows;
+    if (this.#bar === undefined) return;
     this.#bytes = Math.max(this.#bytes, end);
     const [rate, left] = [this.rowsPerSecond(), this.#left()];
-    this.#bar?.update(this.#bytes, { rows: this.#rows, rate, left });
+    this.#bar.update(this.#bytes, { rows: this.#rows, rate, left });
   }
 
   /** Extrapolates from the average rate since the start. Rows come in bursts, so the recent rate would mislead. */

@@ -4,9 +4,11 @@ import { contentsOf } from "../../client/responses/reading.ts";
 import type { Reading } from "../../client/responses/reading.ts";
 import type { Written } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
+import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import { openClient } from "../open-client.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { EndpointFlags } from "../settings/global-flags.ts";
+import { baseConcurrency } from "./concurrency.ts";
 import { Groups } from "./groups.ts";
 import { NodeClock } from "./node-clock.ts";
 
@@ -15,8 +17,8 @@ export const ROW_TIMEOUT_MS = 30_000;
 /** Only a row's timeout ends its attempts. The concurrency limits the load, not a retry budget. */
 export const RETRY_OPTIONS = { attemptsMax: 1_000, retryBurst: Infinity, attemptTimeoutMs: 5_000 };
 const REACH_TIMEOUT_MS = 2_000;
-/** Operations of one batch: as many as a node works on at a time. */
-const BATCH_ITEMS = 16;
+/** With these bytes of keys and values, the JSON of a batch stays below 1 MiB, up to which the proxies retry it. */
+const BATCH_LIMITS = { itemsMax: BATCH_ITEMS_MAX, bytesMax: 512 * 1024 };
 /** Larger values are not batched: converting them to or from JSON would block the node's other clients. */
 const BATCHED_BYTES_MAX = 16 * 1024;
 
@@ -39,7 +41,9 @@ export class RowClient implements AsyncDisposable {
   readonly #client: KvClient;
   /** Ends all calls. */
   readonly #signal: AbortSignal;
-  readonly #batches = new Groups(BATCH_ITEMS, (calls: readonly Call[]) => this.#send(calls));
+  /** Separate, so that reads do not wait for the fsync of writes. */
+  readonly #reads = new Groups(BATCH_LIMITS, (calls: readonly Call[]) => this.#send(calls));
+  readonly #writes = new Groups(BATCH_LIMITS, (calls: readonly Call[]) => this.#send(calls));
   /** False once a proxy, such as HAProxy, has rejected the batch route. */
   #batchesPass = true;
   readonly #clock: NodeClock;
@@ -66,8 +70,8 @@ export class RowClient implements AsyncDisposable {
     flags: EndpointFlags,
     { concurrency, signal }: { concurrency: number; signal: AbortSignal },
   ): Promise<RowClient> {
-    // The caller chooses the concurrency, not the client.
-    const client = await openClient(flags, { ...RETRY_OPTIONS, connectionsMax: concurrency });
+    const connectionsMax = baseConcurrency(concurrency);
+    const client = await openClient(flags, { ...RETRY_OPTIONS, connectionsMax });
     const options = { signal, timeoutMs: REACH_TIMEOUT_MS };
     try {
       const requests = endpointsOf(flags).map((endpoint) => client.ready(endpoint, options));
@@ -84,32 +88,51 @@ export class RowClient implements AsyncDisposable {
     }
   }
 
-  async get(key: Uint8Array, { timeoutMs, ...options }: RowGetOptions): Promise<Reading> {
+  async get(key: Uint8Array, options: RowGetOptions): Promise<Reading> {
+    return (await this.prefetch(key, options))();
+  }
+
+  /**
+   * Tries to read the key in a batch, whose response has a size limit.
+   *
+   * @returns a function that returns that result, or else reads the key on its own. The time until it is called does
+   * not count towards the timeout.
+   */
+  async prefetch(
+    key: Uint8Array,
+    { bucket, r, timeoutMs }: RowGetOptions,
+  ): Promise<() => Promise<Reading>> {
     const deadline = performance.now() + timeoutMs;
-    const call = { operation: { op: "get", key, ...options }, deadline } as const;
-    const result = await this.#inBatch(call, this.#bytesRead);
-    const reading =
-      result === undefined || result.kind === "failed" || result.kind === "written"
-        ? await this.#client.get(key, { ...options, ...this.#limits(deadline) })
-        : result;
-    this.#bytesRead = Math.max(0, ...contentsOf(reading).map(({ value }) => value?.length ?? 0));
-    return reading;
+    const call = { operation: { op: "get", key, bucket, r }, deadline } as const;
+    const result = this.#isBatched(this.#bytesRead)
+      ? await this.#reads.add(call, key.length + this.#bytesRead)
+      : undefined;
+    const limits = this.#limits(deadline);
+    return async () => {
+      const reading =
+        result === undefined || result.kind === "failed" || result.kind === "written"
+          ? await this.#client.get(key, { bucket, r, ...limits })
+          : result;
+      this.#bytesRead = Math.max(0, ...contentsOf(reading).map(({ value }) => value?.length ?? 0));
+      return reading;
+    };
   }
 
   /** @param value null: deletes the key */
-  async put(
-    key: Uint8Array,
-    value: Uint8Array | null,
-    { timeoutMs, ...others }: RowPutOptions,
-  ): Promise<Written> {
+  async put(key: Uint8Array, value: Uint8Array | null, given: RowPutOptions): Promise<Written> {
+    const { timeoutMs, writeId = crypto.randomUUID(), ...options } = given;
     const deadline = performance.now() + timeoutMs;
-    const options = { ...others, writeId: others.writeId ?? crypto.randomUUID() };
     const operation: BatchOperation =
-      value === null ? { op: "delete", key, ...options } : { op: "put", key, value, ...options };
-    const result = await this.#inBatch({ operation, deadline }, value?.length ?? 0);
+      value === null
+        ? { op: "delete", key, writeId, ...options }
+        : { op: "put", key, value, writeId, ...options };
+    const bytes = value?.length ?? 0;
+    const result = this.#isBatched(bytes)
+      ? await this.#writes.add({ operation, deadline }, key.length + bytes)
+      : undefined;
     if (result?.kind === "written") return result;
     const repeats = result?.kind === "failed" && result.error.outcome === "unknown";
-    const again = { ...options, repeats, ...this.#limits(deadline) };
+    const again = { ...options, writeId, repeats, ...this.#limits(deadline) };
     const written = await (value === null
       ? this.#client.delete(key, again)
       : this.#client.put(key, value, again));
@@ -133,12 +156,11 @@ export class RowClient implements AsyncDisposable {
     return { timeoutMs: Math.max(1, deadline - performance.now()), signal: this.#signal };
   }
 
-  /** @returns undefined if the operation was not batched and must be sent on its own */
-  async #inBatch(call: Call, bytes: number): Promise<BatchResult | undefined> {
-    const goesAlone = !this.#batchesPass || bytes > BATCHED_BYTES_MAX;
-    return goesAlone ? undefined : this.#batches.add(call);
+  #isBatched(valueBytes: number): boolean {
+    return this.#batchesPass && valueBytes <= BATCHED_BYTES_MAX;
   }
 
+  /** @returns undefined for an operation that must be sent on its own */
   async #send(calls: readonly Call[]): Promise<readonly (BatchResult | undefined)[]> {
     if (calls.length === 1) return [undefined];
     const { timeoutMs, signal } = this.#limits(Math.min(...calls.map(({ deadline }) => deadline)));

@@ -72,7 +72,7 @@ export class RowWriter {
     let retried = false;
     for (const [stored, content] of contents.entries()) {
       try {
-        const { attempts } = await this.#store(row, content, { ...guard, timeoutMs: leftMs() });
+        const { attempts } = await this.#store(row, content, { timeoutMs: leftMs(), ...guard });
         retried ||= attempts > 1;
       } catch (error) {
         throw stored === 0 ? error : cutShort(error, `${stored} of ${count} siblings are stored`);

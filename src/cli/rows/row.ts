@@ -40,6 +40,7 @@ const KEY_FIELDS = ["bucket", "key", "key64"];
 const CONTENT_FIELDS = ["value", "value64", "contentType", "contentEncoding", "expiresAt", "ttl"];
 /** All that a table may have a column for. */
 export const ROW_FIELDS: readonly string[] = [...KEY_FIELDS, ...CONTENT_FIELDS];
+const JSON_FIELDS = [...ROW_FIELDS, "siblings"];
 const DELETED: Content = { value: null, contentType: undefined, contentEncoding: undefined };
 
 /**
@@ -48,9 +49,12 @@ const DELETED: Content = { value: null, contentType: undefined, contentEncoding:
  * for a delete.
  */
 export function parseRow(fields: Fields): Row {
-  checkFields(fields, [...ROW_FIELDS, "siblings"]);
+  checkFields(fields, JSON_FIELDS);
   const siblings = fields.get("siblings");
-  if (siblings === undefined) return { ...keyRowOf(fields), contents: [contentOf(fields)] };
+  if (siblings === undefined) {
+    const { bucket, key } = keyRowOf(fields);
+    return { bucket, key, contents: [contentOf(fields)] };
+  }
   checkFields(fields, [...KEY_FIELDS, "siblings"], "beside 'siblings'");
   if (!Array.isArray(siblings) || siblings.length === 0) {
     throw malformed(`'siblings' is not a list such as [{"value": "text"}, {"value": null}]`);
@@ -60,7 +64,7 @@ export function parseRow(fields: Fields): Row {
 
 /** Takes the rows of an import too, and ignores their values. */
 export function parseKeyRow(fields: Fields): KeyRow {
-  checkFields(fields, [...ROW_FIELDS, "siblings"]);
+  checkFields(fields, JSON_FIELDS);
   return keyRowOf(fields);
 }
 

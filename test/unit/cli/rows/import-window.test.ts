@@ -1,0 +1,59 @@
+import { setImmediate } from "node:timers/promises";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { ADAPTIVE } from "../../../../src/cli/rows/concurrency.ts";
+import { Groups } from "../../../../src/cli/rows/groups.ts";
+import { importRows } from "../../../../src/cli/rows/import-rows.ts";
+import { RowBuckets } from "../../../../src/cli/rows/row-buckets.ts";
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ["performance", "setTimeout"] }));
+afterEach(() => void vi.useRealTimers());
+
+/** The most rows in flight, if each write takes `writeMs`. */
+async function peakOf({ rows, value, writeMs }: { rows: number; value: string; writeMs: number }) {
+  async function* entries() {
+    for (let at = 0; at < rows; at++) {
+      const fields = new Map(Object.entries({ key: `k${at}`, value }));
+      yield { where: "", end: 0, fields: () => fields };
+    }
+  }
+  let [inFlight, peak] = [0, 0];
+  const write = async () => {
+    peak = Math.max(peak, ++inFlight);
+    await new Promise((resolve) => void setTimeout(resolve, writeMs));
+    inFlight -= 1;
+    return { retried: false, expired: false };
+  };
+  const options = {
+    buckets: new RowBuckets({ bucket: "default", isTyped: false }),
+    concurrency: ADAPTIVE,
+    signal: new AbortController().signal,
+    onRefused: () => Promise.resolve(),
+    onDone: () => undefined,
+  };
+  const tally = importRows(entries(), { write }, options);
+  await vi.runAllTimersAsync();
+  expect((await tally).imported).toBe(rows);
+  return peak;
+}
+
+test("1,024 small rows are in flight if the cluster is fast, and 64 if it is slow", async () => {
+  expect(await peakOf({ rows: 2_500, value: "v", writeMs: 10 })).toBe(1_024);
+  expect(await peakOf({ rows: 300, value: "v", writeMs: 2_000 })).toBe(64);
+});
+
+test("at most 32 MiB of values are in flight", async () => {
+  expect(await peakOf({ rows: 50, value: "x".repeat(1024 * 1024), writeMs: 10 })).toBe(32);
+});
+
+test("a group ends at its item or byte limit, and a partial one lingers while others run", async () => {
+  const started: (readonly number[])[] = [];
+  const groups = new Groups({ itemsMax: 3, bytesMax: 10 }, (items: readonly number[]) => {
+    started.push(items);
+    return new Promise<never>(() => {});
+  });
+  for (const bytes of [1, 1, 1, 6, 5]) void groups.add(bytes, bytes);
+  await setImmediate();
+  void groups.add(2, 2);
+  vi.runAllTimers();
+  expect(started).toEqual([[1, 1, 1], [6], [5, 2]]);
+});
