@@ -39,7 +39,9 @@ function print(builds: readonly Build[]): void {
     for (const { name, rounds } of builds) {
       const of = (field: keyof Cost): number[] => rounds.map((round) => round[step][field]);
       // Round by round, because the speed of a shared machine drifts.
-      const ratios = of("seconds").map((seconds, at) => (baseline[at]?.[step].seconds ?? 0) / seconds);
+      const ratios = of("seconds").map(
+        (seconds, at) => (baseline[at]?.[step].seconds ?? 0) / seconds,
+      );
       printRow([
         step,
         name,

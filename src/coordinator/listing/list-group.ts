@@ -26,6 +26,8 @@ export interface GroupPlan {
   readonly aliveAt: HlcTimestamp;
   /** Collects the sizes of the values; undefined if they are not wanted. */
   readonly sizes?: ListedSizes | undefined;
+  /** Asks the replicas to list small records in full. */
+  readonly withValues?: boolean | undefined;
 }
 
 /**
@@ -102,7 +104,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     entriesMax: number,
     modules: RoundModules,
   ): Promise<GroupListing | undefined> {
-    const { aliveAt, deadline } = this.#plan;
+    const { aliveAt, deadline, withValues } = this.#plan;
     const { clock, replicas } = modules;
     const isUp = (node: NodeId): boolean => replicas.isPrompt(node);
     const able = this.#replicas.filter((node) => replicas.knows(node, "live-lists"));
@@ -112,7 +114,8 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const queried = hasOthers ? able.filter(isUp) : able;
     if (queried.length < this.#plan.r + this.#extra) return undefined;
     const until = hasOthers ? (clock.now() + deadline.at) / 2 : deadline.at;
-    const live = await this.#query(able, { entriesMax, aliveAt }, modules, until);
+    // Only this request asks for values, because it alone shows whether every replica of the quorum has the key.
+    const live = await this.#query(able, { entriesMax, aliveAt, withValues }, modules, until);
     if (live.end === "deadline" && !hasOthers) throw this.#failure(live);
     if (live.end !== "met") return undefined;
     const merged = mergeLive(live.quorum.pages);
@@ -131,7 +134,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
 
   async #query(
     replicas: readonly NodeId[],
-    queried: Pick<ListRequest, "entriesMax" | "aliveAt" | "keys">,
+    queried: Pick<ListRequest, "entriesMax" | "aliveAt" | "keys" | "withValues">,
     modules: RoundModules,
     until: Instant = this.#plan.deadline.at,
   ): Promise<RoundResult> {

@@ -1,3 +1,4 @@
+import { KvError } from "../../core/errors.ts";
 import type { CursorTokens } from "../../core/listing/cursor-tokens.ts";
 import type { ListRequest, ListResult, ReadResult } from "../../ports/operations.ts";
 import type { Admission } from "../admission/admission.ts";
@@ -15,8 +16,8 @@ interface ListValuesModules extends ReadValuesModules {
 }
 
 /**
- * Returns a page of keys with their values. The keys are listed first and then read normally. Keys that do not fit, or
- * cannot be read in time, are left for the next page.
+ * Returns a page of keys with their values. Small values on which the replicas agree come with the listing; the other
+ * keys are then read normally. Keys that do not fit, or cannot be read in time, are left for the next page.
  *
  * @throws KvError when not even the first key could be read
  */
@@ -29,8 +30,12 @@ export async function listValues(
   const begun = clock.now();
   const timeoutMs = admission.timeoutMs(request.timeoutMs);
   const listed = await listings.list(request);
-  const results = await readValues(
-    listed.keys.map((key) => ({
+  const { known } = listed;
+  const unknown = listed.keys.filter((_, at) => known[at] === undefined);
+  const knownBytes = known.reduce((sum, it) => sum + (it?.version?.content?.value.length ?? 0), 0);
+  const bytesMax = VALUES_BYTES_MAX - knownBytes;
+  const read = await readValues(
+    unknown.map((key) => ({
       kind: "read",
       bucket,
       key,
@@ -40,9 +45,15 @@ export async function listValues(
       traceparent,
       span,
     })),
-    { bytesMax: VALUES_BYTES_MAX, lastBatchAt: begun + timeoutMs / 2, endsAt: begun + timeoutMs },
+    { bytesMax, lastBatchAt: begun + timeoutMs / 2, endsAt: begun + timeoutMs },
     modules,
-  );
+  ).catch((error: unknown) => {
+    if (known[0] === undefined || !(error instanceof KvError)) throw error;
+    return [];
+  });
+  const rest = read.values();
+  const all = listed.keys.map((_, at) => known[at] ?? rest.next().value);
+  const results = all.includes(undefined) ? all.slice(0, all.indexOf(undefined)) : all;
   const keys = listed.keys.filter((_, at) => hasValue(results[at]));
   const values = results.filter(hasValue);
   const acked = Math.min(listed.quorum.acked, ...values.map(({ quorum }) => quorum.acked));
@@ -51,7 +62,7 @@ export async function listValues(
   return { keys, values, cursor, session: listed.session, quorum: { ...listed.quorum, acked } };
 }
 
-function hasValue(result: ReadResult | undefined): boolean {
+function hasValue(result: ReadResult | undefined): result is ReadResult {
   if (result === undefined) return false;
   const { version, expired, siblings } = result;
   return siblings.length > 1 || (version?.content !== undefined && !expired);

@@ -2,13 +2,15 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Key } from "../../core/ids.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import type { ListedMetadata } from "../../core/listing/listed-metadata.ts";
+import { agreedRecord } from "../../core/listing/listed-values.ts";
 import { LIST_ENTRIES_MAX, mergePages } from "../../core/listing/merge-pages.ts";
 import { replicaGroups } from "../../core/listing/replica-groups.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { isLive } from "../../core/version/view.ts";
+import { isLive, viewOf } from "../../core/version/view.ts";
+import type { RecordView } from "../../core/version/view.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { Hedging } from "../rounds/hedging.ts";
 import { ListGroup } from "./list-group.ts";
@@ -42,6 +44,8 @@ export interface ListedPage {
   readonly keys: readonly Key[];
   /** For each key, if the plan has `sizes`; otherwise empty. */
   readonly metadata: readonly ListedMetadata[];
+  /** For each key, if the plan has `withValues`: what a read would return, or undefined if the key must be read. */
+  readonly views: readonly (RecordView | undefined)[];
   /** The last key examined, whether listed or not; undefined at the end of the range. */
   readonly last: Key | undefined;
   /** The minimum number of replicas that responded for each key. */
@@ -104,6 +108,7 @@ async function queryFurther(
 class Page implements ListedPage {
   readonly keys: Key[] = [];
   readonly metadata: ListedMetadata[] = [];
+  readonly views: (RecordView | undefined)[] = [];
   last: Key | undefined;
   acked = Infinity;
   isOver = false;
@@ -127,7 +132,7 @@ class Page implements ListedPage {
 
   /** Adds keys up to the last one that all groups cover. */
   add(groups: readonly ListGroup[]): void {
-    const { clock, limit, sizes } = this.#plan;
+    const { clock, limit, sizes, withValues } = this.#plan;
     this.acked = Math.min(...groups.map(({ acked }) => acked));
     const now = this.#timestamps.latest(
       groups.reduce((max, it) => (it.clock > max ? it.clock : max), clock),
@@ -136,10 +141,13 @@ class Page implements ListedPage {
     for (const [at, { key, values }] of entries.entries()) {
       this.last = key;
       this.#seen += 1;
-      const merged = this.#merged(key, values.flat());
+      const records = values.flat();
+      const agreed = agreedRecord(records);
+      const merged = agreed ?? this.#merged(key, records);
       if (merged === undefined || !isLive(merged, now)) continue;
       this.keys.push(key);
       if (sizes !== undefined) this.metadata.push(sizes.metadataOf(key, merged, now));
+      if (withValues === true) this.views.push(agreed && viewOf(agreed, now));
       this.#bytes += key.length;
       if (this.keys.length < limit && this.#bytes < PAGE_BYTES_MAX) continue;
       this.isOver = true;

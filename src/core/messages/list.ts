@@ -25,6 +25,8 @@ export interface ListRequest {
   readonly withRecent: boolean;
   /** Includes the size of each record's values. Requires the feature `list-sizes`. */
   readonly withSizes?: boolean | undefined;
+  /** With `aliveAt`: includes small records in full; see `listing/listed-values.ts`. Requires the feature `list-values`. */
+  readonly withValues?: boolean | undefined;
   /**
    * Omits keys that are deleted or expired at this timestamp, so the page may extend far beyond its last entry. Like
    * `keys`, this requires the replica to support the feature `live-lists`.
@@ -46,13 +48,14 @@ const PAGE_ENDS = 0x55;
 const PAGE_REACHES = 0x66;
 const WITH_RECENT = 1;
 const WITH_SIZES = 2;
+const WITH_VALUES = 4;
 const BITMAP_BYTES = PARTITION_COUNT / 8;
 /** The two length fields before an entry's key and record. */
 const LENGTHS_BYTES = 6;
 
 export function encodeList(
   writer: ByteWriter,
-  { range, partitions, entriesMax, withRecent, withSizes, aliveAt, keys }: ListRequest,
+  { range, partitions, entriesMax, withRecent, withSizes, withValues, aliveAt, keys }: ListRequest,
 ): void {
   const { bucket, prefix, after = EMPTY_BYTES } = range;
   writer.shortText(bucket);
@@ -61,7 +64,11 @@ export function encodeList(
     writer.bytes(bytes);
   }
   writer.u16(entriesMax);
-  writer.u8((withRecent ? WITH_RECENT : 0) | (withSizes === true ? WITH_SIZES : 0));
+  writer.u8(
+    (withRecent ? WITH_RECENT : 0) |
+      (withSizes === true ? WITH_SIZES : 0) |
+      (withValues === true ? WITH_VALUES : 0),
+  );
   const bitmap = new Uint8Array(BITMAP_BYTES);
   for (const partition of partitions) {
     bitmap[partition >> 3] = (bitmap[partition >> 3] ?? 0) | (1 << (partition & 7));
@@ -95,7 +102,7 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
     throw new DecodeError("key too long");
   }
   if (entriesMax < 1 || entriesMax > LIST_ENTRIES_MAX) throw new DecodeError("invalid page size");
-  if (flags > (WITH_RECENT | WITH_SIZES)) throw new DecodeError("invalid flag");
+  if (flags > (WITH_RECENT | WITH_SIZES | WITH_VALUES)) throw new DecodeError("invalid flag");
   const range = { bucket, prefix, after: after.length === 0 ? undefined : (after as Key) };
   const partitions = partitionsOf(bitmap);
   const request = {
@@ -104,6 +111,7 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
     entriesMax,
     withRecent: (flags & WITH_RECENT) !== 0,
     ...((flags & WITH_SIZES) !== 0 && { withSizes: true }),
+    ...((flags & WITH_VALUES) !== 0 && { withValues: true }),
   };
   if (aliveAt !== undefined) return { ...request, aliveAt };
   if (keys === undefined) return request;

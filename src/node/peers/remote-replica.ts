@@ -242,8 +242,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<ListResponse>,
     span?: Span,
   ): void {
-    const knowsSizes = isKnownTo(this.#modules.membership.introductionOf(this.#node), "list-sizes");
-    const list = knowsSizes ? request : { ...request, withSizes: false };
+    const peer = this.#modules.membership.introductionOf(this.#node);
+    const withSizes = request.withSizes && isKnownTo(peer, "list-sizes");
+    const withValues = request.withValues && isKnownTo(peer, "list-values");
+    const list = { ...request, withSizes, withValues };
     const decode = (payload: Uint8Array) => decodeListResponse(payload, list);
     this.#query({ kind: "list", list }, deadline, decode, onResponse, span);
   }

@@ -2,6 +2,7 @@ import type { ReplicaResponse, Failure, OnResponse } from "../../core/response.t
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { isWithin } from "../../core/listing/key-range.ts";
+import { LISTED_RECORD_BYTES_MAX } from "../../core/listing/listed-values.ts";
 import type { OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
 import { listEntryBytes } from "../../core/messages/list.ts";
 import type { ListRequest } from "../../core/messages/list.ts";
@@ -141,7 +142,15 @@ export class Lister {
   }
 
   async #pageFor(request: ListRequest, deadline: Instant): Promise<Page | Failure> {
-    const { range, partitions, entriesMax: keysMax, aliveAt, keys, withSizes } = request;
+    const {
+      range,
+      partitions,
+      entriesMax: keysMax,
+      aliveAt,
+      keys,
+      withSizes,
+      withValues,
+    } = request;
     const refusal = (): Failure | undefined => this.#refusal(deadline);
     if (keys !== undefined) {
       const found = { keys: keys.map((key) => recordKey(range.bucket, key)), ended: true };
@@ -154,13 +163,15 @@ export class Lister {
     }
     if (aliveAt === undefined) return this.#read(request, deadline);
     if (!this.#heavy.has(range.bucket)) {
-      const bounds = { answerBytesMax: RESPONSE_BYTES_MAX, deadline, refusal };
+      const valueBytesMax = withValues === true ? keysMax * LISTED_RECORD_BYTES_MAX : 0;
+      const bounds = { answerBytesMax: RESPONSE_BYTES_MAX + valueBytesMax, deadline, refusal };
       const live = await this.#liveFinder.find({
         range,
         partitions,
         keysMax,
         aliveAt,
         withSizes,
+        withValues,
         ...bounds,
       });
       if (live !== "heavy") return live;

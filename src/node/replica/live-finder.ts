@@ -3,6 +3,7 @@ import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Key } from "../../core/ids.ts";
 import { boundsIn } from "../../core/listing/key-range.ts";
+import { isListedInFull } from "../../core/listing/listed-values.ts";
 import { LiveKeys } from "../../core/listing/live-keys.ts";
 import type { LiveRun } from "../../core/listing/live-keys.ts";
 import type { OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
@@ -16,10 +17,11 @@ import { decodeMetadataRecord, MetadataRecord } from "../../core/version/metadat
 import { valueBytesOf } from "../../core/version/value-bytes.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { MetadataStorage, StoragePage } from "../../ports/storage.ts";
+import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storage.ts";
 import { DeadRuns } from "./dead-runs.ts";
 import { DAMAGED } from "./key-finder.ts";
 import type { KeyQuery } from "./key-finder.ts";
+import { ReadAhead } from "./read-ahead.ts";
 import type { RecordCache } from "../store/record-cache.ts";
 import { NEWER } from "../store/stored-records.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
@@ -39,12 +41,23 @@ const PAGE_BYTES = 32 * 1024 * 1024;
 const TIME_SHARE = 0.25;
 /** How far the budget used may exceed the share of partitions done. The margin grows by this with each shortening. */
 const AHEAD = 0.25;
+/** Reading ahead pays only if a page takes at most this many records from a partition, of at most this mean size. */
+const FEW_RECORDS = 16;
+const SMALL_BYTES = 1_024;
 
 interface LiveKeyQuery extends KeyQuery {
   readonly aliveAt: HlcTimestamp;
   readonly withSizes?: boolean | undefined;
+  readonly withValues?: boolean | undefined;
   readonly deadline: Instant;
   readonly answerBytesMax: number;
+}
+
+interface PartitionScan {
+  readonly partition: number;
+  /** The last key of the page; undefined if it is not known yet. */
+  readonly through: Key | undefined;
+  readonly readsAhead: boolean;
 }
 
 interface ReadRun extends LiveRun<KvRecord> {
@@ -66,10 +79,12 @@ interface LiveFinderModules {
 export class LiveFinder {
   readonly #modules: LiveFinderModules;
   readonly #dead: DeadRuns;
+  readonly #readAhead: ReadAhead;
 
   constructor(modules: LiveFinderModules) {
     this.#modules = modules;
     this.#dead = new DeadRuns(modules);
+    this.#readAhead = new ReadAhead(modules);
   }
 
   /**
@@ -86,8 +101,10 @@ export class LiveFinder {
       if (failure !== undefined) return failure;
       const some = partitions.slice(done, done + count);
       const { through } = keys;
+      // Most listings end with their first page.
+      const readsAhead = requested.range.after !== undefined && cost.isSparse;
       const runs = await Promise.all(
-        some.map((partition) => this.#read(partition, through, requested)),
+        some.map((partition) => this.#read({ partition, through, readsAhead }, requested)),
       );
       for (const run of runs) {
         if ("kind" in run) return run;
@@ -104,24 +121,13 @@ export class LiveFinder {
     return keys.page(listEntryBytes, answerBytesMax);
   }
 
-  async #read(
-    partition: number,
-    through: Key | undefined,
-    requested: LiveKeyQuery,
-  ): Promise<ReadRun | Failure> {
-    const { range, partitions, aliveAt } = requested;
+  async #read(scan: PartitionScan, requested: LiveKeyQuery): Promise<ReadRun | Failure> {
+    const { partition, through } = scan;
+    const { range, aliveAt } = requested;
     const { after, before } = boundsIn(range, partition, through);
     const begun = this.#dead.begin(partition, after, aliveAt);
     if (compareBytes(begun.after, before) >= 0) return { live: [], reach: undefined, entries: [] };
-    const share = Math.ceil(PASSED_MAX / partitions.length);
-    const page = await this.#modules.storage.scanMetadata(
-      { after: begun.after, before },
-      {
-        // The first partitions determine where the page ends. The others have about as many records up to that key.
-        entriesMax: through === undefined ? Math.min(share, RUN_RECORDS_MAX) : RUN_RECORDS_MAX,
-        bytesMax: RUN_BYTES_MAX,
-      },
-    );
+    const page = await this.#scan(scan, { after: begun.after, before }, requested);
     const { entries, ended, damaged } = page;
     const live = damaged ? DAMAGED : await this.#liveEntries(entries, requested);
     if ("kind" in live) return live;
@@ -134,10 +140,28 @@ export class LiveFinder {
     return { live, reach: ended ? undefined : keyOf(last), entries };
   }
 
+  async #scan(
+    { partition, through, readsAhead }: PartitionScan,
+    bounds: ScanRange,
+    { range, partitions }: LiveKeyQuery,
+  ): Promise<StoragePage> {
+    let page = this.#readAhead.lookUp(partition, bounds);
+    if (page === undefined && readsAhead && through !== undefined) {
+      page = await this.#readAhead.fill(partition, bounds, boundsIn(range, partition).before);
+    }
+    if (page !== undefined) return page;
+    const share = Math.ceil(PASSED_MAX / partitions.length);
+    return this.#modules.storage.scanMetadata(bounds, {
+      // The first partitions determine where the page ends. The others have about as many records up to that key.
+      entriesMax: through === undefined ? Math.min(share, RUN_RECORDS_MAX) : RUN_RECORDS_MAX,
+      bytesMax: RUN_BYTES_MAX,
+    });
+  }
+
   /** The metadata of the live records, or a failure if one of the records cannot be decoded. */
   async #liveEntries(
     entries: StoragePage["entries"],
-    { aliveAt, withSizes }: LiveKeyQuery,
+    { aliveAt, withSizes, withValues }: LiveKeyQuery,
   ): Promise<readonly PageEntry<KvRecord>[] | Failure> {
     const live: PageEntry<KvRecord>[] = [];
     for (const { key, value } of entries) {
@@ -149,7 +173,9 @@ export class LiveFinder {
       if (record === undefined) continue;
       if (record.kind !== "record") return record;
       if (!isLive(record, aliveAt)) continue;
-      const entry = { key: keyOfRecordKey(address), value: metadataOf(address, record) };
+      const isFull = withValues === true && isListedInFull(record);
+      const listed = isFull ? record : metadataOf(address, record);
+      const entry = { key: keyOfRecordKey(address), value: listed };
       if (withSizes === true) {
         const sized = stored.kind === "metadata" ? stored : new MetadataRecord(record);
         live.push({ ...entry, valueBytes: valueBytesOf(sized) });
@@ -188,6 +214,11 @@ class PageCost {
     for (const { value } of entries) this.#bytes += value.length;
     this.#records += entries.length;
     if (entries.length > 1) this.#sample = entries;
+  }
+
+  /** Whether the page takes only a few small records from each partition. */
+  get isSparse(): boolean {
+    return this.#sample.length <= FEW_RECORDS && this.#bytes <= SMALL_BYTES * this.#records;
   }
 
   get isHeavy(): boolean {

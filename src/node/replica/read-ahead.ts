@@ -1,0 +1,91 @@
+import { compareBytes } from "../../core/encoding/bytes.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { MetadataStorage, ScanBounds, ScanRange, StoragePage } from "../../ports/storage.ts";
+import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
+
+/** About 16 full pages. One run is kept per partition, so all of them take about 16 MiB at most. */
+const RUN: ScanBounds = { entriesMax: 64, bytesMax: 64 * 1024 };
+/** Runs expire after this time, because disk corruption is detected only when records are read again. */
+const RUN_MS_MAX = 5_000;
+
+/** The first entries of a range. */
+interface Run extends ScanRange, Pick<StoragePage, "entries" | "ended"> {
+  readonly ticket: ReadTicket;
+  readonly readAt: Instant;
+}
+
+interface ReadAheadModules {
+  /** Its tickets show whether a partition may have been written since it was read. */
+  readonly cache: Pick<RecordCache, "partitionTicket">;
+  readonly clock: Pick<Clock, "now">;
+  readonly storage: Pick<MetadataStorage, "scanMetadata">;
+}
+
+/**
+ * Keeps the records that the next pages of a listing will need. A page takes only about four records from each
+ * partition, and opening an iterator costs far more than reading them. Any write to a partition invalidates its run.
+ */
+export class ReadAhead {
+  readonly #modules: ReadAheadModules;
+  readonly #runs = new Map<number, Run>();
+
+  constructor(modules: ReadAheadModules) {
+    this.#modules = modules;
+  }
+
+  /** @returns all entries of the range; undefined if they have not been read, or may be outdated */
+  lookUp(partition: number, range: ScanRange): StoragePage | undefined {
+    const { cache, clock } = this.#modules;
+    const run = this.#runs.get(partition);
+    if (run === undefined) return undefined;
+    const isValid =
+      run.ticket === cache.partitionTicket(partition) && clock.now() - run.readAt <= RUN_MS_MAX;
+    if (isValid) return pageIn(run, range);
+    this.#runs.delete(partition);
+    return undefined;
+  }
+
+  /**
+   * Reads the range and what follows it, up to `end`.
+   *
+   * @returns all entries of the range; undefined if there are too many, or the scan met corruption, possibly beyond it
+   * @throws StorageError
+   */
+  async fill(
+    partition: number,
+    range: ScanRange,
+    end: Uint8Array,
+  ): Promise<StoragePage | undefined> {
+    const { cache, clock, storage } = this.#modules;
+    const [ticket, readAt] = [cache.partitionTicket(partition), clock.now()];
+    const { after } = range;
+    const { entries, ended, damaged } = await storage.scanMetadata({ after, before: end }, RUN);
+    if (damaged) return undefined;
+    const run = { after, before: end, entries, ended, ticket, readAt };
+    // A scan may exceed its byte limit by one record of any size.
+    const isSmall = entries.every(({ value }) => value.length <= RUN.bytesMax);
+    if (isSmall) this.#runs.set(partition, run);
+    return pageIn(run, range);
+  }
+}
+
+function pageIn(run: Run, { after, before }: ScanRange): StoragePage | undefined {
+  const reach = run.ended ? run.before : run.entries.at(-1)?.key;
+  if (reach === undefined || compareBytes(reach, before) < 0) return undefined;
+  if (compareBytes(after, run.after) < 0) return undefined;
+  const from = partitionPoint(run.entries, (key) => compareBytes(key, after) <= 0);
+  const to = partitionPoint(run.entries, (key) => compareBytes(key, before) < 0);
+  return { entries: run.entries.slice(from, to), ended: true, damaged: false };
+}
+
+/** Binary search: the number of leading entries whose keys pass the test. */
+function partitionPoint(entries: Run["entries"], passes: (key: Uint8Array) => boolean): number {
+  let [low, high] = [0, entries.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    const entry = entries[middle];
+    if (entry !== undefined && passes(entry.key)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

@@ -1,0 +1,63 @@
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { ReadAhead } from "../../../../src/node/replica/read-ahead.ts";
+import type { ScanBounds, ScanRange } from "../../../../src/ports/storage.ts";
+
+/** The storage has the even numbers below 200 as keys. */
+const ENTRIES = Array.from({ length: 100 }, (_, at) => ({
+  key: Uint8Array.of(2 * at),
+  value: Uint8Array.of(at),
+}));
+const END = Uint8Array.of(255);
+
+function rangeOf(after: number, before: number): ScanRange {
+  return { after: Uint8Array.of(after), before: Uint8Array.of(before) };
+}
+
+function entriesIn({ after, before }: ScanRange) {
+  return ENTRIES.filter(
+    ({ key }) => Buffer.compare(key, after) > 0 && Buffer.compare(key, before) < 0,
+  );
+}
+
+function open() {
+  const state = { ticket: 0, now: 0, damaged: false };
+  const scanMetadata = async (range: ScanRange, { entriesMax }: ScanBounds) => {
+    const all = entriesIn(range);
+    const { damaged } = state;
+    return { entries: all.slice(0, entriesMax), ended: all.length <= entriesMax, damaged };
+  };
+  const readAhead = new ReadAhead({
+    cache: { partitionTicket: () => state.ticket },
+    clock: { now: () => state.now },
+    storage: { scanMetadata },
+  });
+  return { state, readAhead };
+}
+
+test("a range is served completely or not at all", async () => {
+  const byte = fc.nat(254);
+  await fc.assert(
+    fc.asyncProperty(byte, byte, byte, async (from, after, before) => {
+      const { readAhead } = open();
+      await readAhead.fill(0, rangeOf(from, from + 1), END);
+      const page = readAhead.lookUp(0, rangeOf(after, before));
+      if (page !== undefined) expect(page.entries).toEqual(entriesIn(rangeOf(after, before)));
+    }),
+  );
+});
+
+test.for([{ ticket: 1 }, { now: 5_001 }])("later ranges are served until %o", async (change) => {
+  const { state, readAhead } = open();
+  await readAhead.fill(0, rangeOf(0, 9), END);
+  expect(readAhead.lookUp(0, rangeOf(8, 17))?.entries).toHaveLength(4);
+  Object.assign(state, change);
+  expect(readAhead.lookUp(0, rangeOf(8, 17))).toBeUndefined();
+});
+
+test("a scan that met corruption is neither served nor kept", async () => {
+  const { state, readAhead } = open();
+  state.damaged = true;
+  expect(await readAhead.fill(0, rangeOf(0, 9), END)).toBeUndefined();
+  expect(readAhead.lookUp(0, rangeOf(0, 9))).toBeUndefined();
+});
