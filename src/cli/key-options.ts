@@ -7,6 +7,8 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { GlobalFlags } from "./settings/global-flags.ts";
 import type { KvCommand } from "./kv-command.ts";
 import { SETTINGS, docOf, wholeNumberOf } from "./settings/table.ts";
+import { ADAPTIVE } from "./rows/concurrency.ts";
+import type { Concurrency } from "./rows/concurrency.ts";
 
 /** Flags of the commands that read or write keys. */
 export interface KeyFlags extends GlobalFlags {
@@ -126,9 +128,16 @@ export function quorum(text: string): QuorumChoice {
 /** Each concurrent row costs memory, even before the first one is read. */
 const CONCURRENCY_MAX = 10_000;
 
-export function parseConcurrency(text: string): number {
+/** @param what such as "rows written" */
+export function concurrencyOption(what: string): Option {
+  return new Option("--concurrency <COUNT>", `${what} concurrently`)
+    .argParser(parseConcurrency)
+    .default(ADAPTIVE, `adapts, from ${ADAPTIVE.base} to ${ADAPTIVE.max}`);
+}
+
+function parseConcurrency(text: string): Concurrency {
   const value = wholeNumber(text);
-  if (value <= CONCURRENCY_MAX) return value;
+  if (value <= CONCURRENCY_MAX) return { base: value, max: value };
   throw new InvalidArgumentError(`It must be at most ${CONCURRENCY_MAX}.`);
 }
 

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
 import { exitCodeOf, exitCodeOfAll } from "../exit-code.ts";
-import { addBucketOptions, addReadQuorum, parseConcurrency } from "../key-options.ts";
+import { addBucketOptions, addReadQuorum, concurrencyOption } from "../key-options.ts";
 import type { KeyFlags } from "../key-options.ts";
 import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
@@ -20,13 +20,13 @@ import { rowText } from "../rows/row.ts";
 import type { Choice } from "../rows/reading/reading.ts";
 import { openSink } from "../rows/sink.ts";
 import type { Sink } from "../rows/sink.ts";
-import { CONCURRENCY_DEFAULT } from "../rows/concurrency.ts";
 import type { Shell } from "../shell.ts";
+import type { Concurrency } from "../rows/concurrency.ts";
 
 interface ExportFlags extends KeyFlags, Choice {
   readonly keys: string;
   readonly r?: QuorumChoice;
-  readonly concurrency: number;
+  readonly concurrency: Concurrency;
 }
 
 export function addExport(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -37,12 +37,7 @@ export function addExport(program: KvCommand, shell: Shell, wrapAction: ActionWr
     .description(DESCRIPTION)
     .requiredOption("--keys <FILE>", "file of the keys to export, - for stdin");
   addReadQuorum(addBucketOptions(addReadingOptions(command)))
-    .option(
-      "--concurrency <COUNT>",
-      "most keys read at a time",
-      parseConcurrency,
-      CONCURRENCY_DEFAULT,
-    )
+    .addOption(concurrencyOption("keys read"))
     .examples(
       "kv ls -o jsonl > keys.jsonl && kv export copy.jsonl --keys keys.jsonl",
       "kv export copy.jsonl --keys cities.jsonl",

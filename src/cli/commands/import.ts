@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { CliError } from "../exit-code.ts";
-import { addBucketOptions, addWriteOptions, parseConcurrency } from "../key-options.ts";
+import { addBucketOptions, addWriteOptions, concurrencyOption } from "../key-options.ts";
 import type { WriteFlags } from "../key-options.ts";
 import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
@@ -19,11 +19,11 @@ import { ROW_TIMEOUT_MS, RowClient } from "../rows/row-client.ts";
 import { RowErrors } from "../rows/row-errors.ts";
 import { openRowFile } from "../rows/row-file.ts";
 import { RowWriter } from "../rows/row-writer.ts";
-import { CONCURRENCY_DEFAULT } from "../rows/concurrency.ts";
 import type { Shell } from "../shell.ts";
+import type { Concurrency } from "../rows/concurrency.ts";
 
 interface ImportFlags extends WriteFlags, Choice {
-  readonly concurrency: number;
+  readonly concurrency: Concurrency;
   readonly dryRun?: boolean;
 }
 
@@ -40,12 +40,7 @@ export function addImport(program: KvCommand, shell: Shell, wrapAction: ActionWr
     "column, or field of JSON objects, that is the value (default: value)",
   );
   addWriteOptions(addBucketOptions(command))
-    .option(
-      "--concurrency <COUNT>",
-      "most rows written at a time",
-      parseConcurrency,
-      CONCURRENCY_DEFAULT,
-    )
+    .addOption(concurrencyOption("rows written"))
     .examples(
       "kv import cities.jsonl",
       "kv import orders.jsonl -b orders-copy     # wherever it was exported from",

@@ -8,9 +8,9 @@ import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import { openClient } from "../open-client.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { EndpointFlags } from "../settings/global-flags.ts";
-import { baseConcurrency } from "./concurrency.ts";
 import { Groups } from "./groups.ts";
 import { NodeClock } from "./node-clock.ts";
+import type { Concurrency } from "./concurrency.ts";
 
 /** Long enough to outlast the restart of a node. */
 export const ROW_TIMEOUT_MS = 30_000;
@@ -63,14 +63,13 @@ export class RowClient implements AsyncDisposable {
    * First checks that some endpoint responds: otherwise a mistyped one would be noticed only after the whole timeout of
    * a row.
    *
-   * @param options `concurrency`: how many calls are made at the same time, at most
    * @throws KvError `unreachable`.
    */
   static async open(
     flags: EndpointFlags,
-    { concurrency, signal }: { concurrency: number; signal: AbortSignal },
+    { concurrency, signal }: { concurrency: Concurrency; signal: AbortSignal },
   ): Promise<RowClient> {
-    const connectionsMax = baseConcurrency(concurrency);
+    const connectionsMax = concurrency.base;
     const client = await openClient(flags, { ...RETRY_OPTIONS, connectionsMax });
     const options = { signal, timeoutMs: REACH_TIMEOUT_MS };
     try {

@@ -5,7 +5,7 @@ import type { Concurrency } from "./concurrency.ts";
 const BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * Limits the rows that are being written, by count and by size. The count grows to `concurrency` only while rows are
+ * Limits the rows that are being written, by count and by size. The count grows only while rows are
  * stored quickly, so that they do not time out in the queues of a slow cluster. It supports one waiter at a time.
  */
 export class WriteWindow {

@@ -16,9 +16,10 @@ import { parseRow } from "../../rows/row.ts";
 import type { LatestRows } from "../latest-rows.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { RowNumbers } from "../row-numbers.ts";
+import type { Concurrency } from "../../rows/concurrency.ts";
 
 interface DeleteOptions {
-  readonly concurrency: number;
+  readonly concurrency: Concurrency;
   /** Counts, and deletes nothing. */
   readonly dryRun: boolean;
 }

@@ -15,13 +15,14 @@ import { applyDeletes } from "./restore-deletes.ts";
 import type { DeleteCounts } from "./restore-deletes.ts";
 import { restoreRows } from "./restore-rows.ts";
 import type { Existing } from "./restore-writer.ts";
+import type { Concurrency } from "../../rows/concurrency.ts";
 
 export interface KeysFlags extends GlobalFlags {
   readonly existing?: Existing;
   readonly applyDeletes?: boolean;
   readonly as?: string;
   readonly from: number;
-  readonly concurrency: number;
+  readonly concurrency: Concurrency;
 }
 
 interface Job {

@@ -12,10 +12,11 @@ import { ResumePoint } from "./places.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { RestoreWriter } from "./restore-writer.ts";
 import type { Existing } from "./restore-writer.ts";
+import type { Concurrency } from "../../rows/concurrency.ts";
 
 interface RestoreOptions {
   readonly existing: Existing;
-  readonly concurrency: number;
+  readonly concurrency: Concurrency;
   /** The first part to be restored. */
   readonly from: number;
   /** If set, all rows go into this bucket, whichever bucket they name. */

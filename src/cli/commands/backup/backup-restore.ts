@@ -15,12 +15,11 @@ import { awaitTokenFloor } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { ActionWrapper } from "../../action-wrapper.ts";
-import { parseConcurrency, wholeNumber } from "../../key-options.ts";
+import { concurrencyOption, wholeNumber } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
 import { endpointsOf } from "../../settings/global-flags.ts";
-import { CONCURRENCY_DEFAULT } from "../../rows/concurrency.ts";
 import type { Shell } from "../../shell.ts";
 
 interface RestoreFlags extends KeysFlags {
@@ -45,12 +44,7 @@ export function addBackupRestore(group: KvCommand, shell: Shell, wrapAction: Act
     .option("--only <BUCKET>", "restore only this bucket")
     .option("--as <NAME>", "with --only: restore it under this name")
     .option("--from <PART>", "resume an interrupted restore at this part", wholeNumber, 1)
-    .option(
-      "--concurrency <COUNT>",
-      "most keys written at a time",
-      parseConcurrency,
-      CONCURRENCY_DEFAULT,
-    )
+    .addOption(concurrencyOption("keys written"))
     .option(
       "--token-floor <TOKEN>",
       "the highest fencing token in use; 0 skips the check",

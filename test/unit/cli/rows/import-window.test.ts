@@ -37,7 +37,7 @@ async function peakOf({ rows, value, writeMs }: { rows: number; value: string; w
 }
 
 test("1,024 small rows are in flight if the cluster is fast, and 64 if it is slow", async () => {
-  expect(await peakOf({ rows: 2_500, value: "v", writeMs: 10 })).toBe(1_024);
+  expect(await peakOf({ rows: 2_100, value: "v", writeMs: 10 })).toBe(1_024);
   expect(await peakOf({ rows: 300, value: "v", writeMs: 2_000 })).toBe(64);
 });
 

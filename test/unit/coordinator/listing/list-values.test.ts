@@ -65,3 +65,59 @@ describe("a listing with values (N=3 R=W=2)", () => {
     ]);
   });
 });
+
+describe("small values in an lww bucket (N=3 R=W=2)", () => {
+  const keys = Array.from({ length: 900 }, (_, i) => `key-${String(i).padStart(3, "0")}`);
+  const fill = (cluster: VirtualCluster) =>
+    cluster.run(Promise.all(keys.map((key) => cluster.node(1).put(key, "old", { w: 3 }))));
+
+  test("come with the listing, without a read", async () => {
+    const cluster = await VirtualCluster.open();
+    await fill(cluster);
+    cluster.requests.length = 0;
+    expect((await pagesOf(cluster, {})).flatMap(entriesOf)).toEqual(
+      keys.map((key) => [key, "old"]),
+    );
+    expect(cluster.requests.filter(({ kind }) => /^(read|digest)/.test(kind))).toEqual([]);
+  });
+
+  test("are read and repaired if the replicas list different ones", async () => {
+    const cluster = await VirtualCluster.open();
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    await cluster.run(Promise.all(["a", "b", "c"].map((key) => n1.put(key, "old", { w: 3 }))));
+    cluster.silence([n1]);
+    await cluster.run(n2.put("b", "new"));
+    cluster.unsilence([n1]);
+    cluster.silence([n3]);
+    const page = await cluster.run(n1.list({ withValues: true }));
+    expect(entriesOf(page).map(([, value]) => value)).toEqual(["old", "new", "old"]);
+    expect(cluster.stored("b")).toEqual(["new", "new", "new"]);
+  });
+
+  test("are current although the replicas have read ahead of the page", async () => {
+    const cluster = await VirtualCluster.open();
+    await fill(cluster);
+    const node = cluster.node(1);
+    const pageAfter = (cursor: string | undefined) =>
+      cluster.run(node.list({ cursor, limit: 300, withValues: true }));
+    const second = await pageAfter((await pageAfter(undefined)).cursor);
+    const changed = keys.slice(600, 620);
+    await cluster.run(Promise.all(changed.map((key) => node.put(key, "new", { w: 3 }))));
+    expect(entriesOf(await pageAfter(second.cursor))).toEqual(
+      keys.slice(600).map((key) => [key, changed.includes(key) ? "new" : "old"]),
+    );
+  });
+
+  test("are not requested from a member of release 0.5.0", async () => {
+    const cluster = VirtualCluster.stopped();
+    const n3 = cluster.node(3);
+    n3.pretence = { release: "0.5.0", features: ["live-lists", "newer-formats", "reports"] };
+    await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
+    await cluster.connected();
+    await cluster.whole();
+    await cluster.run(cluster.node(1).put("a", "value", { w: 3 }));
+    const page = await cluster.run(cluster.node(1).list({ withValues: true, r: 3 }));
+    expect(entriesOf(page)).toEqual([["a", "value"]]);
+    expect(cluster.requests.filter(({ to, list }) => to === n3.id && list?.withValues)).toEqual([]);
+  });
+});
