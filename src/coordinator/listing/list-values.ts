@@ -30,7 +30,7 @@ export async function listValues(
   const begun = clock.now();
   const timeoutMs = admission.timeoutMs(request.timeoutMs);
   const listed = await listings.list(request);
-  const { known } = listed;
+  const { known = [] } = listed;
   const unknown = listed.keys.filter((_, at) => known[at] === undefined);
   const knownBytes = known.reduce((sum, it) => sum + (it?.version?.content?.value.length ?? 0), 0);
   const bytesMax = VALUES_BYTES_MAX - knownBytes;

@@ -30,7 +30,7 @@ interface ListingsModules extends ListModules {
 
 export interface Listed extends ListResult {
   /** With `withValues`, for each key: its value if the replicas listed it, or undefined if it must still be read. */
-  readonly known: readonly (ReadResult | undefined)[];
+  readonly known?: readonly (ReadResult | undefined)[];
 }
 
 /** Lists buckets page by page. It keeps no state between pages: the client carries the cursor. */
@@ -101,7 +101,7 @@ export class Listings {
         cursor: last === undefined ? undefined : cursors.tokenOf({ bucket, prefix }, last),
         session: session === undefined ? undefined : sessions.tokenOf(session),
         quorum,
-        known: views.map((view) => view && resultOf(view, quorum)),
+        ...(withValues && { known: views.map((view) => view && resultOf(view, quorum)) }),
       };
     };
     return this.#limit.run(() => admission.run(facts, page));
