@@ -8,11 +8,11 @@ import type { KnownHeaders } from "./known-headers.ts";
 /** Limit on the request line and headers together. */
 const HEAD_LENGTH_MAX = 4 * 1024;
 /**
- * Matches requests for a key or a listing. Excludes `wait`: a long poll must notice when its client disconnects, and a
- * paused socket hides that.
+ * Matches requests for a key, a listing or a batch. Excludes `wait`: a long poll must notice when its client
+ * disconnects, and a paused socket hides that.
  */
 const REQUEST_LINE =
-  /^(GET|PUT|DELETE|PATCH|POST) (\/v1\/kv(?:64)?\/[\w.~%!$&'()*+,;=:@/-]+(?:\?(?!(?:.*&)?wait\b)[\w.~%!$&'()*+,;=:@/?-]*)?) HTTP\/1\.1$/;
+  /^(GET|PUT|DELETE|PATCH|POST) (\/v1\/(?:batch|kv(?:64)?\/[\w.~%!$&'()*+,;=:@/-]+)(?:\?(?!(?:.*&)?wait\b)[\w.~%!$&'()*+,;=:@/?-]*)?) HTTP\/1\.1$/;
 const EMPTY_LINE = "\r\n\r\n";
 
 interface Parts {
@@ -75,8 +75,9 @@ export class RequestReader {
     if (method === undefined || url === undefined) return undefined;
     const known = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
     if (known === undefined) return undefined;
-    // Left to node:http: a PUT without a known, non-zero length, any other method with a body, and large bodies.
-    if (known.bodyBytes > 0 !== (method === "PUT") || known.bodyBytes > UNCOUNTED_BYTES_MAX) {
+    // Left to node:http: a PUT or batch without a known, non-zero length, any other request with a body, large bodies.
+    const hasBody = method === "PUT" || (method === "POST" && url.startsWith("/v1/batch"));
+    if (known.bodyBytes > 0 !== hasBody || known.bodyBytes > UNCOUNTED_BYTES_MAX) {
       return undefined;
     }
     const missing = known.bodyBytes - (bytes.length - headersEnd);

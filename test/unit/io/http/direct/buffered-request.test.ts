@@ -25,6 +25,14 @@ test("whole, plain requests for keys are read", () => {
   expect(read(`DELETE /v1/kv64/b/YQ?w=1 HTTP/1.1\r\n${HOST}\r\n`)?.url).toBe("/v1/kv64/b/YQ?w=1");
 });
 
+test("a short batch is read, so that it does not move its connection to node:http", () => {
+  const rest = ` HTTP/1.1\r\n${HOST}Content-Length: 2\r\n\r\n{}`;
+  expect(read(`POST /v1/batch?timeout=9${rest}`)?.takeBody()).toHaveLength(2);
+  for (const line of ["POST /v1/batches", "GET /v1/batch", "POST /v1/kv/b/k"]) {
+    expect(read(line + rest)).toBeUndefined();
+  }
+});
+
 test("a request of Java's HttpClient is read, and its offer of HTTP/2 is ignored", () => {
   const offer =
     "Connection: Upgrade, HTTP2-Settings\r\nHTTP2-Settings: AAEAAEAA\r\nUpgrade: h2c\r\n";

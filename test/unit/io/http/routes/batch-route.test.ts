@@ -23,7 +23,7 @@ function found(value: Uint8Array): BatchResult {
 
 const WRITTEN: BatchResult = {
   kind: "write",
-  result: { version: identity, context: "c", quorum },
+  result: { version: identity, context: "c", quorum, fencingToken: 7 },
 };
 const ABSENT: BatchResult = {
   kind: "read",
@@ -161,7 +161,7 @@ describe("POST /v1/batch", () => {
         status: 404,
         error: expect.objectContaining({ code: "key-not-found", deleted: false, acked: 3 }),
       },
-      { status: 204, writeId: "w-1", etag, context: "c", quorum },
+      { status: 204, writeId: "w-1", etag, context: "c", quorum, fencingToken: 7 },
       {
         status: 504,
         error: expect.objectContaining({
