@@ -1,6 +1,6 @@
-import { Buffer } from "node:buffer";
 import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
 import { base64url, latin1Text } from "../../core/encoding/bytes.ts";
+import { Buffer } from "../../core/encoding/native/buffer.ts";
 import { KvError } from "../../core/errors.ts";
 import { parseBucketName, parseKey } from "../../core/ids.ts";
 import { isTextOrBytes, shown } from "../arguments.ts";

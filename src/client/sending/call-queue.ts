@@ -1,3 +1,4 @@
+// Imported, because the fake timers of an application's tests replace the globals and would hold calls back.
 import { nextTick } from "node:process";
 import { setImmediate as afterIo } from "node:timers";
 import type { Pool } from "undici";

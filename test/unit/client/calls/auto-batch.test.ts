@@ -82,6 +82,41 @@ test("connectionsMax, if set, limits the calls in flight, in batches too", async
   expect(sizesAt(node)).toEqual([5, 5, 5, 5]);
 });
 
+test("a busy client coalesces the calls of a whole event loop turn", async () => {
+  await using node = await FakeNode.open(() => "hang", takesBatches(succeeds));
+  await using client = new KvClient({ endpoints: node.url, timeoutMs: 1e7 });
+  const control = new AbortController();
+  const hanging = times(16, (key) => client.get(key, { signal: control.signal }));
+  await eventually(() => expect(sizesAt(node)).toEqual([16]));
+  const calls = [];
+  for (let tick = 0; tick < 4; tick++) {
+    calls.push(client.get("k"));
+    await new Promise((resolve) => process.nextTick(resolve));
+  }
+  await Promise.all(calls);
+  control.abort(new Error("enough"));
+  await expect(hanging).rejects.toThrow("enough");
+  expect(sizesAt(node)).toEqual([16, 4]);
+});
+
+test("waitingMax counts calls that lack capacity, not those that wait for the end of the tick", async () => {
+  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using client = new KvClient({ endpoints: node.url, connectionsMax: 8, waitingMax: 4 });
+  const ends = await times(13, (key) => client.get(key).then(({ kind }) => kind, factsOf));
+  expect(ends.filter((end) => end !== "value")).toMatchObject([{ code: "overloaded" }]);
+});
+
+test("a node that is draining fails the calls of a batch over, and is avoided", async () => {
+  await manualClock();
+  await using draining = await FakeNode.open(takesBatches(() => problem("starting-or-draining")));
+  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using client = new KvClient({ endpoints: [draining.url, node.url] }, instant().modules);
+  await times(4, (key) => client.put(key, "v"));
+  await times(4, (key) => client.put(key, "v"));
+  await times(4, (key) => client.put(key, "v"));
+  expect([sizesAt(draining), sizesAt(node)]).toEqual([[4], [1, 1, 1, 1, 4, 4]]);
+});
+
 test("aborting calls of a batch ends them at once; close waits for the others", async () => {
   await manualClock();
   const gate = new EventEmitter();
@@ -147,7 +182,12 @@ test("a read that does not fit into the batch's response is resent alone", async
   const full = takesBatches(() => problem("batch-too-large"));
   await using node = await FakeNode.open(full, succeeds);
   await using client = new KvClient({ endpoints: node.url, attemptsMax: 1 });
-  expect(await times(4, async (key) => (await client.get(key)).text())).toEqual([..."vvvv"]);
+  expect(await times(4, async (key) => (await client.get(key)).text())).toEqual([
+    "v",
+    "v",
+    "v",
+    "v",
+  ]);
 });
 
 test("large values end the batching of reads, also when they exceed answerBytesMax together", async () => {
