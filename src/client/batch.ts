@@ -29,7 +29,8 @@ import type { CounterVersions } from "./calls/counter-versions.ts";
 import { limitedOf, mayRepeat } from "./calls/increment-call.ts";
 import { touchTtlOf } from "./calls/touch-call.ts";
 import { unsupported } from "./responses/update-refusal.ts";
-import { keyBytes, textBytes } from "./calls/target.ts";
+import { keyBytes } from "./calls/target.ts";
+import { textBytes } from "./text-bytes.ts";
 
 interface Keyed {
   readonly key: string | Uint8Array;

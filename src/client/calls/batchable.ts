@@ -5,7 +5,7 @@ import type { JsonObject } from "../responses/response.ts";
 import type { Batchable } from "../sending/call.ts";
 import { SHARED_START } from "./call-options.ts";
 import type { GetOptions, PutOptions } from "./call-options.ts";
-import { textBytes } from "./target.ts";
+import { textBytes } from "../text-bytes.ts";
 import type { WriteCall } from "./write-call.ts";
 
 /** A larger value gains little from a batch, and is cheaper as a request body than as JSON. */

@@ -1,9 +1,9 @@
 import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
 import { base64url, latin1Text } from "../../core/encoding/bytes.ts";
-import { Buffer } from "../../core/encoding/native/buffer.ts";
 import { KvError } from "../../core/errors.ts";
 import { parseBucketName, parseKey } from "../../core/ids.ts";
 import { isTextOrBytes, shown } from "../arguments.ts";
+import { textBytes } from "../text-bytes.ts";
 
 /** Path and query of a key. */
 export function targetOf(
@@ -66,9 +66,4 @@ export function keyBytes(key: string | Uint8Array): Uint8Array {
       "the key is not valid Unicode (it has a lone surrogate); pass arbitrary bytes as a Uint8Array",
     );
   return textBytes(key);
-}
-
-/** UTF-8 in a pooled Buffer, which is several times cheaper than a `TextEncoder`'s allocation. */
-export function textBytes(text: string): Uint8Array {
-  return Buffer.from(text);
 }

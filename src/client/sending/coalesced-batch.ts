@@ -1,7 +1,7 @@
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import { KvError } from "../../core/errors.ts";
 import type { ErrorCode } from "../../core/errors.ts";
-import { textBytes } from "../calls/target.ts";
+import { textBytes } from "../text-bytes.ts";
 import { resultsOf } from "../responses/batch-results.ts";
 import { isoOf } from "../responses/reading.ts";
 import { isJsonObject, problemOf, refusalOf, refusalOfProblem } from "../responses/response.ts";
