@@ -14,7 +14,7 @@ import { needsFormer } from "../support/former/release.ts";
 import { controlSeeds, huntMutants } from "./campaigns/mutants.ts";
 import { nightly } from "./campaigns/nightly.ts";
 import { SCHEDULES } from "./directed/schedules.ts";
-import { statesText } from "./states/required-states.ts";
+import { requiredStates, statesText } from "./states/required-states.ts";
 import { drawScenario } from "./scenario/scenario.ts";
 import type { Scenario, Wanted } from "./scenario/scenario.ts";
 import { shrink } from "./campaigns/shrink.ts";
@@ -37,7 +37,7 @@ Simulates clusters deterministically on virtual time, and checks their guarantee
       --mode lww | siblings | strong   use only buckets of this mode
       --workload register | set | counter | churn | sessions | forgetting | members |
                           buckets | coordinators | followers | lone-faults | rests | upgrade |
-                          increment | lock
+                          increment | lock | batches
       --traces                print each run's trace hash; equal hashes mean equal behaviour
   --seed 42 [--trace]         run one seed; --trace prints every event
   --config FILE.json          run one scenario, in the form that a failure prints
@@ -131,7 +131,7 @@ function wanted(): Wanted {
   if ((workload === "increment" || workload === "lock") && (mode() ?? "strong") !== "strong") {
     throw new Error(`--workload ${workload} needs --mode strong, not '${values.mode}'`);
   }
-  if (workload !== undefined && workload !== "upgrade") {
+  if (workload !== undefined && workload !== "upgrade" && workload !== "batches") {
     return { mode: mode(), workload: parseWorkload(workload) };
   }
   const upgrades = needsFormer();
@@ -246,7 +246,9 @@ async function startCampaign(name: string, signal: AbortSignal): Promise<boolean
   };
   if (name === "nightly") {
     const seeds = asked.seeds ?? SEEDS_NIGHTLY;
-    return nightly({ ...common, seeds, args: scenarioArgs(), out: values.out });
+    const args = scenarioArgs();
+    const required = args.length > 0 ? requiredStates(asked.wanted) : undefined;
+    return nightly({ ...common, seeds, args, required, out: values.out });
   }
   if (name !== "control") throw new Error(`--campaign must be nightly or control, not '${name}'`);
   let passed = true;
@@ -255,7 +257,7 @@ async function startCampaign(name: string, signal: AbortSignal): Promise<boolean
     const args = ["--mode", mode, "--workload", "register"];
     const seeds = asked.seeds ?? controlSeeds(mode);
     const out = `${values.out}-control-${mode}`;
-    passed = (await nightly({ ...common, seeds, args, out })) && passed;
+    passed = (await nightly({ ...common, seeds, args, required: [], out })) && passed;
   }
   return passed;
 }

@@ -24,6 +24,8 @@ export interface NightlyOptions {
   readonly jobs: number | undefined;
   /** Additional arguments for every chunk. */
   readonly args: readonly string[];
+  /** If `args` fix a mode or workload, other states are unreachable, so these replace the minimum counts. */
+  readonly required: readonly string[] | undefined;
   readonly out: string;
   readonly commit: string;
   readonly now: () => number;
@@ -67,8 +69,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
   };
   await Promise.all(Array.from({ length: jobs }, worker));
   const total = summed(reports);
-  // With a fixed mode or workload, the states of the other modes and workloads are unreachable.
-  const below = options.args.length > 0 || signal.aborted ? [] : belowFloors(total.counts, seeds);
+  const below = signal.aborted ? [] : belowFloors(total.counts, seeds, options.required);
   const result: NightlyResult = {
     format: 1,
     commit: options.commit,

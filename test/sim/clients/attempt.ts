@@ -83,14 +83,18 @@ interface Request {
   readonly machine: SupervisedMachine;
   /** Sent with the request, and replaced by the token in the response. */
   readonly token?: SessionToken | undefined;
+  /** The batch that carries the request to the machine; undefined if it is sent alone. */
+  readonly batch?: KeyOperations | undefined;
 }
+
+export type KeyOperations = Pick<Operations, "read" | "write">;
 
 /** Makes one attempt at an operation through one node, and adds it to the history when it ends. */
 export function attempt(
   world: World,
-  { client, plan, machine, token }: Request,
+  { client, plan, machine, token, batch }: Request,
 ): Promise<Operation> {
-  const { operations } = machine;
+  const operations = batch ?? machine.operations;
   if (operations === undefined) throw new Error("the machine takes requests");
   const { time, scenario, trace, sometimes } = world;
   const wallMs = machine.clock.wallMs();
@@ -234,7 +238,7 @@ async function perform(
     plan,
     operations,
     session,
-  }: { plan: Plan; operations: Operations; session: string | undefined },
+  }: { plan: Plan; operations: KeyOperations; session: string | undefined },
 ): Promise<Told> {
   const isRegister = isStrong(scenario);
   const isSized = !isRegister && plan.sizedByBucket !== true && scenario.changesN !== true;

@@ -11,6 +11,13 @@ const TTL_SECONDS_MAX = 3;
 const CHURN: readonly Plan["kind"][] = ["put", "get", "delete", "get"];
 const SESSION_STEPS = 8;
 const SESSION_KEYS = 3;
+/**
+ * A client's longest backoff after a rejection. Without it, a few isolated nodes would use up the
+ * run's operations.
+ */
+export const REFUSED_PAUSE_MS = 200;
+/** The maximum number of attempts per write. */
+export const ATTEMPTS_MAX = 4;
 
 /** The next operation of a client. No other operation has this `id`. */
 export function nextPlan(scenario: Scenario, client: Client, id: string): Plan {
@@ -64,6 +71,11 @@ function ofKind(plan: Plan, kind: Plan["kind"], { r, w }: Scenario): Plan {
     return { ...plan, kind, ttlSeconds: kind === "put" ? plan.ttlSeconds : undefined };
   }
   return { ...plan, kind, r, w, ttlSeconds: undefined };
+}
+
+/** The same write id with other content, which is invalid. */
+export function withOtherContent(plan: Plan): Plan {
+  return { ...plan, kind: "put", value: `${plan.value} again` };
 }
 
 export function timeoutMs(rng: Client["rng"]): number {

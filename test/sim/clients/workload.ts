@@ -2,39 +2,35 @@ import type { History, Operation } from "../../../src/checker/history.ts";
 import { NEW_SESSION } from "../../../src/core/session/session-tokens.ts";
 import { attempt } from "./attempt.ts";
 import type { Plan } from "./attempt.ts";
+import { BatchSender } from "./batch-sender.ts";
 import type { Client } from "./client.ts";
 import { Collections } from "./collections.ts";
 import { Conditions, presentAfter } from "./conditions.ts";
 import { Contexts } from "./contexts.ts";
 import { NO_VERSION } from "../../../src/harness/workload/etags.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
-import { nextPlan } from "./plans.ts";
+import { ATTEMPTS_MAX, nextPlan, REFUSED_PAUSE_MS, withOtherContent } from "./plans.ts";
 import type { World } from "../world/world.ts";
 
-/**
- * A client's longest backoff after a rejection. Without it, a few isolated nodes would use up the
- * run's operations.
- */
-const REFUSED_PAUSE_MS = 200;
 /**
  * Clients start no operation after this much virtual time. If all machines lose power several times
  * a second, an operation takes a second; a run that then completes fewer operations is slow, not
  * stuck.
  */
 const WORK_MS_MAX = 300_000;
-/** The maximum number of attempts per write. */
-const ATTEMPTS_MAX = 4;
 
 /** The clients of a run. Each performs operations sequentially, through any node that is up. */
 export class Workload {
   readonly #world: World;
   readonly #collections: Collections | undefined;
   #begun = 0;
+  /** The start of a run whose faults begin later. */
+  #faultless = { operations: 0, untilMs: 0 };
   #clientsLeft: number;
 
   constructor(world: World) {
     this.#world = world;
-    const { clients, workload } = world.scenario;
+    const { batches, clients, workload } = world.scenario;
     if (workload === "set" || workload === "counter") {
       this.#collections = new Collections(world.scenario, {
         now: () => world.instant(),
@@ -44,9 +40,12 @@ export class Workload {
       });
     }
     this.#clientsLeft = clients;
-    for (let number = 0; number < clients; number++) {
-      this.#run(this.#client(number)).catch((error: unknown) => world.bugs.push(error));
+    const waiting = Array.from({ length: clients }, (_, number) => this.#client(number));
+    const fail = (error: unknown): void => void world.bugs.push(error);
+    for (const client of waiting.splice(0, batches?.singleClients ?? clients)) {
+      this.#run(client).catch(fail);
     }
+    while (waiting.length > 0) this.#runBatches(waiting.splice(0, batches?.sizeMax)).catch(fail);
   }
 
   get isDone(): boolean {
@@ -78,15 +77,39 @@ export class Workload {
     };
   }
 
+  #checkForWork(): boolean {
+    const { areFaultsSuspended, scenario, time } = this.#world;
+    if (time.now() >= WORK_MS_MAX) return false;
+    // Only operations under faults count towards the length of a run.
+    if (areFaultsSuspended) this.#faultless = { operations: this.#begun, untilMs: time.now() };
+    return (
+      this.#begun - this.#faultless.operations < scenario.operations &&
+      time.now() - this.#faultless.untilMs < (scenario.batches?.workMsMax ?? Infinity)
+    );
+  }
+
   async #run(client: Client): Promise<void> {
-    const { scenario, time } = this.#world;
-    while (this.#begun < scenario.operations && time.now() < WORK_MS_MAX) {
+    const { scenario } = this.#world;
+    while (this.#checkForWork()) {
       await this.#world.pause(client.rng.fraction() * scenario.thinkMsMax);
       if (this.#collections === undefined) await this.#step(client);
       else await this.#collections.step(client);
       client.steps += 1;
     }
     this.#clientsLeft -= 1;
+  }
+
+  async #runBatches(clients: readonly Client[]): Promise<void> {
+    const sender = new BatchSender(clients, {
+      world: this.#world,
+      plan: async (client) => {
+        const planned = nextPlan(this.#world.scenario, client, this.#nextId());
+        return this.#withCondition(client, await this.#withContext(client, planned));
+      },
+      machine: (rng, last) => this.#someMachine({ rng }, last),
+    });
+    while (this.#checkForWork()) await sender.step();
+    this.#clientsLeft -= clients.length;
   }
 
   async #step(client: Client): Promise<void> {
@@ -143,8 +166,7 @@ export class Workload {
 
   async #reuse(client: Client, plan: Plan): Promise<void> {
     this.#world.sometimes.note("a write id was used again with other content");
-    const other = { ...plan, kind: "put", value: `${plan.value} again` } as const;
-    await this.#attempt(client, other, await this.#someMachine(client, undefined));
+    await this.#attempt(client, withOtherContent(plan), await this.#someMachine(client, undefined));
   }
 
   async #attempt(client: Client, plan: Plan, machine: SupervisedMachine): Promise<Operation> {
@@ -211,7 +233,7 @@ export class Workload {
    * rejects everything.
    */
   async #someMachine(
-    { rng }: Client,
+    { rng }: Pick<Client, "rng">,
     last: SupervisedMachine | undefined,
   ): Promise<SupervisedMachine> {
     for (;;) {

@@ -41,7 +41,7 @@ export class Nemesis {
     this.#world = world;
     this.#rng = world.rng.fork("nemesis");
     this.#pairRng = world.rng.fork("fault pairs");
-    if (world.has("skew")) {
+    if (world.scenario.faults.includes("skew")) {
       for (const machine of world.machines) machine.wallOffsetMs = this.#usualOffsetMs(this.#rng);
     }
     this.#next();

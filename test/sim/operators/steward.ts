@@ -3,6 +3,7 @@ import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { changeJson } from "../../../src/core/layout/config-change.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
+import type { ServedNode } from "../../../src/node/served-node.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { mayLoseADisk } from "../nemesis/nemesis.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
@@ -18,6 +19,10 @@ const CHANGE_EVERY_MS = 2_000;
  * changes.
  */
 const SELDOM_MS = 12_000;
+/** The same until the first change of a run with batches, whose faults begin only then. */
+const FIRST_CHANGE_MS = 500;
+/** The faults begin at this time even if no change has been accepted. */
+const FAULTLESS_MS_MAX = 5_000;
 const LOOK_EVERY_MS = 1_000;
 /** The response timeout, needed because the node may have crashed. */
 const ANSWER_MS_MAX = 10_000;
@@ -44,6 +49,8 @@ export class Steward {
   #over = false;
   #waitsUntil = 0;
   #mayChangeUntil = 0;
+  /** The nodes that drive a change by majority vote, which ends with their response or their process. */
+  readonly #drivers = new Set<{ readonly node: ServedNode }>();
   /** The newest configuration at the last time that any node was serving. */
   #seen: ClusterConfig;
 
@@ -70,10 +77,11 @@ export class Steward {
   }
 
   get #isSteady(): boolean {
-    const { now, time } = this.#world;
+    const { machines, now, time } = this.#world;
     const { clusterConfig, members } = now;
     return (
       time.now() >= this.#mayChangeUntil &&
+      ![...this.#drivers].some(({ node }) => machines.some((it) => it.node === node)) &&
       clusterConfig.layout.transfer === undefined &&
       members.every(
         ({ node }) =>
@@ -83,10 +91,20 @@ export class Steward {
     );
   }
 
+  get #holdsFaultsBack(): boolean {
+    return this.#world.scenario.batches !== undefined && this.#world.areFaultsSuspended;
+  }
+
+  #releaseFaults(): void {
+    if (this.#holdsFaultsBack) this.#world.areFaultsSuspended = false;
+  }
+
   #next(): void {
-    const everyMs = this.#world.scenario.forgets === true ? SELDOM_MS : CHANGE_EVERY_MS;
+    const usualMs = this.#world.scenario.forgets === true ? SELDOM_MS : CHANGE_EVERY_MS;
+    const everyMs = this.#holdsFaultsBack ? FIRST_CHANGE_MS : usualMs;
     this.#world.time.after(everyMs * this.#rng.fraction(), () => {
       if (this.#over) return;
+      if (this.#world.time.now() > FAULTLESS_MS_MAX) this.#releaseFaults();
       // Wait for the response before the next change: stalled requests would leave no capacity for
       // others.
       if (this.#world.time.now() >= this.#waitsUntil) this.#act();
@@ -125,7 +143,8 @@ export class Steward {
         ),
       );
     const isDue = now.clusterConfig.voters !== undefined && this.#rng.fraction() < BROKEN_SHARE;
-    if (!isDue || !this.#mayBreak) return this.#ask(drawMove(this.#world, this.#rng));
+    if (!isDue || this.#holdsFaultsBack || !this.#mayBreak)
+      return this.#ask(drawMove(this.#world, this.#rng));
     sometimes.note("a machine failed permanently");
     any(
       this.#rng,
@@ -146,21 +165,27 @@ export class Steward {
   }
 
   #ask(change: ConfigChange | undefined): void {
-    const { now, sometimes, trace, time } = this.#world;
+    const { now, scenario, sometimes, trace, time } = this.#world;
     const asked = any(this.#rng, this.#ready(now.members))?.node;
     if (asked === undefined || change === undefined) return;
     trace.note(time.now(), `members ${JSON.stringify(changeJson(change))}`);
     this.#waitsUntil = time.now() + ANSWER_MS_MAX;
     const before = this.#mayChangeUntil;
-    this.#mayChangeUntil = time.now() + LATE_MS_MAX;
+    const driver = { node: asked };
+    // Runs with batches must be short, so they wait out the time limit only if another node may drive the change.
+    if (scenario.batches !== undefined && asked.clusterConfig.voters !== undefined) {
+      this.#drivers.add(driver);
+    } else this.#mayChangeUntil = time.now() + LATE_MS_MAX;
     void asked
       .change(change)
       .finally(() => {
         this.#waitsUntil = 0;
+        this.#drivers.delete(driver);
       })
       .then(
         () => {
           this.#mayChangeUntil = before;
+          this.#releaseFaults();
           for (const state of statesOf(change)) sometimes.note(state);
         },
         (error: unknown) => {

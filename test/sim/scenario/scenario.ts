@@ -1,6 +1,8 @@
 import { majority } from "../../../src/core/buckets/bucket.ts";
 import type { BlindWrites, Mode, ReadRepair } from "../../../src/core/buckets/bucket.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { withBatches } from "./batch-scenario.ts";
+import type { BatchScenario } from "./batch-scenario.ts";
 import { withCoordination } from "./coordination-scenario.ts";
 import type { CoordinationScenario } from "./coordination-scenario.ts";
 import { drawFaults, drawFaultShare } from "./fault-kinds.ts";
@@ -138,6 +140,8 @@ export interface Scenario {
   readonly siblings?: SiblingsScenario | undefined;
   /** undefined: writes are not conditional, and the bucket is not strong. */
   readonly strong?: StrongScenario | undefined;
+  /** undefined: every operation is sent alone. */
+  readonly batches?: BatchScenario | undefined;
   /** The clients use atomic counters or locks instead of `workload`. */
   readonly coordination?: CoordinationScenario | undefined;
 }
@@ -172,6 +176,10 @@ const READ_REPAIR_SHARE = 1 / 4;
 const UPGRADES_WITH_MEMBERS_SHARE = 1 / 5;
 const UPGRADE_SHARE = 1 / 20;
 const FORGETTING_SHARE = 1 / 5;
+/** Share of the runs whose workload the seed chooses. */
+const BATCHES_SHARE = 1 / 10;
+/** Shares of the runs with batches. */
+const BATCHES_WITH = { upgrade: 1 / 8, coordinators: 1 / 3, buckets: 1 / 8, sessions: 1 / 10 };
 
 /** Share of the runs with the sessions workload on lww buckets. */
 const SESSION_TOKENS_SHARE = 1 / 2;
@@ -226,6 +234,13 @@ export function drawScenario(seed: string, rng: SeededRng, wanted: Wanted = {}):
     const strong = drawPlayed(seed, rng, { mode: "strong" });
     return withCoordination(strong, wanted.workload, rng.fork("coordination"));
   }
+  const mayBatch = wanted.workload === undefined;
+  if (
+    wanted.workload === "batches" ||
+    (mayBatch && rng.fork("is batches").fraction() < BATCHES_SHARE)
+  ) {
+    return drawBatches(seed, rng, wanted);
+  }
   const scenario = drawPlayed(seed, rng, wanted);
   const isUpgrade =
     wanted.workload === "upgrade" ||
@@ -235,13 +250,30 @@ export function drawScenario(seed: string, rng: SeededRng, wanted: Wanted = {}):
   return isUpgrade ? withUpgrade(scenario, rng.fork("upgrade")) : scenario;
 }
 
+/** Batches while members change. Subscribers and tombstone GC are left out, because they make a run much longer. */
+function drawBatches(seed: string, rng: SeededRng, { mode, upgrades }: Wanted): Scenario {
+  const has = (what: keyof typeof BATCHES_WITH): boolean =>
+    rng.fork(`batches with ${what}`).fraction() < BATCHES_WITH[what];
+  let scenario = withMembers(drawOnBucket(seed, rng, mode), rng.fork("n changes"));
+  if (has("buckets")) scenario = withBuckets(scenario, rng.fork("read repair"));
+  if (has("sessions") && scenario.siblings === undefined && scenario.strong === undefined) {
+    scenario = withSessionTokens(withWorkload(scenario, "sessions"));
+  }
+  if (has("coordinators")) scenario = { ...scenario, coordinators: 1 };
+  if (has("upgrade") && upgrades === true) scenario = withUpgrade(scenario, rng.fork("upgrade"));
+  return withBatches(scenario, rng.fork("batches"));
+}
+
+function drawOnBucket(seed: string, rng: SeededRng, mode: Mode | undefined): Scenario {
+  const strong = drawStrong(rng.fork("strong"), mode);
+  if (strong === undefined) return drawRegister(seed, rng, mode);
+  return onStrongBucket(drawRegister(seed, rng, "strong"), strong);
+}
+
 /** The workload uses a separate random stream, so nothing else in the scenario depends on it. */
 function drawPlayed(seed: string, rng: SeededRng, wanted: Wanted): Scenario {
-  const strong = drawStrong(rng.fork("strong"), wanted.mode);
-  const scenario =
-    strong === undefined
-      ? drawRegister(seed, rng, wanted.mode)
-      : onStrongBucket(drawRegister(seed, rng, "strong"), strong);
+  const scenario = drawOnBucket(seed, rng, wanted.mode);
+  const { strong } = scenario;
   if (wanted.workload === "lone-faults") return withLoneFaults(scenario);
   const follows = wanted.workload === "followers" || rng.fork("follows").fraction() < FOLLOWS_SHARE;
   const busy = drawBusy(rng, { scenario, strong, wanted });

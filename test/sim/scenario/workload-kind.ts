@@ -16,6 +16,7 @@ const WORKLOAD_KINDS = ["register", "set", "counter", "churn", "sessions"] as co
 export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
 
 /**
+ * - batches: most operations are sent in batches, while nodes join and leave.
  * - coordinators: any workload, while coordinator-only nodes come and go.
  * - followers: any workload, while subscribers copy the bucket from its change feed.
  * - forgetting: a register whose tombstones and expired values are garbage-collected.
@@ -30,6 +31,7 @@ export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
 export type WantedWorkload = WorkloadKind | (typeof WANTED_KINDS)[number];
 
 const WANTED_KINDS = [
+  "batches",
   "coordinators",
   "followers",
   "forgetting",

@@ -117,17 +117,24 @@ export const FLOORS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
 /** Campaigns with fewer seeds vary too much and are not checked. */
 const SEEDS_LEAST = 200;
 
-/** The states below their minimum, with their counts. */
+/**
+ * The states below their minimum, with their counts.
+ *
+ * @param required replaces the minimums: each of these states must occur once
+ */
 export function belowFloors(
   counts: ReadonlyMap<string, number>,
   seeds: number,
+  required?: readonly string[],
 ): readonly { state: string; count: number; floor: number }[] {
   if (seeds < SEEDS_LEAST) return [];
-  return [...FLOORS_PER_1000_SEEDS]
-    .map(([state, per1000]) => ({
+  const floors =
+    required?.map((state) => ({ state, floor: 1 })) ??
+    [...FLOORS_PER_1000_SEEDS].map(([state, per1000]) => ({
       state,
-      count: counts.get(state) ?? 0,
       floor: Math.floor((per1000 * seeds) / 1_000),
-    }))
+    }));
+  return floors
+    .map(({ state, floor }) => ({ state, count: counts.get(state) ?? 0, floor }))
     .filter(({ count, floor }) => count < floor);
 }

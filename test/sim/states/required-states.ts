@@ -84,8 +84,42 @@ const REQUIRED_OF_LOCKS: readonly string[] = [
   "a late renewal was refused",
 ];
 
+const REQUIRED_OF_BATCHES: readonly string[] = [
+  "a batch was retried with the same write ids",
+  "only some items of a batch failed",
+  "a key finished in its group",
+  "a key dropped to the single path",
+  "a group had one key twice",
+  "a coordinator-only node ran a group",
+  "a replica served a group's read",
+  "a replica served a group's read while partitions moved",
+  "a replica failed all keys of a group",
+  "a replica failed some keys of a group",
+  "the members changed",
+  "a node left",
+  "a drain ended by reports",
+  "a drain ended by its timeout",
+];
+
+/** Only writes to lww buckets are grouped. */
+const REQUIRED_OF_LWW_BATCHES: readonly string[] = [
+  "a replica served a group's timestamp query",
+  "a replica served a group's write",
+  "a replica served a group's write while partitions moved",
+  "a write was deduplicated",
+];
+
 /** The states that such a campaign must reach. */
-export function requiredStates({ mode, workload }: Wanted): readonly string[] {
+export function requiredStates({ mode, workload, upgrades }: Wanted): readonly string[] {
+  if (workload === "batches") {
+    return [
+      ...REQUIRED_OF_BATCHES,
+      ...((mode ?? "lww") === "lww" ? REQUIRED_OF_LWW_BATCHES : []),
+      ...(upgrades === true
+        ? ["a batch was sent to a node with peers of the previous release"]
+        : []),
+    ];
+  }
   if (workload === "increment") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_COUNTERS];
   if (workload === "lock") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_LOCKS];
   switch (mode) {

@@ -11,6 +11,12 @@ export function countScenario(scenario: Scenario, sometimes: Sometimes): void {
   if (changesBuckets === true || joiners !== undefined) {
     sometimes.note("runs that change members, N or buckets");
   }
+  if (scenario.batches !== undefined) {
+    sometimes.note("runs with batches");
+    if (sometimes.counts.has("the members changed")) {
+      sometimes.note("runs with batches and a membership change");
+    }
+  }
   if (follows === true) sometimes.note("runs with subscribers");
   if (coordinators !== undefined) sometimes.note("runs with coordinator-only nodes");
 }
@@ -69,7 +75,13 @@ export function countStates(
     if (/^(entering idle mode|nothing happens)/.test(message))
       sometimes.note("a node entered idle mode");
     if (message.startsWith("the disk is ")) sometimes.note("a disk was full");
+    if (message.startsWith("requests of earlier layouts have ended")) {
+      const isReported = message.endsWith("all nodes have reported");
+      sometimes.note(isReported ? "a drain ended by reports" : "a drain ended by its timeout");
+    }
   }
+  sometimes.note("a key finished in its group", telemetry.count("batchItems", "grouped"));
+  sometimes.note("a key dropped to the single path", telemetry.count("batchItems", "dropped"));
   for (const op of ["read", "learn"]) {
     sometimes.note("a hedged or fallback request was sent", telemetry.count("spareRequests", op));
   }

@@ -25,6 +25,7 @@ import { FORGET_AFTER_MS } from "../scenario/coordination-scenario.ts";
 import type { FaultKind } from "../scenario/fault-kinds.ts";
 import { isStrong } from "../scenario/scenario.ts";
 import type { Scenario } from "../scenario/scenario.ts";
+import { GroupStates } from "../states/group-states.ts";
 import type { Trace } from "./trace.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { Programs } from "./programs.ts";
@@ -82,6 +83,7 @@ export class World {
   readonly crowdedKeys = new Set<string>();
   /** The configuration as if all machines were initial members. */
   readonly #all: ClusterConfig;
+  readonly #groupStates = new GroupStates(this.sometimes);
   readonly #networkRng: SeededRng;
   readonly #buggifyRng: SeededRng;
   readonly #diskRng: SeededRng;
@@ -89,8 +91,11 @@ export class World {
   diskRolledBack = false;
   /** Errors that no operating fault explains, only a bug. */
   readonly bugs: unknown[] = [];
-  /** No new fault begins meanwhile, so that tombstone collection can advance. */
-  areFaultsSuspended = false;
+  /**
+   * No new fault begins meanwhile, so that tombstone collection can advance. Runs with batches start like this, so that
+   * their first membership change is always accepted.
+   */
+  areFaultsSuspended: boolean;
   #faultsOn = true;
   #commonClockErrorMs = 0;
 
@@ -100,6 +105,7 @@ export class World {
   ) {
     this.scenario = scenario;
     this.trace = trace;
+    this.areFaultsSuspended = scenario.batches !== undefined;
     this.rng = new SeededRng(scenario.seed);
     this.#networkRng = this.rng.fork("network");
     this.#buggifyRng = this.rng.fork("buggify");
@@ -279,6 +285,7 @@ export class World {
       );
     }
     if (delays.length === 0) this.sometimes.note("a message was lost");
+    if (this.scenario.batches !== undefined) this.#groupStates.note(message, this.machines);
     this.trace.message(this.time.now(), message, delays);
     return delays;
   }

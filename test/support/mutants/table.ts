@@ -1,3 +1,4 @@
+import { BATCHES } from "./batches.ts";
 import { CHANGES } from "./changes.ts";
 import { COORDINATION } from "./coordination.ts";
 import { COORDINATORS } from "./coordinators.ts";
@@ -23,5 +24,6 @@ export const MUTANTS: ReadonlyMap<string, Mutant> = new Map(
     ...CHANGES,
     ...COORDINATORS,
     ...COORDINATION,
+    ...BATCHES,
   }),
 );

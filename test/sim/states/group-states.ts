@@ -1,0 +1,76 @@
+import { hex } from "../../../src/core/encoding/bytes.ts";
+import { decodeGroupResponse, decodeRecordOrDigest } from "../../../src/core/messages/key-group.ts";
+import { decodeRequest } from "../../../src/core/messages/request.ts";
+import type { PeerRequest } from "../../../src/core/messages/request.ts";
+import {
+  decodeDigestResponse,
+  decodeTimestampQueryResponse,
+  decodeWriteResponse,
+} from "../../../src/core/messages/response.ts";
+import type { RecordKey } from "../../../src/core/record-key.ts";
+import type { ReplicaResponse } from "../../../src/core/response.ts";
+import type { Message } from "../../../src/testing/in-process-network.ts";
+import type { Sometimes } from "../../../src/checker/sometimes.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+
+interface Sender {
+  readonly id: string;
+  readonly isCoordinator: boolean;
+  readonly clusterConfig: ClusterConfig | undefined;
+}
+
+interface Group {
+  readonly phase: "read" | "timestamp query" | "write";
+  readonly keys: readonly RecordKey[];
+  readonly decode: (payload: Uint8Array, key: RecordKey) => ReplicaResponse<unknown>;
+}
+
+/** Counts the states of groups (keys of a batch that share their rounds) from the responses of the replicas. */
+export class GroupStates {
+  readonly #sometimes: Sometimes;
+  /** The first bytes of other kinds of requests, which are not worth decoding again. */
+  readonly #ignored = new Set<number | undefined>();
+
+  constructor(sometimes: Sometimes) {
+    this.#sometimes = sometimes;
+  }
+
+  note({ leg, payload, request, to }: Message, machines: readonly Sender[]): void {
+    if (leg !== "answer" || this.#ignored.has(request[0])) return;
+    const group = groupOf(decodeRequest(request).request);
+    if (group === undefined) return void this.#ignored.add(request[0]);
+    const { phase, keys, decode } = group;
+    if (keys.length < 2) return;
+    const response = decodeGroupResponse(payload, keys, decode);
+    if (response.kind !== "ok") return this.#sometimes.note("a replica failed all keys of a group");
+    const sender = machines.find(({ id }) => id === to);
+    const isMoving = sender?.clusterConfig?.layout.transfer?.stage === "moving";
+    const states = [
+      `a replica served a group's ${phase}`,
+      isMoving && `a replica served a group's ${phase} while partitions moved`,
+      response.value.some(({ kind }) => kind !== "ok") && "a replica failed some keys of a group",
+      new Set(keys.map(hex)).size < keys.length && "a group had one key twice",
+      sender?.isCoordinator === true && "a coordinator-only node ran a group",
+    ];
+    for (const state of states) if (state !== false) this.#sometimes.note(state);
+  }
+}
+
+function groupOf(request: PeerRequest): Group | undefined {
+  if (request.kind === "read-many") {
+    return { phase: "read", keys: request.keys, decode: decodeRecordOrDigest };
+  }
+  if (request.kind === "digest-many") {
+    return { phase: "read", keys: request.keys, decode: decodeDigestResponse };
+  }
+  if (request.kind === "learn-many") {
+    const keys = request.queries.map(({ key }) => key);
+    return { phase: "timestamp query", keys, decode: decodeTimestampQueryResponse };
+  }
+  if (request.kind !== "write-many") return undefined;
+  return {
+    phase: "write",
+    keys: request.writes.map(({ key }) => key),
+    decode: decodeWriteResponse,
+  };
+}

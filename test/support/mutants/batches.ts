@@ -1,0 +1,51 @@
+import type { Mutant } from "./mutant.ts";
+
+/** Mutants of the rounds that the keys of a batch share. */
+export const BATCHES: Readonly<Record<string, Mutant>> = {
+  "group-write-counts-messages": {
+    breaks: "a replica's response acknowledges every key of a group, even those that it refused",
+    seeds: 300,
+    workload: "batches",
+    checkers: ["regular", "durability", "monotonic-reads", "write-order"],
+    file: "src/coordinator/rounds/replicate-group",
+    find: "key.quorum.add(node, responseAt(response, at));",
+    replace:
+      "key.quorum.add(node, response.kind === 'ok' ? { kind: 'ok', value: 'applied' } : response);",
+  },
+  "group-read-skips-repair": {
+    breaks: "a key of a group whose digests differ is returned without repair",
+    seeds: 50,
+    workload: "batches",
+    checkers: ["regular", "monotonic-reads"],
+    file: "src/coordinator/sessions/client-read",
+    find: 'if (action?.kind !== "answer")',
+    replace:
+      "if (action?.kind === 'fetch') action = { kind: 'answer', record: replies.find(({ response }) => response.value?.record)?.response.value.record }; if (action?.kind !== 'answer')",
+    also: [
+      {
+        file: "src/coordinator/sessions/client-read",
+        find: "const action =",
+        replace: "let action =",
+      },
+    ],
+  },
+  "group-ignores-known-write": {
+    breaks: "a retried write of a group is applied again although a replica knows its write id",
+    seeds: 20,
+    workload: "batches",
+    checkers: ["one-effect"],
+    file: "src/coordinator/batching/write-group",
+    find: "query.witnesses.length > 0",
+    replace: "false",
+  },
+  "group-shares-first-timestamp": {
+    breaks: "every key of a group gets the timestamp query's response for the first key",
+    seeds: 50,
+    workload: "batches",
+    checkers: ["write-order", "regular"],
+    file: "src/coordinator/batching/write-group",
+    find: "recordAbove(plan, query, assigned)",
+    replace:
+      "recordAbove(plan, { newest: queried[0].query.newest, recent: query.recent }, assigned)",
+  },
+};
