@@ -1,4 +1,8 @@
-import { writeIdOf } from "../../support/virtual/virtual-cluster.ts";
+import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
+import { utf8 } from "../../../src/core/encoding/bytes.ts";
+import { parseKey } from "../../../src/core/ids.ts";
+import type { BatchItem } from "../../../src/ports/operations.ts";
+import { valueOf, writeIdOf } from "../../support/virtual/virtual-cluster.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
@@ -91,4 +95,39 @@ export const RETRIES: readonly Schedule[] = [
       return stage.end();
     },
   },
+  {
+    name: "a key that the replicas refuse fails alone in its group, and a retry of the batch applies it",
+    catches: ["group-write-counts-messages"],
+    play: async () => {
+      // Each replica has room for the first key of the group only.
+      const stage = await Stage.open({ options: { commitQueueMax: 1 } });
+      const { cluster, a, b } = stage;
+      const send = async (attempt: number): Promise<string> => {
+        const items = ["first", "second"].map((key) => putItem(key, attempt));
+        const results = await cluster.run(a.operations.batch({ items, timeoutMs: undefined }));
+        await stage.advance(100);
+        return results.map((it) => (it.kind === "failed" ? it.error.outcome : "ok")).join();
+      };
+      stage.expect((await send(1)) === "ok,not-applied", "Only the first key is acknowledged.");
+      await send(2);
+      const read = await cluster.run(b.get("second"));
+      stage.expect(valueOf(read) === "second", "The retry writes the second key.");
+      return stage.end();
+    },
+  },
 ];
+
+/** The key is also the value and the write id. */
+function putItem(key: string, attempt: number): BatchItem {
+  return {
+    kind: "write",
+    bucket: DEFAULT_BUCKET,
+    key: parseKey(utf8(key)),
+    content: { value: utf8(key), contentType: undefined, contentEncoding: undefined },
+    w: undefined,
+    durability: undefined,
+    ttlSeconds: undefined,
+    writeId: writeIdOf(key),
+    attempt,
+  };
+}

@@ -4,9 +4,6 @@ import type { Mutant } from "./mutant.ts";
 export const BATCHES: Readonly<Record<string, Mutant>> = {
   "group-write-counts-messages": {
     breaks: "a replica's response acknowledges every key of a group, even those that it refused",
-    seeds: 300,
-    workload: "batches",
-    checkers: ["regular", "durability", "monotonic-reads", "write-order"],
     file: "src/coordinator/rounds/replicate-group",
     find: "key.quorum.add(node, responseAt(response, at));",
     replace:
@@ -15,6 +12,7 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
   "group-read-skips-repair": {
     breaks: "a key of a group whose digests differ is returned without repair",
     seeds: 50,
+    first: 2,
     workload: "batches",
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/sessions/client-read",
@@ -32,6 +30,7 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
   "group-ignores-known-write": {
     breaks: "a retried write of a group is applied again although a replica knows its write id",
     seeds: 20,
+    first: 3,
     workload: "batches",
     checkers: ["one-effect"],
     file: "src/coordinator/batching/write-group",
@@ -39,8 +38,9 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     replace: "false",
   },
   "group-shares-first-timestamp": {
-    breaks: "every key of a group gets the timestamp query's response for the first key",
+    breaks: "every key of a group is ordered after the newest timestamp of the first key",
     seeds: 50,
+    first: 2,
     workload: "batches",
     checkers: ["write-order", "regular"],
     file: "src/coordinator/batching/write-group",
