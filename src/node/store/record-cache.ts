@@ -26,11 +26,11 @@ export type KnownRecord =
   | { readonly kind: "metadata"; readonly metadata: MetadataRecord };
 
 interface Kept {
-  readonly known: KnownRecord;
+  known: KnownRecord;
   /** Looked up since it was last considered for eviction. */
   used: boolean;
   /** Its bytes do not share a buffer with other records. */
-  readonly isUnpooled: boolean;
+  isUnpooled: boolean;
 }
 
 /** Detects a commit between the start of a storage read and its result. */
@@ -148,8 +148,14 @@ export class RecordCache {
 
   #enter(id: string, known: KnownRecord): void {
     const before = this.#entries.get(id);
-    if (before !== undefined) this.#bytes -= sizeOf(id, before.known);
-    this.#entries.set(id, { known, used: false, isUnpooled: false });
+    if (before === undefined) this.#entries.set(id, { known, used: false, isUnpooled: false });
+    else {
+      // Reusing the entry saves a look-up, and an object that the garbage collector would have to promote.
+      this.#bytes -= sizeOf(id, before.known);
+      before.known = known;
+      before.used = false;
+      before.isUnpooled = false;
+    }
     this.#bytes += sizeOf(id, known);
     if (this.#bytes > this.#bytesMax) this.#evict();
   }

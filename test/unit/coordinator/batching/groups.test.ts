@@ -1,8 +1,10 @@
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
+import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
 import type { BatchItem } from "../../../../src/ports/operations.ts";
 import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import { addressOf } from "../../../support/virtual/virtual-node.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { get, put, summaryOf } from "./support.ts";
 
@@ -153,6 +155,30 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(cluster.node(1).telemetry.count("requests", "write", "lww", "write-unavailable")).toBe(
       54,
     );
+  });
+
+  test("keys that have their quorum succeed although others wait until the longest timeout", async () => {
+    const options = { commitQueueMax: 10, requestTimeoutMs: 300, requestTimeoutMaxMs: 300 };
+    const cluster = await VirtualCluster.open({ options });
+    dropWrites(cluster, ["n3"]);
+    const unknown = KEYS.slice(10).map(() => ["write-unknown", "unknown"]);
+    expect(await run(cluster, PUTS)).toEqual([...WRITTEN.slice(0, 10), ...unknown]);
+  });
+
+  test("while partitions move to a fourth node, two replicas are no quorum", async () => {
+    const cluster = await VirtualCluster.open();
+    const n1 = cluster.node(1);
+    const n4 = await cluster.join();
+    await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer?.stage === "moving");
+    cluster.silence([cluster.node(3), n4]);
+    const { layout, buckets } = n1.clusterConfig;
+    const isMoving = (key: string): boolean =>
+      [...buckets.values()].every((bucket) => layout.replicaSet(partitionOfRecordKey(addressOf(key)), bucket).extra > 0);
+    const [puts, gets] = [await run(cluster, PUTS, { timeoutMs: 200 }), await run(cluster, GETS, { timeoutMs: 200 })];
+    expect(new Set(KEYS.map(isMoving)).size).toBe(2);
+    expect(puts.map(Array.isArray)).toEqual(KEYS.map(isMoving));
+    expect(gets.map(Array.isArray)).toEqual(KEYS.map(isMoving));
+    expect(paths(n1)).toEqual([128, 0, 0]);
   });
 
   test("with one acknowledgement and two silent replicas, every outcome is unknown", async () => {
