@@ -1,11 +1,6 @@
 import { KvError } from "../../core/errors.ts";
-import { NO_TIMESTAMP, timestampAfter } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
-import { mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
-import { encodeRecord } from "../../core/version/lww/lww-record.ts";
-import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
-import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
-import type { Dot } from "../../core/version/dot.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { WriteResult } from "../../ports/operations.ts";
@@ -13,8 +8,8 @@ import { writePlanOf } from "../protocol.ts";
 import type { ProtocolModules, WriteOperation } from "../protocol.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
 import { queryTimestamp } from "../rounds/query-timestamp.ts";
-import { assignPromptly, versionOf } from "../rounds/assign-timestamp.ts";
-import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
+import { assignPromptly, recordAbove } from "../rounds/assign-timestamp.ts";
+import type { WriteModules } from "../rounds/assign-timestamp.ts";
 import { checkConnected, replicate } from "../rounds/replicate.ts";
 import type { WritePlan, Written } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
@@ -89,17 +84,4 @@ async function writeAbove(
   const { stamp } = record;
   const acked = await replicate(plan, order, { record, stamp, purpose: "client" }, modules);
   return { version: { stamp, writeId: plan.identity.writeId }, acked };
-}
-
-/** The record of a write, with a timestamp above the newest one that its query phase found. */
-export function recordAbove(
-  plan: WritePlan,
-  { newest, recent }: Pick<QueryQuorum, "newest" | "recent">,
-  assigned: AssignedTimestamp & Dot,
-): LwwRecord {
-  const stamp = timestampAfter({ own: assigned.stamp, newest });
-  const version = versionOf(plan, { stamp, actor: assigned.actor, latest: assigned.latest });
-  // Include the recent writes from the local replica, so that replicas with the same history can store these bytes
-  // unchanged.
-  return encodeRecord(plan.key, version, mergeRecent(recentOf(stamp, plan.identity), recent));
 }

@@ -1,6 +1,10 @@
-import { msOfTimestamp } from "../../core/hlc.ts";
+import { msOfTimestamp, timestampAfter } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
+import { mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
+import { encodeRecord } from "../../core/version/lww/lww-record.ts";
+import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
+import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { Dot } from "../../core/version/dot.ts";
 import { leaseOf } from "../../core/version/strong/lease.ts";
 import { ttlMsOf } from "../../core/version/version.ts";
@@ -90,6 +94,19 @@ export async function beforeAssigning<T>(
     isOutOfSpace: cause?.kind === "no-space",
     cause,
   });
+}
+
+/** The `lww` record of a write, with a timestamp above the newest one that its query phase found. */
+export function recordAbove(
+  plan: WritePlan,
+  { newest, recent }: Pick<QueryQuorum, "newest" | "recent">,
+  assigned: AssignedTimestamp & Dot,
+): LwwRecord {
+  const stamp = timestampAfter({ own: assigned.stamp, newest });
+  const version = versionOf(plan, { stamp, actor: assigned.actor, latest: assigned.latest });
+  // Include the recent writes from the local replica, so that replicas with the same history can store these bytes
+  // unchanged.
+  return encodeRecord(plan.key, version, mergeRecent(recentOf(stamp, plan.identity), recent));
 }
 
 /**

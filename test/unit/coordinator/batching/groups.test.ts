@@ -173,8 +173,13 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     cluster.silence([cluster.node(3), n4]);
     const { layout, buckets } = n1.clusterConfig;
     const isMoving = (key: string): boolean =>
-      [...buckets.values()].every((bucket) => layout.replicaSet(partitionOfRecordKey(addressOf(key)), bucket).extra > 0);
-    const [puts, gets] = [await run(cluster, PUTS, { timeoutMs: 200 }), await run(cluster, GETS, { timeoutMs: 200 })];
+      [...buckets.values()].every(
+        (bucket) => layout.replicaSet(partitionOfRecordKey(addressOf(key)), bucket).extra > 0,
+      );
+    const [puts, gets] = [
+      await run(cluster, PUTS, { timeoutMs: 200 }),
+      await run(cluster, GETS, { timeoutMs: 200 }),
+    ];
     expect(new Set(KEYS.map(isMoving)).size).toBe(2);
     expect(puts.map(Array.isArray)).toEqual(KEYS.map(isMoving));
     expect(gets.map(Array.isArray)).toEqual(KEYS.map(isMoving));
