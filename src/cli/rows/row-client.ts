@@ -70,7 +70,8 @@ export class RowClient implements AsyncDisposable {
     { concurrency, signal }: { concurrency: Concurrency; signal: AbortSignal },
   ): Promise<RowClient> {
     const connectionsMax = concurrency.base;
-    const client = await openClient(flags, { ...RETRY_OPTIONS, connectionsMax });
+    // The calls that this class does not batch must be sent on their own.
+    const client = await openClient(flags, { ...RETRY_OPTIONS, connectionsMax, autoBatch: false });
     const options = { signal, timeoutMs: REACH_TIMEOUT_MS };
     try {
       const requests = endpointsOf(flags).map((endpoint) => client.ready(endpoint, options));

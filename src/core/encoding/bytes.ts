@@ -63,9 +63,17 @@ export function fromBase64(text: string): Uint8Array | undefined {
   return bytes.toString("base64") === text ? bytes : undefined;
 }
 
+/** Up to this length, a loop is faster than the call into native code. */
+const LOOP_BYTES_MAX = 48;
+
 /** Byte order, which is LevelDB's order. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  return Buffer.compare(a, b);
+  const length = Math.min(a.length, b.length);
+  if (length > LOOP_BYTES_MAX) return Buffer.compare(a, b);
+  for (let at = 0; at < length; at++) {
+    if (a[at] !== b[at]) return (a[at] as number) < (b[at] as number) ? -1 : 1;
+  }
+  return Math.sign(a.length - b.length);
 }
 
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {

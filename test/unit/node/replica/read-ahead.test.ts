@@ -37,14 +37,15 @@ function open() {
 
 test("a range is served completely or not at all", async () => {
   const byte = fc.nat(254);
-  await fc.assert(
-    fc.asyncProperty(byte, byte, byte, async (from, after, before) => {
-      const { readAhead } = open();
-      await readAhead.fill(0, rangeOf(from, from + 1), END);
-      const page = readAhead.lookUp(0, rangeOf(after, before));
-      if (page !== undefined) expect(page.entries).toEqual(entriesIn(rangeOf(after, before)));
-    }),
-  );
+  for (const [from, after, before] of fc.sample(fc.tuple(byte, byte, byte), {
+    numRuns: 300,
+    seed: 1,
+  })) {
+    const { readAhead } = open();
+    await readAhead.fill(0, rangeOf(from, from + 1), END);
+    const range = rangeOf(after, before);
+    expect([undefined, entriesIn(range)]).toContainEqual(readAhead.lookUp(0, range)?.entries);
+  }
 });
 
 test.for([{ ticket: 1 }, { now: 5_001 }])("later ranges are served until %o", async (change) => {
