@@ -112,6 +112,14 @@ export const FLOORS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
   ["error condition-unmet", 520],
   ["a condition failed on an absent key", 46],
   ["a condition failed on another version", 460],
+  ["runs with batches and a membership change", 20],
+  ["a batch was retried with the same write ids", 230],
+  ["only some items of a batch failed", 250],
+  ["a key dropped to the single path", 470],
+  ["a replica served a group's read while partitions moved", 370],
+  ["a replica served a group's write while partitions moved", 180],
+  ["a drain ended by reports", 220],
+  ["a drain ended by its timeout", 15],
 ]);
 
 /** Campaigns with fewer seeds vary too much and are not checked. */
