@@ -55,8 +55,6 @@ async function meanwhile(urls: readonly string[], change: () => Promise<void>): 
 
 test("a fourth node joins and the first one leaves, while a client writes and reads (N=3 R=W=2)", async () => {
   const nodeOptions = {
-    requestTimeoutMs: "1000",
-    requestTimeoutMaxMs: "1000",
     antiEntropyKeysPerSecond: "0",
   };
   await using cluster = await startCluster({ nodes: 3, joiners: 1, nodeOptions });

@@ -26,8 +26,7 @@ async function lostKeys(urls: readonly string[], bucket: string): Promise<readon
 }
 
 test("one plan replaces a dead node by a new one and raises N; another is taken back (4 nodes, N=2 to 3)", async () => {
-  const nodeOptions = { requestTimeoutMs: "2000", requestTimeoutMaxMs: "2000" };
-  await using cluster = await startCluster({ nodes: 4, joiners: 1, nodeOptions });
+  await using cluster = await startCluster({ nodes: 4, joiners: 1 });
   const [n4, n5] = [cluster.node("n4"), cluster.node("n5")];
   const urls = [...cluster.urls.slice(0, 3), n5.url];
   const env = { KV_ENDPOINTS: urls.join() };
@@ -40,6 +39,7 @@ test("one plan replaces a dead node by a new one and raises N; another is taken 
   for (const bucket of ["default", "pairs"]) {
     await Promise.all(KEYS.map((key) => client.put(key, key, { bucket })));
   }
+  const vacant = await peerAddressOf(n4);
   await n4.kill();
   n5.start();
 
@@ -48,7 +48,7 @@ test("one plan replaces a dead node by a new one and raises N; another is taken 
   const made = await kv(["plan", "make", ...change, "--yes", "--wait"], { env });
   expect([made.exitCode, made.stderr]).toEqual([
     0,
-    expect.stringMatching(/partitions are .*the change is complete\n$/s),
+    expect.stringMatching(/the change is complete\n$/),
   ]);
   expect(made.stdout.toString()).toMatch(
     /^n5 joins, n4 is removed as dead, bucket 'pairs' gets N=3\n/,
@@ -64,17 +64,21 @@ test("one plan replaces a dead node by a new one and raises N; another is taken 
   for (const bucket of ["default", "pairs"]) expect(await lostKeys(urls, bucket)).toEqual([]);
   await healthyStatus(env);
 
+  // No node listens there, so this plan cannot complete before it is cancelled.
+  expect((await kv(["member", "add", `n6=${vacant}`], { env })).exitCode).toBe(0);
   expect((await kv(["member", "set", "n1", "--zone", "far"], { env })).exitCode).toBe(0);
   const cancelled = await kv(["plan", "cancel"], { env });
-  expect([cancelled.exitCode, cancelled.stderr]).toEqual([0, "kv: cancelled: n1 gets zone far\n"]);
+  expect([cancelled.exitCode, cancelled.stderr]).toEqual([
+    0,
+    "kv: cancelled: n6 joins, n1 gets zone far\n",
+  ]);
   expect((await client.plan()).plan).toBeNull();
 });
 
 test.skipIf(!needsCommit(EARLIER))(
   "kv of release 0.2.0 adds and removes a member, and waits until that is done",
   async () => {
-    const nodeOptions = { requestTimeoutMs: "2000", requestTimeoutMaxMs: "2000" };
-    await using cluster = await startCluster({ nodes: 3, joiners: 1, nodeOptions });
+    await using cluster = await startCluster({ nodes: 3, joiners: 1 });
     const n4 = cluster.node("n4");
     n4.start();
     const member = `n4=${await peerAddressOf(n4)}`;

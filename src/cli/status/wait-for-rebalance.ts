@@ -9,8 +9,8 @@ import { supportsPlans } from "../../health/plan-support.ts";
 import { newestOf, progressOf, progressText } from "../../health/progress.ts";
 
 const POLL_INTERVAL_MS = 1_000;
-/** A small rebalance ends within `EARLY_MS`, so polls are more frequent until then. Progress notes are not. */
-const EARLY_POLL_INTERVAL_MS = 200;
+/** A small rebalance ends within `EARLY_MS`, so polls are more frequent until then. */
+const EARLY_POLL_INTERVAL_MS = 250;
 const EARLY_MS = 5_000;
 /** Longest wait for one endpoint. */
 const POLL_TIMEOUT_MS = 2_000;
@@ -34,7 +34,6 @@ export async function waitForRebalance(
   { endpoints, since, deadline, signal, isBrief = false }: WaitOptions,
 ): Promise<ClusterStatus> {
   let noted = "";
-  let notedAt = -Infinity;
   let hasPlans = true;
   const earlyUntil = performance.now() + EARLY_MS;
   try {
@@ -47,13 +46,10 @@ export async function waitForRebalance(
         return newest;
       }
       const message = progress ?? "no responding endpoint has received the change";
+      if (message !== noted) await output.note(message);
+      noted = message;
       const now = performance.now();
-      const isEarly = now < earlyUntil;
-      if (message !== noted && (!isEarly || now - notedAt >= POLL_INTERVAL_MS)) {
-        await output.note(message);
-        [noted, notedAt] = [message, now];
-      }
-      const intervalMs = isEarly ? EARLY_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
+      const intervalMs = now < earlyUntil ? EARLY_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
       if (now + intervalMs > deadline) {
         throw new CliError(EXIT.unknown, `--timeout has passed: ${message}`, CONTINUES);
       }

@@ -166,6 +166,15 @@ test("a peer without the feature is sent no drain report", async () => {
   expect([...informed].toSorted()).toEqual(["n1 attend", "n1 state", "n2 attend", "n2 state"]);
 });
 
+test("a member that was declared dead by mistake stays disconnected when its removal completes", async () => {
+  const cluster = await open({ nodes: 4 });
+  const [one, four] = [cluster.node(1), cluster.node(4)];
+  await cluster.run(one.change({ ...NO_PLAN, dead: [four.id] }));
+  await cluster.time.runUntil(() => one.clusterConfig.layout.transfer === undefined);
+  await cluster.time.advance(QUICK_MS);
+  expect(one.member(four).state).toMatchObject({ kind: "unreachable" });
+});
+
 test("a node that has left deletes nothing while an operation of its own is running", async () => {
   const cluster = await open({ nodes: 4 });
   const [one, four] = [cluster.node(1), cluster.node(4)];

@@ -24,10 +24,12 @@ interface Given {
   readonly id: NodeId;
   readonly layout: Layout;
   readonly clearedEpoch: number;
+  /** The layout under which the first cleanup begins. */
+  readonly earlier?: Layout;
 }
 
 /** @returns when the node drops the first key that is not its own; undefined: within a minute it drops none. */
-async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | undefined> {
+async function dropsAt({ id, layout, clearedEpoch, earlier }: Given): Promise<number | undefined> {
   const time = new VirtualTime({ drain });
   const clusterConfig = { ...firstClusterConfig(FOUR), layout };
   const [bucket] = clusterConfig.buckets.values();
@@ -44,6 +46,7 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
   expect(records).not.toEqual([]);
   await storage.batch([cleared, ...records], { sync: true });
   const drops: number[] = [];
+  let current = { ...clusterConfig, layout: earlier ?? layout };
   const handoffCleanup = await HandoffCleanup.open(
     { id, resyncBytesPerSecond: 1_000_000 },
     {
@@ -54,7 +57,7 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
           return Promise.resolve({ kind: "ok", value: "applied" });
         },
       },
-      clusterConfig: () => clusterConfig,
+      clusterConfig: () => current,
       checkDrained: () => time.now() >= REQUEST_MS_MAX,
       checkInEffect: () => true,
       put: () => Promise.resolve(),
@@ -64,6 +67,7 @@ async function dropsAt({ id, layout, clearedEpoch }: Given): Promise<number | un
     },
   );
   handoffCleanup.wake();
+  current = clusterConfig;
   await time.advance(REQUEST_MS_MAX);
   handoffCleanup.wake();
   await time.advance(60_000);
@@ -82,6 +86,18 @@ test("a joining node whose transfer begins anew drops what it had copied, as lat
   const transfer = { stage: "planned", to: FOUR } as const;
   const layout = new Layout({ number: 4, members: FOUR.slice(0, 3), transfer });
   expect(await dropsAt({ id: N4, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(REQUEST_MS_MAX);
+});
+
+test("a cleanup that runs on into a later epoch leaves what has moved since to the next one", async () => {
+  const transfer = { stage: "planned", to: FOUR } as const;
+  const earlier = new Layout({ number: 5, members: FOUR.slice(0, 3), transfer });
+  const given = {
+    id: N1,
+    layout: new Layout({ number: 7, members: FOUR }),
+    earlier,
+    clearedEpoch: 4,
+  };
+  expect(await dropsAt(given)).toBeGreaterThanOrEqual(REQUEST_MS_MAX);
 });
 
 test("a node that was taken for dead by mistake drops nothing, because it may count again", async () => {
