@@ -205,8 +205,9 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
 
   test("a replica that missed the message gets a hint for every key", async () => {
     const cluster = await VirtualCluster.open({ options: { antiEntropyKeysPerSecond: 20 } });
-    cluster.cut([cluster.node(1)], [cluster.node(3)]);
-    expect(await run(cluster, PUTS)).toEqual(WRITTEN);
+    dropWrites(cluster, ["n3"]);
+    expect(await run(cluster, PUTS, { timeoutMs: 100 })).toEqual(WRITTEN);
+    await cluster.time.advance(600);
     expect(cluster.node(1).telemetry.gauge("hints", "n3")).toBe(64);
   });
 
