@@ -113,6 +113,8 @@ function batchCall(
     target: "/v1/batch",
     headers: {
       "content-type": "application/json",
+      // For nginx.conf. Not a KV-* header, because nodes reject those that they do not know.
+      ...(reads && { "quorate-read-only": "1" }),
       ...(traceparent !== undefined && { traceparent }),
     },
     ...(reads ? { body } : { body: undefined, batchBody: () => body }),

@@ -1,0 +1,92 @@
+import { describe, expect, onTestFinished, test } from "vitest";
+import { KvClient } from "../../../src/client/client.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { Answer } from "../../support/fakes/stub-node.ts";
+import { NGINX } from "../../support/front/front-programs.ts";
+import { frontStubs } from "../../support/front/fronted-stubs.ts";
+import { send } from "../../support/http/raw-http.ts";
+import { needs } from "../../support/needs.ts";
+
+const MARK = "quorate-read-only";
+const BATCH = { method: "POST", target: "/v1/batch?timeout=2400", body: "{}" };
+const DONE: Answer = { status: 207, body: "results" };
+const MAX_FAILS = 3;
+/** No timer of nginx expires during a test, and one worker sees all events in order. */
+const UNTIMED = {
+  readTimeoutMs: 3_600_000,
+  edits: [
+    ["worker_processes auto;", 1, "worker_processes 1;"],
+    ["fail_timeout=5s;", 3, "fail_timeout=1h;"],
+  ],
+} as const;
+
+describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
+  test("the client marks its coalesced reads, and not its writes", async () => {
+    const { front, deliveries } = await frontStubs(NGINX, () => ({ status: 403 }), UNTIMED);
+    for (const op of ["get", "put"]) {
+      const client = new KvClient({ endpoints: [front.url], timeoutMs: 60_000 });
+      onTestFinished(() => client.close());
+      const keys = ["a", "b", "c", "d"];
+      await Promise.allSettled(
+        keys.map((key) => (op === "get" ? client.get(key) : client.put(key, "v"))),
+      );
+    }
+    const batches = deliveries.filter(({ target }) => target.startsWith("/v1/batch"));
+    expect(batches.map(({ headers }) => headers[MARK])).toEqual(["1", undefined]);
+  });
+
+  test("they mark a node as down that fails only after their clients have left", async () => {
+    const held: (() => void)[] = [];
+    const { front, port, nodes, deliveries } = await frontStubs(
+      NGINX,
+      (delivery) =>
+        delivery.node === nodes[0].address
+          ? new Promise((resolve) => held.push(() => resolve("reset")))
+          : DONE,
+      UNTIMED,
+    );
+    /** Sends a batch, and leaves as soon as a node has it. */
+    const sendAndLeave = async (): Promise<void> => {
+      const before = deliveries.length;
+      const abort = new AbortController();
+      const sent = send({ ...BATCH, port, headers: { [MARK]: "1" }, signal: abort.signal });
+      await eventually(() => expect(deliveries.length).toBeGreaterThan(before));
+      abort.abort();
+      await Promise.allSettled([sent]);
+    };
+    while (held.length < MAX_FAILS) await sendAndLeave();
+    await send({ port, method: "GET", target: "/healthz" }); // nginx has now seen the clients leave
+
+    const sentCount = deliveries.length;
+    for (const fail of held) fail();
+    await front.accessLog(sentCount); // nginx has now seen the failures
+    for (let nth = 0; nth < 30; nth += 1) await sendAndLeave();
+    expect(held).toHaveLength(MAX_FAILS);
+  });
+
+  test("a marked batch is retried with the same write id, in case it writes", async () => {
+    const { port, deliveries } = await frontStubs(
+      NGINX,
+      (_, nth) => (nth === 1 ? "reset" : DONE),
+      UNTIMED,
+    );
+    expect(await send({ ...BATCH, port, headers: { [MARK]: "1" } })).toMatchObject(DONE);
+    expect(
+      deliveries.map(({ headers }) => [headers["kv-write-id"], headers["kv-attempt"]]),
+    ).toEqual([
+      [expect.stringMatching(/^[0-9a-f]{32}$/), "1"],
+      [deliveries[0]?.headers["kv-write-id"], "2"],
+    ]);
+  });
+
+  test("a batch without the mark is aborted with its client", async () => {
+    const { port, deliveries } = await frontStubs(NGINX, () => "hang", UNTIMED);
+    const abort = new AbortController();
+    const sent = send({ ...BATCH, port, signal: abort.signal });
+    await eventually(() => expect(deliveries).toHaveLength(1));
+    abort.abort();
+    await expect(sent).rejects.toThrow(/abort/i);
+    await eventually(() => expect(deliveries[0]?.isClosed()).toBe(true));
+    expect(deliveries).toHaveLength(1);
+  });
+});
