@@ -33,8 +33,8 @@ async function dropsAt({ id, layout, clearedEpoch, earlier }: Given): Promise<nu
   const time = new VirtualTime({ drain });
   const clusterConfig = { ...firstClusterConfig(FOUR), layout };
   const [bucket] = clusterConfig.buckets.values();
-  const isForeign = (key: ReturnType<typeof recordKey>): boolean =>
-    bucket !== undefined && !layout.replicaSet(partitionOfRecordKey(key), bucket).list.includes(id);
+  const isForeign = (key: ReturnType<typeof recordKey>, under: Layout): boolean =>
+    bucket !== undefined && !under.replicaSet(partitionOfRecordKey(key), bucket).list.includes(id);
   const stored = Array.from({ length: 50 }, (_, i) =>
     recordKey(DEFAULT_BUCKET, parseKey(utf8(`k${i}`))),
   );
@@ -42,7 +42,9 @@ async function dropsAt({ id, layout, clearedEpoch, earlier }: Given): Promise<nu
     isFinal: () => true,
   });
   const cleared = { key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, clearedEpoch) };
-  const records = stored.filter(isForeign).map((key) => ({ key, value: utf8("v") }));
+  const records = stored
+    .filter((key) => isForeign(key, layout) && !(earlier && isForeign(key, earlier)))
+    .map((key) => ({ key, value: utf8("v") }));
   expect(records).not.toEqual([]);
   await storage.batch([cleared, ...records], { sync: true });
   const drops: number[] = [];
@@ -89,11 +91,15 @@ test("a joining node whose transfer begins anew drops what it had copied, as lat
 });
 
 test("a cleanup that runs on into a later epoch leaves what has moved since to the next one", async () => {
-  const transfer = { stage: "planned", to: FOUR } as const;
-  const earlier = new Layout({ number: 5, members: FOUR.slice(0, 3), transfer });
+  const five = parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4,n5=h:5");
+  const earlier = new Layout({
+    number: 5,
+    members: FOUR,
+    transfer: { stage: "planned", to: five },
+  });
   const given = {
     id: N1,
-    layout: new Layout({ number: 7, members: FOUR }),
+    layout: new Layout({ number: 7, members: five }),
     earlier,
     clearedEpoch: 4,
   };
