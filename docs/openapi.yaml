@@ -1615,6 +1615,9 @@ components:
       description: The replica responses needed and received, and the layout epoch, as a structured field (RFC 9651).
       schema: { type: string, pattern: "^needed=\\d+, acked=\\d+, epoch=\\d+$" }
       example: needed=2, acked=3, epoch=1
+    KV-Batch-Concurrency:
+      description: How many operations of a batch the node starts at once. A node that omits it runs 16 at a time.
+      schema: { type: string, pattern: "^\\d+$" }
     KV-Fencing-Token:
       description: A number below 2^53 that is higher for each later version of the key. Mode `strong` only.
       schema: { type: string, pattern: "^\\d{1,16}$" }
@@ -1766,6 +1769,7 @@ components:
     BatchResults:
       description: One result per operation
       headers:
+        KV-Batch-Concurrency: { $ref: "#/components/headers/KV-Batch-Concurrency" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }

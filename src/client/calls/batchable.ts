@@ -32,6 +32,7 @@ export function batchableRead(
   const key64 = typeof given === "string" ? undefined : base64url(given);
   return {
     group: `get ${bucket} ${r} ${timeoutMs}`,
+    key: key ?? key64 ?? "",
     bytes: given.length,
     operation: () => ({ op: "get", bucket, key, key64, r }),
     valueIn: readingIn,
@@ -59,6 +60,7 @@ export function batchableWrite(
   const ttl = op === "put" ? options.ttlSeconds : undefined;
   return {
     group: `write ${bucket} ${w} ${durability} ${timeoutMs}`,
+    key: key ?? key64 ?? "",
     bytes: given.length + size + (context?.length ?? 0),
     operation: () => ({
       op,

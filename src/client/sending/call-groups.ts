@@ -10,6 +10,11 @@ const BATCHES_IN_FLIGHT = 4;
 const TARGET_CALLS = { min: 32, max: 128 };
 /** Even if JSON escapes every character, the request stays below the 1 MiB that the supplied proxies can retry. */
 const BATCH_BYTES_MAX = 128 * 1024;
+/**
+ * Limit on the followers in flight for one key. A sequencer serves a key's operations one by one, so a burst must wait
+ * in the client, where its timeouts do not run. The limit on requests sees to that for all calls but followers.
+ */
+const KEY_FOLLOWERS_MAX = 4;
 
 const NONE: readonly never[] = [];
 
@@ -23,6 +28,7 @@ interface Grouped {
 /** Indexes the waiting calls by the group within which they may be coalesced, and chooses the calls of each batch. */
 export class CallGroups<T extends Grouped> {
   readonly #groups = new Map<string, { readonly calls: Fifo<T>; count: number }>();
+  readonly #followersByKey = new Map<string, number>();
 
   add(waiting: T): void {
     if (waiting.group === undefined) return;
@@ -44,12 +50,17 @@ export class CallGroups<T extends Grouped> {
 
   /**
    * Takes the calls that go to the endpoint in one batch with `leader`, which must be the oldest of its group.
+   * Pass them to {@link release} when the batch has ended.
    * @returns none if the leader should be sent alone
    */
   followersOf(leader: T, endpoint: Endpoint, callsInFlight: number): readonly T[] {
     const group = leader.group === undefined ? undefined : this.#groups.get(leader.group);
     if (group === undefined || group.count < BATCH_CALLS_MIN) return NONE;
-    const size = Math.min(batchSize(group.count, callsInFlight), endpoint.calls.available);
+    const size = Math.min(
+      batchSize(group.count, callsInFlight),
+      endpoint.calls.available,
+      endpoint.batching.callsMax,
+    );
     // An endpoint that has failed is probed with one call.
     if (size < BATCH_CALLS_MIN || endpoint.cooldownMs > 0) return NONE;
     if (!endpoint.batching.allows(leader.call.method === "GET" ? "reads" : "writes")) return NONE;
@@ -57,13 +68,33 @@ export class CallGroups<T extends Grouped> {
     let bytes = 0;
     while (followers.length < size - 1) {
       const next = group.calls.firstWaiting();
-      bytes += next?.call.batchable?.bytes ?? 0;
-      if (next === undefined || bytes > BATCH_BYTES_MAX) break;
+      const nextBytes = next?.call.batchable?.bytes ?? 0;
+      if (next === undefined || bytes + nextBytes > BATCH_BYTES_MAX) break;
       group.calls.shift();
-      if (next !== leader) followers.push(next);
+      if (next !== leader) {
+        const count = this.#followersByKey.get(keyOf(next)) ?? 0;
+        // The call stays in the queue until it gets a request of its own.
+        if (count >= KEY_FOLLOWERS_MAX) continue;
+        this.#followersByKey.set(keyOf(next), count + 1);
+        followers.push(next);
+      }
+      bytes += nextBytes;
     }
     return followers;
   }
+
+  release(followers: readonly T[]): void {
+    for (const follower of followers) {
+      const key = keyOf(follower);
+      const count = this.#followersByKey.get(key) ?? 0;
+      if (count > 1) this.#followersByKey.set(key, count - 1);
+      else this.#followersByKey.delete(key);
+    }
+  }
+}
+
+function keyOf({ call }: Grouped): string {
+  return call.batchable?.key ?? "";
 }
 
 /** Divides the waiting calls evenly, so that no small remainder is left. */

@@ -242,7 +242,10 @@ export class CallQueue {
       endpoint,
       pool: endpoint.pool,
       begin: () => this.#begin(),
-      end: (ended) => this.#end(endpoint, load, ended),
+      end: (ended) => {
+        this.#groups.release(followers);
+        this.#end(endpoint, load, ended);
+      },
     };
     waiting.resolve(load.calls === 1 ? reservation : { kind: "batch", reservation, followers });
     return true;

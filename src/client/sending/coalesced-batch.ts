@@ -124,6 +124,7 @@ function batchCall(
     interpret: (response) => {
       const results = resultsOf(response, calls.length);
       if (results === undefined) return { value: withoutResults(response, calls, endpoint) };
+      endpoint.batching.observeConcurrency(response.headers.get("kv-batch-concurrency"));
       if (reads) endpoint.batching.observeReads(calls.length, response.body.length);
       const date = isoOf(response.headers.get("date"));
       return { value: calls.map((call, at) => resultOf(results[at], call, date)) };
@@ -156,12 +157,22 @@ function withoutResults(
   const problem = problemOf(response);
   const isTemporary = status === 408 || status === 429 || (status >= 500 && status !== 501);
   if (problem !== undefined && (isTemporary || problem.get("outcome") === "unknown")) {
-    return calls.map(() => ({ ...refusalOf(response), unsent: false }));
+    return calls.map((call) => failureOf(call, response));
   }
   // A proxy or gateway does not pass batches, or not those of this user.
   const isRejected = status >= 300 && !isTemporary;
   batching.suspend(isRejected ? REJECTED_MS : FAILED_MS);
+  // An overloaded gateway needs the backoff and the limits of a retry, for reads too.
+  if (status === 429 || status >= 502) return calls.map((call) => failureOf(call, response));
   return calls.map((call) => (isRejected ? undefined : inDoubt(call, refusalOf(response).error)));
+}
+
+/** A proxy may report the outcome of any batch as unknown, but a read applies nothing. */
+function failureOf({ method }: Call<unknown>, response: HttpResponse): Failed {
+  const { error, retry } = refusalOf(response);
+  if (method !== "GET" || error.data.outcome !== "unknown") return { error, retry, unsent: false };
+  const data = { ...error.data, outcome: "not-applied" } as const;
+  return { error: new KvError(error.code, error.message, data), retry, unsent: false };
 }
 
 /** After a response that says nothing about the call, a read is simply sent again, but a write may have been applied. */

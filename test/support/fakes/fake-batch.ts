@@ -35,7 +35,7 @@ export function takesBatches(behave: Behaviour): Behaviour {
       if (typeof reply === "string") return reply;
       results.push(resultOf(reply));
     }
-    const headers = { "content-type": "application/json" };
+    const headers = { "content-type": "application/json", "kv-batch-concurrency": "256" };
     return { status: 207, headers, body: JSON.stringify({ results }) };
   };
 }

@@ -21,15 +21,72 @@ function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]
   return Promise.all(Array.from({ length: count }, (_, nth) => call(`k${nth}`)));
 }
 
-test("256 calls of one tick go out as 4 batches, and a lone call as a single request", async () => {
+test("after a first batch, 256 calls of one tick go out as 4 batches, and a lone call alone", async () => {
   await manualClock();
   await using node = await FakeNode.open(takesBatches(succeeds));
   await using client = new KvClient({ endpoints: node.url });
+  await times(4, (key) => client.put(key, "v"));
   await times(256, (key) => client.put(key, "v"));
   await client.get("k");
-  expect(sizesAt(node)).toEqual([64, 64, 64, 64, 1]);
+  expect(sizesAt(node)).toEqual([4, 64, 64, 64, 64, 1]);
   expect(node.requests.at(-1)?.method).toBe("GET");
 });
+
+test("batches have 16 calls at first, and for a minute after a node that states no concurrency", async () => {
+  const clock = await manualClock();
+  let isOlder = true;
+  await using node = await FakeNode.open(async (request) => {
+    const reply = await takesBatches(succeeds)(request);
+    return isOlder && typeof reply !== "string" ? { ...reply, headers: {} } : reply;
+  });
+  await using client = new KvClient({ endpoints: node.url });
+  const largest = async (): Promise<number> => {
+    const before = node.requests.length;
+    await times(64, (key) => client.put(key, "v"));
+    return Math.max(...sizesAt(node).slice(before));
+  };
+  expect([await largest(), await largest()]).toEqual([16, 16]);
+  isOlder = false;
+  expect([await largest(), await largest()]).toEqual([16, 16]);
+  await clock.advance(60_000);
+  expect([await largest(), await largest()]).toEqual([16, 32]);
+  isOlder = true;
+  expect([await largest(), await largest()]).toEqual([32, 16]);
+});
+
+test.for(["put", "get"] as const)(
+  "a burst of %s calls to one key waits in the client",
+  async (op) => {
+    await manualClock();
+    await using node = await FakeNode.open(takesBatches(succeeds));
+    await using client = new KvClient({ endpoints: node.url });
+    const call = (): Promise<unknown> =>
+      op === "put" ? client.put("hot", "v") : client.get("hot");
+    await times(100, call);
+    await times(100, call);
+    expect(sizesAt(node).filter((size) => size > 1)).toEqual([5, 5]);
+  },
+);
+
+test("a proxy's unknown outcome for a batch holds for its writes, but not for its reads", async () => {
+  await using node = await FakeNode.open(() => problem("gateway-timeout", { outcome: "unknown" }));
+  await using client = new KvClient({ endpoints: node.url, attemptsMax: 1 });
+  const reads = await times(4, (key) => errorOf(client.get(key)));
+  const writes = await times(4, (key) => errorOf(client.put(key, "v")));
+  expect(sizesAt(node)).toEqual([4, 4]);
+  expect(new Set(reads.map(({ outcome }) => outcome))).toEqual(new Set(["not-applied"]));
+  expect(new Set(writes.map(({ outcome }) => outcome))).toEqual(new Set(["unknown"]));
+});
+
+test.for([429, 502, 503, 504])(
+  "a foreign %i for a batch of reads counts as an attempt",
+  async (status) => {
+    await using node = await FakeNode.open(() => ({ status }));
+    await using client = new KvClient({ endpoints: node.url, attemptsMax: 2 }, instant().modules);
+    await times(4, (key) => errorOf(client.get(key)));
+    expect(sizesAt(node)).toEqual([4, 1, 1, 1, 1]);
+  },
+);
 
 test("autoBatch: false sends single requests, and takes only true or false", async () => {
   await using node = await FakeNode.open(succeeds);
@@ -63,8 +120,8 @@ test("reads, writes, buckets, quorums, timeouts and spans each have their own ba
   const traced = trace.setSpanContext(ROOT_CONTEXT, span);
   await times(4, (key) =>
     Promise.all([
-      client.delete(key),
-      client.get(key),
+      client.delete(`deleted-${key}`),
+      client.get(`plain-${key}`),
       client.get(key, { bucket: "other" }),
       client.get(key, { r: "all" }),
       client.get(key, { timeoutMs: 60_000 }),
@@ -256,7 +313,9 @@ async function run({ opening, calls, ...scenario }: Scenario, autoBatch: boolean
       return seen[indexOf(one)]?.push([one.method, id, attempt, type, one.body.toString()]);
     });
     if (opening === undefined || counts[0] !== 1) return respond(request);
-    return opening === "reset" ? opening : problem(opening);
+    // Like the supplied proxies, which know from the method that a single read applies nothing.
+    const fields = request.method === "GET" ? { outcome: "not-applied" } : {};
+    return opening === "reset" ? opening : problem(opening, fields);
   });
   // With two endpoints, the number of free failovers depends on the order of the calls, unless nothing is retried.
   const endpoints = scenario.hasDeadEndpoint ? [await FakeNode.closedUrl(), node.url] : [node.url];

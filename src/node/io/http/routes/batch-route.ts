@@ -79,7 +79,14 @@ export async function handleBatch(
   });
   exchange.respond(
     207,
-    ["Content-Type", "application/json", "Cache-Control", "no-store"],
+    [
+      "Content-Type",
+      "application/json",
+      "Cache-Control",
+      "no-store",
+      "KV-Batch-Concurrency",
+      String(BATCH_ITEMS_MAX),
+    ],
     await batchBody(responses, requestId),
   );
 }

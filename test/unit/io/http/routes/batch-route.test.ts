@@ -60,6 +60,7 @@ async function post(
 
 async function resultsOf(answer: Response): Promise<Record<string, unknown>[]> {
   expect(answer.status).toBe(207);
+  expect(answer.headers.get("kv-batch-concurrency")).toBe("256");
   return ((await answer.json()) as { results: Record<string, unknown>[] }).results;
 }
 
