@@ -49,7 +49,7 @@ interface ReadPage extends Page {
 }
 
 interface ListerModules {
-  readonly cache: Pick<RecordCache, "ticket" | "partitionTicket">;
+  readonly cache: Pick<RecordCache, "ticket" | "partitionTicket" | "isBeingWritten">;
   readonly clock: Clock;
   readonly quarantine: Pick<Quarantine, "filter">;
   readonly storage: Pick<MetadataStorage, "scanKeys" | "scanMetadata">;

@@ -66,7 +66,7 @@ interface ReadRun extends LiveRun<KvRecord> {
 }
 
 interface LiveFinderModules {
-  readonly cache: Pick<RecordCache, "partitionTicket">;
+  readonly cache: Pick<RecordCache, "partitionTicket" | "isBeingWritten">;
   readonly clock: Clock;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
   readonly stored: Pick<StoredRecords, "getMany">;

@@ -16,7 +16,7 @@ interface Run extends ScanRange, Pick<StoragePage, "entries" | "ended"> {
 
 interface ReadAheadModules {
   /** Its tickets show whether a partition may have been written since it was read. */
-  readonly cache: Pick<RecordCache, "partitionTicket">;
+  readonly cache: Pick<RecordCache, "partitionTicket" | "isBeingWritten">;
   readonly clock: Pick<Clock, "now">;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
 }
@@ -37,7 +37,7 @@ export class ReadAhead {
   lookUp(partition: number, range: ScanRange): StoragePage | undefined {
     const { cache, clock } = this.#modules;
     const run = this.#runs.get(partition);
-    if (run === undefined) return undefined;
+    if (run === undefined || cache.isBeingWritten(partition)) return undefined;
     const isValid =
       run.ticket === cache.partitionTicket(partition) && clock.now() - run.readAt <= RUN_MS_MAX;
     if (isValid) return pageIn(run, range);

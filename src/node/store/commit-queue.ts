@@ -286,7 +286,7 @@ export class CommitQueue {
   }
 
   async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {
-    const { changeLog, clock, journal, space, storage, telemetry } = this.#modules;
+    const { cache, changeLog, clock, journal, space, storage, telemetry } = this.#modules;
     const takenAt = clock.now();
     const commits = await this.#merge(KeyCommit.group(writers, this.#modules.leases));
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
@@ -298,6 +298,7 @@ export class CommitQueue {
     writes.push(...announced.writes);
     const sync = durability !== "buffered";
     const startedAt = clock.now();
+    cache.beginWrite(copied.length > 0 ? copied : commits);
     try {
       if (writes.length > 0) await storage.batch(writes, { sync });
     } catch (error) {
@@ -322,9 +323,10 @@ export class CommitQueue {
     this.#logIfSlow(writers, phases);
     for (const commit of commits) this.#finish(commit);
     for (const { key } of copied) {
-      this.#modules.cache.drop(key);
+      cache.drop(key);
       for (const listener of this.#listeners) listener(key);
     }
+    cache.endWrite();
     for (const key of expired) for (const listener of this.#listeners) listener(key);
     for (const { onDone } of puts) onDone(undefined);
   }

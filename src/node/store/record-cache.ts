@@ -53,6 +53,7 @@ export class RecordCache {
   #hand: MapIterator<[string, Kept]> | undefined;
   readonly #commits = new Uint32Array(SLOT_COUNT);
   readonly #partitionCommits = new Uint32Array(PARTITION_COUNT);
+  readonly #beingWritten = new Uint8Array(PARTITION_COUNT);
   #bytes = 0;
 
   readonly #hits: { add(): void };
@@ -105,6 +106,21 @@ export class RecordCache {
   /** The same for all keys of a partition. */
   partitionTicket(partition: number): ReadTicket {
     return this.#partitionCommits[partition] ?? 0;
+  }
+
+  /** Whether reads may already see a batch that the partition's ticket does not reflect yet. */
+  isBeingWritten(partition: number): boolean {
+    return this.#beingWritten[partition] === 1;
+  }
+
+  /** Call this before the records are passed to the storage. */
+  beginWrite(records: readonly { readonly key: RecordKey }[]): void {
+    for (const { key } of records) this.#beingWritten[partitionOfRecordKey(key)] = 1;
+  }
+
+  /** Call this when the batch has succeeded and each of its changes has been entered or dropped. */
+  endWrite(): void {
+    this.#beingWritten.fill(0);
   }
 
   enterRead(key: RecordKey, known: KnownRecord, ticket: ReadTicket): void {

@@ -21,14 +21,14 @@ function entriesIn({ after, before }: ScanRange) {
 }
 
 function open() {
-  const state = { ticket: 0, now: 0, damaged: false };
+  const state = { ticket: 0, isWriting: false, now: 0, damaged: false };
   const scanMetadata = async (range: ScanRange, { entriesMax }: ScanBounds) => {
     const all = entriesIn(range);
     const { damaged } = state;
     return { entries: all.slice(0, entriesMax), ended: all.length <= entriesMax, damaged };
   };
   const readAhead = new ReadAhead({
-    cache: { partitionTicket: () => state.ticket },
+    cache: { partitionTicket: () => state.ticket, isBeingWritten: () => state.isWriting },
     clock: { now: () => state.now },
     storage: { scanMetadata },
   });
@@ -48,13 +48,16 @@ test("a range is served completely or not at all", async () => {
   }
 });
 
-test.for([{ ticket: 1 }, { now: 5_001 }])("later ranges are served until %o", async (change) => {
-  const { state, readAhead } = open();
-  await readAhead.fill(0, rangeOf(0, 9), END);
-  expect(readAhead.lookUp(0, rangeOf(8, 17))?.entries).toHaveLength(4);
-  Object.assign(state, change);
-  expect(readAhead.lookUp(0, rangeOf(8, 17))).toBeUndefined();
-});
+test.for([{ ticket: 1 }, { isWriting: true }, { now: 5_001 }])(
+  "later ranges are served until %o",
+  async (change) => {
+    const { state, readAhead } = open();
+    await readAhead.fill(0, rangeOf(0, 9), END);
+    expect(readAhead.lookUp(0, rangeOf(8, 17))?.entries).toHaveLength(4);
+    Object.assign(state, change);
+    expect(readAhead.lookUp(0, rangeOf(8, 17))).toBeUndefined();
+  },
+);
 
 test("a scan that met corruption is neither served nor kept", async () => {
   const { state, readAhead } = open();

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { compareBytes, hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import {
   parseRecordKey,
@@ -38,6 +38,27 @@ describe("group commit", () => {
     expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
     expect(bench.telemetry.observations("commitBatch")).toEqual([100]);
     for (const key of keys(100)) expect(bench.stored(key)).toBe(key);
+  });
+
+  test("a partition counts as being written while the storage has its batch", async () => {
+    const bench = await ReplicaBench.open();
+    const { cache, commits, storage } = bench.store;
+    const partitions = [partitionOfRecordKey(addressOf("a")), 7];
+    const marks = () => partitions.map((partition) => cache.isBeingWritten(partition));
+    const seen: boolean[][] = [];
+    const batch = storage.batch.bind(storage);
+    vi.spyOn(storage, "batch").mockImplementation(async (...args) => {
+      await batch(...args);
+      seen.push(marks());
+    });
+    bench.write(writeOf("a", "v"));
+    await bench.settle();
+    await bench.time.settled(commits.copy(copied("v")));
+    expect([...seen, marks()]).toEqual([
+      [true, false],
+      [false, true],
+      [false, false],
+    ]);
   });
 
   test("1,000 writes that arrive together read what is stored 128 keys at a time", async () => {
