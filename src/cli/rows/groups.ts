@@ -10,6 +10,8 @@ interface Waiting<T, R> {
 interface GroupLimits {
   readonly itemsMax: number;
   readonly bytesMax: number;
+  /** Further groups wait, and the last of them keeps growing. Default: no limit. */
+  readonly runningMax?: number;
 }
 
 /**
@@ -20,6 +22,8 @@ export class Groups<T, R> {
   readonly #limits: GroupLimits;
   readonly #work: (items: readonly T[]) => Promise<readonly R[]>;
   #waiting: Waiting<T, R>[] = [];
+  /** Groups that may start, oldest first. The last one may still be `#waiting`. */
+  readonly #due: (readonly Waiting<T, R>[])[] = [];
   #bytes = 0;
   #running = 0;
 
@@ -32,26 +36,48 @@ export class Groups<T, R> {
   /** Resolves with the item's own result; rejects when its whole group failed. */
   add(item: T, bytes: number): Promise<R> {
     return new Promise((resolve, reject) => {
-      if (this.#bytes + bytes > this.#limits.bytesMax) void this.#start(this.#waiting);
+      if (this.#bytes + bytes > this.#limits.bytesMax) this.#close();
       const group = this.#waiting;
       group.push({ item, resolve, reject });
       this.#bytes += bytes;
-      if (group.length === this.#limits.itemsMax) void this.#start(group);
+      if (group.length === this.#limits.itemsMax) this.#close();
       else if (group.length === 1) this.#startSoon(group);
     });
   }
 
   #startSoon(group: readonly Waiting<T, R>[]): void {
-    const start = (): void => void this.#start(group);
+    const start = (): void => {
+      if (group !== this.#waiting) return;
+      this.#due.push(group);
+      this.#startDue();
+    };
     if (this.#running === 0) setImmediate(start);
     else setTimeout(start, LINGER_MS);
   }
 
-  /** Does nothing if the group has already started. */
-  async #start(group: readonly Waiting<T, R>[]): Promise<void> {
-    if (group !== this.#waiting || group.length === 0) return;
+  /** Ends the current group, because it is full. */
+  #close(): void {
+    const group = this.#waiting;
+    if (group.length > 0 && this.#due.at(-1) !== group) this.#due.push(group);
+    this.#beginGroup();
+    this.#startDue();
+  }
+
+  #beginGroup(): void {
     this.#waiting = [];
     this.#bytes = 0;
+  }
+
+  #startDue(): void {
+    while (this.#running < (this.#limits.runningMax ?? Infinity)) {
+      const group = this.#due.shift();
+      if (group === undefined) return;
+      if (group === this.#waiting) this.#beginGroup();
+      void this.#run(group);
+    }
+  }
+
+  async #run(group: readonly Waiting<T, R>[]): Promise<void> {
     this.#running += 1;
     try {
       const results = await this.#work(group.map(({ item }) => item));
@@ -60,6 +86,7 @@ export class Groups<T, R> {
       for (const { reject } of group) reject(error);
     } finally {
       this.#running -= 1;
+      this.#startDue();
     }
   }
 }

@@ -21,6 +21,10 @@ const REACH_TIMEOUT_MS = 2_000;
 const BATCH_LIMITS = { itemsMax: BATCH_ITEMS_MAX, bytesMax: 512 * 1024 };
 /** Larger values are not batched: converting them to or from JSON would block the node's other clients. */
 const BATCHED_BYTES_MAX = 16 * 1024;
+/** The size of a response is unknown until it arrives, so the read batches in flight are limited by count. */
+const READ_LIMITS = { ...BATCH_LIMITS, runningMax: 4 };
+/** No read batch is sent while this many bytes of prefetched values wait for their callers. */
+const HELD_BYTES_MAX = 32 * 1024 * 1024;
 
 /** Every call says how long it may take, retries included. */
 type Timed<Options> = Omit<Options, "timeoutMs" | "signal"> & { readonly timeoutMs: number };
@@ -42,13 +46,14 @@ export class RowClient implements AsyncDisposable {
   /** Ends all calls. */
   readonly #signal: AbortSignal;
   /** Separate, so that reads do not wait for the fsync of writes. */
-  readonly #reads = new Groups(BATCH_LIMITS, (calls: readonly Call[]) => this.#send(calls));
+  readonly #reads = new Groups(READ_LIMITS, (calls: readonly Call[]) => this.#sendReads(calls));
   readonly #writes = new Groups(BATCH_LIMITS, (calls: readonly Call[]) => this.#send(calls));
   /** False once a proxy, such as HAProxy, has rejected the batch route. */
   #batchesPass = true;
   readonly #clock: NodeClock;
   /** The size of the last value read, as an estimate for the next one. */
   #bytesRead = 0;
+  #bytesHeld = 0;
 
   private constructor(
     client: KvClient,
@@ -95,8 +100,8 @@ export class RowClient implements AsyncDisposable {
   /**
    * Tries to read the key in a batch, whose response has a size limit.
    *
-   * @returns a function that returns that result, or else reads the key on its own. The time until it is called does
-   * not count towards the timeout.
+   * @returns a function that returns that result, or else reads the key on its own. Call it once. The time until then
+   * does not count towards the timeout.
    */
   async prefetch(
     key: Uint8Array,
@@ -109,6 +114,7 @@ export class RowClient implements AsyncDisposable {
       : undefined;
     const limits = this.#limits(deadline);
     return async () => {
+      this.#bytesHeld -= valueBytesOf(result);
       const reading =
         result === undefined || result.kind === "failed" || result.kind === "written"
           ? await this.#client.get(key, { bucket, r, ...limits })
@@ -160,6 +166,13 @@ export class RowClient implements AsyncDisposable {
     return this.#batchesPass && valueBytes <= BATCHED_BYTES_MAX;
   }
 
+  async #sendReads(calls: readonly Call[]): Promise<readonly (BatchResult | undefined)[]> {
+    if (this.#bytesHeld >= HELD_BYTES_MAX) return calls.map(() => undefined);
+    const results = await this.#send(calls);
+    for (const result of results) this.#bytesHeld += valueBytesOf(result);
+    return results;
+  }
+
   /** @returns undefined for an operation that must be sent on its own */
   async #send(calls: readonly Call[]): Promise<readonly (BatchResult | undefined)[]> {
     if (calls.length === 1) return [undefined];
@@ -175,4 +188,9 @@ export class RowClient implements AsyncDisposable {
       return calls.map(() => undefined);
     }
   }
+}
+
+function valueBytesOf(result: BatchResult | undefined): number {
+  if (result === undefined || result.kind === "failed" || result.kind === "written") return 0;
+  return contentsOf(result).reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
 }

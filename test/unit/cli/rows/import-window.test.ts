@@ -57,3 +57,23 @@ test("a group ends at its item or byte limit, and a partial one lingers while ot
   vi.runAllTimers();
   expect(started).toEqual([[1, 1, 1], [6], [5, 2]]);
 });
+
+test("groups beyond the running limit wait in order, and the last one keeps growing", async () => {
+  const started: (readonly number[])[] = [];
+  const limits = { itemsMax: 3, bytesMax: 10, runningMax: 1 };
+  const groups = new Groups(limits, (items: readonly number[]) => {
+    started.push(items);
+    return new Promise<readonly number[]>((resolve) => void setTimeout(resolve, 100, items));
+  });
+  for (let item = 1; item <= 8; item++) {
+    void groups.add(item, 1);
+    if (item >= 3) await vi.advanceTimersByTimeAsync(10);
+  }
+  expect(started).toHaveLength(1);
+  await vi.runAllTimersAsync();
+  expect(started).toEqual([
+    [1, 2, 3],
+    [4, 5, 6],
+    [7, 8],
+  ]);
+});
