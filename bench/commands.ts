@@ -138,7 +138,7 @@ export const COMMANDS: readonly BenchCommand[] = [
   {
     name: "operations",
     summary: "CPU time per operation of three nodes in one process, without HTTP or disk",
-    options: ["--seconds 3"],
+    options: ["--seconds 3", "--only TEXT", "--leveldb"],
     // The nodes run in the benchmark's own process, so it needs the flags of the script `kv`.
     nodeFlags: ["--max-semi-space-size=32", "--no-allocation-site-pretenuring"],
   },
