@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { LISTED_RECORD_BYTES_MAX } from "../../../src/core/listing/listed-values.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { openCollector } from "../../support/collector.ts";
 import type { CollectedSpan, Collector } from "../../support/collector.ts";
@@ -112,8 +113,9 @@ test.each([
   },
 );
 
-test("a listing with values is traced", async () => {
-  await send(at("n1", `kv/default/${MARKER}-listed`), PUT);
+test("a listing with values is traced, with the reads of values too large to be listed", async () => {
+  const body = "x".repeat(LISTED_RECORD_BYTES_MAX + 1);
+  await send(at("n1", `kv/default/${MARKER}-listed`), { method: "PUT", body });
   await expectPaths(
     await send(at("n2", `kv/default/?prefix=${MARKER}&values`)),
     /^GET \/v1\/kv\/\{bucket\}\/ > coordinate list > list phase > list on n\d > serve list/,
@@ -121,23 +123,33 @@ test("a listing with values is traced", async () => {
   );
 });
 
-test("a batch of 100 operations has spans for 64, and counts the rest", async () => {
+/** Sends a batch of 100 operations to n1. @returns the spans of the request and of its operations */
+async function traceBatch(
+  operation: Record<string, string>,
+): Promise<{ request: CollectedSpan; operations: readonly CollectedSpan[] }> {
   const operations = Array.from({ length: 100 }, (_, i) => ({
-    op: "get",
-    bucket: "default",
+    ...operation,
     key: `${MARKER}${i}`,
   }));
   const headers = { "content-type": "application/json" };
-  const traceId = await send(at("n1", "batch"), {
-    method: "POST",
-    headers,
-    body: JSON.stringify({ operations }),
-  });
-  await expectPaths(traceId, "POST /v1/batch > coordinate read @n1");
-  const root = collector
-    .spans()
-    .find((span) => span.traceId === traceId && span.parentSpanId === CALLER);
-  expect(root?.attributes).toMatchObject({
+  const body = JSON.stringify({ operations });
+  const traceId = await send(at("n1", "batch"), { method: "POST", headers, body });
+  const childrenOf = (parent: string): readonly CollectedSpan[] =>
+    collector.spans().filter((span) => span.traceId === traceId && span.parentSpanId === parent);
+  const request = await waitFor("the request's span", () => childrenOf(CALLER)[0]);
+  return { request, operations: childrenOf(request.spanId) };
+}
+
+test("the keys of a batch that run as a group share one span", async () => {
+  const { operations } = await traceBatch({ op: "get", bucket: "default" });
+  expect(operations).toMatchObject([
+    { name: "coordinate read", attributes: { "db.operation.batch.size": 100 } },
+  ]);
+});
+
+test("a batch of 100 single operations has spans for 64, and counts the rest", async () => {
+  const { request } = await traceBatch({ op: "put", bucket: "siblings", value: MARKER });
+  expect(request.attributes).toMatchObject({
     "quorate.omitted_spans": 36,
     "http.response.status_code": 207,
   });
