@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { RunningOperations } from "../../../../src/coordinator/admission/running-operations.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -9,7 +10,11 @@ import { decodeHeartbeatResponse } from "../../../../src/core/messages/heartbeat
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import type { PeerRequest } from "../../../../src/core/messages/request.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
+import { suspendAwareClock } from "../../../../src/node/io/suspend-aware-clock.ts";
+import { EpochDrain } from "../../../../src/node/transfer/epoch-drain.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
+import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { VirtualClock, VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -209,4 +214,27 @@ test("a coordinator-only node fails an operation that lasts from one transfer in
   expect(() => running.checkNotOvertaken(cohort, "unknown")).toThrow(
     expect.objectContaining({ code: "starting-or-draining", outcome: "unknown" }),
   );
+});
+
+test("a forward step of the wall clock does not shorten the wait for a silent member", async () => {
+  const time = new VirtualTime({ drain: setImmediate });
+  const machine = new VirtualClock(time);
+  const config = clusterConfigOf(["n1", "n2"].map(parseNodeId));
+  const drain = new EpochDrain(
+    { id: parseNodeId("n1"), requestTimeoutMaxMs: TIMEOUT_MS },
+    {
+      checkInEffect: () => true,
+      clock: suspendAwareClock(machine),
+      clusterConfig: () => config,
+      coordinators: { drainReports: [] },
+      responseOf: () => undefined,
+      running: { oldestEpoch: config.layout.epoch.number },
+      telemetry: new RecordingTelemetry(),
+    },
+  );
+  expect(drain.checkDrained()).toBe(false);
+  machine.wallOffsetMs = 2 * TIMEOUT_MS;
+  expect(drain.checkDrained()).toBe(false);
+  await time.advance(TIMEOUT_MS);
+  expect(drain.checkDrained()).toBe(true);
 });
