@@ -37,7 +37,8 @@ export function partsOf({
     title: `${CALLS} concurrent calls from one process`,
     mixes: [PUT, GET],
     concurrency: CALLS,
-    warmUpRounds: 2,
+    // On two cores, three nodes take about 8 s of PUTs to compile their code and reach a steady rate.
+    warmUpRounds: 4,
     rounds,
     seconds,
     includes: (name) => !isWrk(name),
