@@ -139,7 +139,8 @@ test.skipIf(!needs("openssl") || !needs("nginx"))(
     onTestFinished(() => nginx.stop());
     await using operator = new KvClient({ endpoints: cluster.urls });
     await operator.putBucket(BUCKET, { mode: "siblings" });
-    await using client = new KvClient({ endpoints: [nginx.url] });
+    // Without batches, the access log shows the status of every call.
+    await using client = new KvClient({ endpoints: [nginx.url], autoBatch: false });
     const service = new Service(client);
 
     const tls = { KV_TLS_CERT: cert, KV_TLS_KEY: key, KV_TLS_CA: authority.ca };

@@ -197,5 +197,6 @@ test("every example has a test here", () => {
   const source = readFileSync(import.meta.filename, "utf8");
   const tested = [...source.matchAll(/Readme\.of\("([\w-]+)"\)/g)].map(([, name]) => name);
   const folders = readdirSync(join(PROJECT, "examples")).filter((name) => !name.includes("."));
-  expect(new Set(tested)).toEqual(new Set(folders));
+  // The nemesis files are not an application; test/unit/harness/nemesis/examples.test.ts runs them.
+  expect(new Set([...tested, "nemesis"])).toEqual(new Set(folders));
 });

@@ -16,8 +16,8 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 /** One of this many of the 135,233 cities is imported. */
 const EACH = 16;
 const ROWS = 8_453;
-/** That have passed nginx before the first fault. */
-const ROWS_BEFORE = 100;
+/** Requests that pass nginx before the first fault. A quarter of the rows takes more, even in full batches. */
+const REQUESTS_BEFORE = 5;
 const PAUSE_MS = 2_000;
 
 let cluster: Cluster | undefined;
@@ -61,7 +61,7 @@ describe.skipIf(!needs("nginx"))("an import through nginx while nodes fail", () 
       rows.slice((nth * ROWS) / 4, ((nth + 1) * ROWS) / 4).join("");
     const importing = new RealKv(["import", "-", "-e", nginx.url, "-w", "2"], { stdin });
     stdin.write(quarter(0));
-    await nginx.accessLog(ROWS_BEFORE);
+    await nginx.accessLog(REQUESTS_BEFORE);
     await n2.kill();
     stdin.write(quarter(1));
     await n2.restart();

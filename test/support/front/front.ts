@@ -25,8 +25,8 @@ export interface FrontOptions {
   readonly edits?: readonly Edit[];
 }
 
-/** A text that must occur exactly `times` times in the file, and what an operator would write instead. */
-export type Edit = readonly [text: string, times: number, replacement: string];
+/** A text that must occur `times` times in the file (`all`: at least once), and what an operator would write instead. */
+export type Edit = readonly [text: string, times: number | "all", replacement: string];
 
 /** A reverse proxy, with the configuration that the project ships for it. */
 export interface FrontProgram {
@@ -143,8 +143,9 @@ async function startOn(
 
 export function applyEdit(conf: string, [text, times, replacement]: Edit): string {
   const parts = conf.split(text);
-  if (parts.length !== times + 1) {
-    throw new Error(`the file has '${text}' ${parts.length - 1} times instead of ${times}`);
+  const found = parts.length - 1;
+  if (times === "all" ? found === 0 : found !== times) {
+    throw new Error(`the file has '${text}' ${found} times; expected: ${times}`);
   }
   return parts.join(replacement);
 }

@@ -21,7 +21,7 @@ export function tlsEdits(program: FrontProgram, files: ProxyFiles): readonly Edi
 function nginxEdits({ ca, cert, key }: ProxyFiles): readonly Edit[] {
   const lines = manualLines("nginx", { "ca.pem": ca, "proxy.pem": cert, "proxy.key": key });
   return [
-    ["proxy_pass http://", 13, "proxy_pass https://"],
+    ["proxy_pass http://", "all", "proxy_pass https://"],
     ["merge_slashes off;", 1, `${lines}merge_slashes off;`],
   ];
 }
