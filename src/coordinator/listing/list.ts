@@ -141,7 +141,8 @@ class Page implements ListedPage {
     for (const [at, { key, values }] of entries.entries()) {
       this.last = key;
       this.#seen += 1;
-      const records = values.flat();
+      // A key belongs to one partition, and so to one group.
+      const [records = []] = values;
       const agreed = agreedRecord(records);
       const merged = agreed ?? this.#merged(key, records);
       if (merged === undefined || !isLive(merged, now)) continue;

@@ -51,8 +51,10 @@ export function viewOf(record: KvRecord | undefined, clock: HlcTimestamp): Recor
 }
 
 /** Whether a reader finds a value, or several, at this reading of the clock. */
-export function isLive({ versions }: KvRecord, clock: HlcTimestamp): boolean {
-  return versions.some((version) => isAlive(version, clock));
+export function isLive(record: KvRecord, clock: HlcTimestamp): boolean {
+  // A listing asks this of every record, and the flags spare it the decoding.
+  if (record.mode === "lww" && !record.expires) return !record.isDeleted;
+  return record.versions.some((version) => isAlive(version, clock));
 }
 
 /** Whether metadata is not enough to determine the view, because only values distinguish versions with one write id. */

@@ -46,21 +46,17 @@ export class DeadRuns {
    */
   begin(partition: number, after: Uint8Array, aliveAt: HlcTimestamp): Begun {
     const { cache, clock } = this.#modules;
-    const begun = {
-      partition,
-      aliveAt,
-      ticket: cache.partitionTicket(partition),
-      readAt: clock.now(),
-    };
+    const ticket = cache.partitionTicket(partition);
+    const readAt = clock.now();
     const known = this.#runs.get(partition);
     const isPassed =
       known !== undefined &&
-      known.ticket === begun.ticket &&
+      known.ticket === ticket &&
       known.aliveAt <= aliveAt &&
-      begun.readAt - known.readAt <= RUN_MS_MAX &&
+      readAt - known.readAt <= RUN_MS_MAX &&
       compareBytes(known.after, after) <= 0 &&
       compareBytes(after, known.through) < 0;
-    return { ...begun, after: isPassed ? known.through : after };
+    return { partition, aliveAt, ticket, readAt, after: isPassed ? known.through : after };
   }
 
   /** @param through all keys up to and including this one were found dead */

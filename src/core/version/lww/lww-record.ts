@@ -75,6 +75,11 @@ export class LwwRecord {
     return ((this.bytes[FLAGS_OFFSET] ?? 0) & FLAG_EXPIRY) !== 0;
   }
 
+  /** Whether the version is a tombstone, also read from the flags. */
+  get isDeleted(): boolean {
+    return ((this.bytes[FLAGS_OFFSET] ?? 0) & FLAG_TOMBSTONE) !== 0;
+  }
+
   /** Memoised, because every read of a cached record needs it. */
   get digest(): string {
     return (this.#digest ??= lwwDigest(this));
