@@ -14,7 +14,7 @@ export const KV_FLAGS = ["--max-semi-space-size=32", "--no-allocation-site-prete
 export const KV_MODULES = join(ROOT, "dist", "src", "cli", "main.js");
 
 const STRONG_BUCKET = "strong";
-export const ASYNC_BUCKET = "async";
+const ASYNC_BUCKET = "async";
 
 export interface Cluster extends Contender {
   /** The client URL of each node, n1 first. */

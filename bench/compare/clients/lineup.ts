@@ -97,7 +97,12 @@ function candidatesOf(servers: Servers, before: string | undefined): readonly Ca
     {
       name: KV_CLIENT_ASYNC,
       setup: "the same nodes; 2 have handed a write to the operating system",
-      start: () => servers.quorateAsync(),
+      start: () => servers.quorateWith("async", { durability: "async" }),
+    },
+    {
+      name: "KvClient, strong",
+      setup: "the same nodes; each key is linearizable, and writes are fsynced on 2",
+      start: () => servers.quorateWith("strong", { mode: "strong" }),
     },
     ...(before === undefined ? [] : [former(before)]),
     {

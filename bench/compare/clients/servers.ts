@@ -11,7 +11,7 @@ import { setUpCredentials } from "../../contenders/credentials.ts";
 import type { Credentials } from "../../contenders/credentials.ts";
 import { startEtcd } from "../../contenders/etcd.ts";
 import { BUCKET, startNats } from "../../contenders/nats.ts";
-import { ASYNC_BUCKET, createBucket, KV_FLAGS, NODES } from "../../contenders/quorate.ts";
+import { createBucket, KV_FLAGS, NODES } from "../../contenders/quorate.ts";
 import { startRedis } from "../../contenders/redis.ts";
 import { ROOT } from "../../root.ts";
 import { isInstalled } from "../lineup.ts";
@@ -52,10 +52,11 @@ export class Servers {
     return throughKvClient(await this.plainNodes(), {});
   }
 
-  async quorateAsync(): Promise<Served> {
+  /** The nodes of {@link quorate}, with a new bucket. */
+  async quorateWith(bucket: string, properties: Readonly<Record<string, string>>): Promise<Served> {
     const nodes = await this.plainNodes();
-    await createBucket(nodes.url, ASYNC_BUCKET, { durability: "async" });
-    return throughKvClient(nodes, { bucket: ASYNC_BUCKET });
+    await createBucket(nodes.url, bucket, properties);
+    return throughKvClient(nodes, { bucket });
   }
 
   async quorateAt(revision: string): Promise<Served> {
