@@ -37,7 +37,7 @@ x-shipped-logging: &shipped-logging
 x-node: &node
   <<: *hardened
   logging: *shipped-logging
-  image: quorate:0.6.0
+  image: quorate:0.7.0
   pull_policy: never # kv1 builds it, and no registry has it
   command: ["serve"]
   expose:
@@ -305,7 +305,7 @@ services:
     <<: *hardened
     profiles: ["logs"]
     build: deploy/logs
-    image: quorate-log-shipper:0.6.0
+    image: quorate-log-shipper:0.7.0
     pull_policy: never
     command: ["rsyslogd", "-n", "-iNONE", "-f", "/etc/quorate-logs/rsyslog.conf"]
     environment:

@@ -41,7 +41,7 @@ const HAPROXY_CFG = read("deploy/haproxy/haproxy.cfg");
 const DOCKERFILE = read("Dockerfile");
 
 const NODES = Object.entries(COMPOSE.services).filter(
-  ([, service]) => service.image === "quorate:0.6.0",
+  ([, service]) => service.image === "quorate:0.7.0",
 );
 
 function serviceNamed(name: string): Service {

@@ -111,7 +111,7 @@ test("the nodes of docker-compose.yml are scraped, each by itself, and nothing e
     readonly services: Readonly<Record<string, { image?: string; expose?: readonly string[] }>>;
   };
   const nodes = Object.entries(compose.services).filter(
-    ([, { image }]) => image === "quorate:0.6.0",
+    ([, { image }]) => image === "quorate:0.7.0",
   );
   const job = jobs.find(({ job_name: name }) => name === "quorate");
   expect(job?.static_configs.flatMap(({ targets }) => targets)).toEqual(
