@@ -1,8 +1,9 @@
-import { Pool } from "undici";
+import type { Pool } from "undici";
 import { KvError } from "../../core/errors.ts";
 import type { ClientCredentials, ClientLimits, ClientModules } from "../options.ts";
 import { BatchPolicy } from "./batch-policy.ts";
 import { CongestionWindow } from "./congestion-window.ts";
+import { createPool } from "./pool.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
 /** The initial and minimum sizes of an endpoint's congestion windows, in requests, calls and bytes. */
@@ -153,8 +154,8 @@ export class EndpointSet {
       headersTimeout: 0,
       bodyTimeout: 0,
     };
-    const pool = new Pool(url, { ...options, connections: this.#limits.connectionsMax });
-    const watchPool = new Pool(url, { ...options, connections: this.#limits.watchesMax });
+    const pool = createPool(url, { ...options, connections: this.#limits.connectionsMax });
+    const watchPool = createPool(url, { ...options, connections: this.#limits.watchesMax });
     const headers = token === undefined ? {} : { authorization: `Bearer ${checkedToken(token)}` };
     const { connectionsMax, callsMax, bytesInFlightMax } = this.#limits;
     return {
