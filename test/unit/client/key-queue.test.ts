@@ -1,0 +1,73 @@
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { KeyQueue } from "../../../src/client/sending/key-queue.ts";
+import type { KeyRequest } from "../../../src/client/sending/key-queue.ts";
+import { KvError } from "../../../src/core/errors.ts";
+import { errorOf } from "./support.ts";
+
+const READ: KeyRequest = { access: "read", timeoutMs: 100 };
+const WRITE: KeyRequest = { access: "write", timeoutMs: 100 };
+
+beforeEach(() => void vi.useFakeTimers({ now: 0 }));
+afterEach(() => void vi.useRealTimers());
+
+const newQueue = (waitingMax = 10_000) => new KeyQueue({ waitingMax }, { now: () => Date.now() });
+
+/** A task that takes `ms`, and returns the time at which it started. */
+function taking(ms: number): () => Promise<number> {
+  return () => new Promise((resolve) => void setTimeout(resolve, ms, Date.now()));
+}
+
+async function finished<T>(calls: readonly Promise<T>[]): Promise<T[]> {
+  const [results] = await Promise.all([Promise.all(calls), vi.runAllTimersAsync()]);
+  return results;
+}
+
+test("writes run alone and in order, consecutive reads together, and other keys at once", async () => {
+  const queue = newQueue();
+  const calls = [WRITE, READ, READ, WRITE, READ].map((each) => queue.run("a", each, taking(60)));
+  calls.push(queue.run("b", WRITE, taking(60)));
+  expect(await finished(calls)).toEqual([0, 60, 60, 120, 180, 0]);
+});
+
+test("10,000 calls wait for one key and run in order, and one beyond waitingMax is rejected", async () => {
+  const queue = newQueue();
+  let next = 0;
+  const count = () => queue.run("a", WRITE, () => Promise.resolve(next++));
+  const calls = Array.from({ length: 10_001 }, count);
+  expect((await errorOf(count())).code).toBe("overloaded");
+  expect(await Promise.all(calls)).toEqual([...calls.keys()]);
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+test("an abort rejects at once, skips a waiting task, and leaves the key to a running one", async () => {
+  const queue = newQueue();
+  const control = new AbortController();
+  const abortable = () => queue.run("a", { ...WRITE, signal: control.signal }, taking(30));
+  const aborted = Promise.allSettled([abortable(), abortable()]);
+  const next = queue.run("a", WRITE, taking(1));
+  control.abort("enough");
+  expect(await aborted).toMatchObject([{ reason: "enough" }, { reason: "enough" }]);
+  expect(await finished([next])).toEqual([30]);
+});
+
+test("a call behind a hung one fails at its own timeout, as not applied", async () => {
+  const queue = newQueue();
+  void queue.run("a", WRITE, taking(5_000));
+  const failed = errorOf(queue.run("a", WRITE, taking(1)));
+  await vi.advanceTimersByTimeAsync(102);
+  expect(await failed).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
+});
+
+test("calls on a failing key fail together, although another key makes progress", async () => {
+  const queue = newQueue();
+  const failing = vi.fn<() => Promise<never>>(async () => {
+    await taking(90)();
+    throw new KvError("write-unknown", "no response");
+  });
+  const calls = Array.from({ length: 20 }, () => [
+    errorOf(queue.run("a", WRITE, failing)),
+    queue.run("b", WRITE, taking(50)),
+  ]);
+  await finished<unknown>(calls.flat());
+  expect(failing).toHaveBeenCalledTimes(2);
+});
