@@ -4,13 +4,21 @@ import { timestampOfEtag } from "../../core/version/etag.ts";
 import { isTemporary, withBucketAdvice } from "./lease-errors.ts";
 import type { LeaseKey, LeaseModules, Sending, Version } from "./lease-key.ts";
 import { instant, isFresh } from "./lease.ts";
-import type { Grant, Instant } from "./lease.ts";
+import type { Grant, Instant, LastGrant } from "./lease.ts";
+import { settleWithin } from "./settle-within.ts";
 
 export interface Attempt {
   /** What to do if the key has a value. */
   readonly ifHeld: "wait" | "fail" | "replace";
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+  /** A lost lease to renew if the key still has its version, instead of waiting for that to expire. */
+  readonly resumes?: LastGrant;
+}
+
+interface Modules extends LeaseModules {
+  /** Receives the cleanup of a failed acquisition, which may outlast the call. */
+  readonly onCleanup: (cleanup: Promise<void>) => void;
 }
 
 /**
@@ -18,8 +26,12 @@ export interface Attempt {
  * node needs the end of a wait for the write, so a shorter one than `worthwhile` would only limit that.
  */
 const WAIT_MS = { worthwhile: 500, min: 2_000, max: 25_000 };
-/** The least time that a request gets, so that a short limit on waiting still gets the cluster's response. */
+/** The least timeout of a request while the call has time left, whatever the client's own timeout. */
 const REQUEST_MS_MIN = 1_000;
+/** How long a call may outlast its timeout or abort, so that even a short timeout gets the cluster's response. */
+const OVERRUN_MS = 500;
+/** The timeout of each cleanup request: enough to fail over from one hung node. */
+const CLEANUP_MS = 3_000;
 /** The least time between two requests, in case a node responds without waiting. */
 const INTERVAL_MS = 100;
 
@@ -27,16 +39,15 @@ const INTERVAL_MS = 100;
  * Writes the key, and returns a lease with most of its length left.
  * @throws KvError `lock-held` if the key is held and the attempt does not wait, or no longer
  */
-export async function acquire(
-  key: LeaseKey,
-  attempt: Attempt,
-  modules: LeaseModules,
-): Promise<Grant> {
+export async function acquire(key: LeaseKey, attempt: Attempt, modules: Modules): Promise<Grant> {
   const acquisition = new Acquisition(key, attempt, modules);
   try {
     return await acquisition.run();
   } catch (error) {
-    await acquisition.undo();
+    const cleanup = acquisition.undo();
+    modules.onCleanup(cleanup);
+    const ms = OVERRUN_MS + Math.min(0, acquisition.remainingMs());
+    await settleWithin(cleanup, { ms }, modules);
     throw withBucketAdvice(error, key.bucket);
   }
 }
@@ -52,7 +63,8 @@ class Acquisition {
   #unknownSince: Instant | undefined;
   /** The grant that is being renewed before use. */
   #granted: Grant | undefined;
-  #replaces = false;
+  /** The ETag of the other holder's version that is being replaced. */
+  #replaces: string | undefined;
   /** Nodes have a wait queue only once their upgrade is finalised. Until then the acquisition polls. */
   #canQueue = true;
 
@@ -61,7 +73,15 @@ class Acquisition {
     this.#attempt = attempt;
     this.#modules = modules;
     this.#deadline = modules.now() + attempt.timeoutMs;
-    this.#writeId = key.newWriteId();
+    const { resumes } = attempt;
+    this.#granted = resumes;
+    this.#writeId = resumes?.unconfirmed ?? key.newWriteId();
+    if (resumes?.unconfirmed !== undefined) this.#unknownSince = resumes.begunAt;
+  }
+
+  /** Negative after the deadline. */
+  remainingMs(): number {
+    return this.#deadline - this.#modules.now();
   }
 
   async run(): Promise<Grant> {
@@ -77,20 +97,18 @@ class Acquisition {
       } catch (error) {
         this.#handle(error);
         if (now() >= this.#deadline) throw hasCode(error, "condition-unmet") ? this.#held() : error;
-        await sleep(Math.max(0, startedAt + INTERVAL_MS - now()), signal);
+        const nextAt = Math.min(startedAt + INTERVAL_MS, this.#deadline);
+        await sleep(Math.max(0, nextAt - now()), signal);
       }
     }
   }
 
-  /** Frees what the failed acquisition may hold. If that fails too, the lease expires. */
+  /** Frees what the failed acquisition may hold. If that rejects, the lease expires. */
   async undo(): Promise<void> {
-    try {
-      if (this.#granted !== undefined) await this.#key.remove(this.#granted.etag, REQUEST_MS_MIN);
-      if (this.#unknownSince === undefined) return;
-      await this.#key.removeWrite(this.#writeId, REQUEST_MS_MIN);
-    } catch (error) {
-      if (!(error instanceof KvError)) throw error;
-    }
+    const etag = this.#granted?.etag;
+    if (this.#unknownSince !== undefined) {
+      await this.#key.revoke(this.#writeId, etag ?? this.#replaces, CLEANUP_MS);
+    } else if (etag !== undefined) await this.#key.remove(etag, CLEANUP_MS);
   }
 
   /** A node that recognises a repeated write does not say when it was applied, so the lease counts from the first. */
@@ -110,16 +128,17 @@ class Acquisition {
 
   #send(repeats: boolean): Promise<Version> {
     const { ifHeld, signal } = this.#attempt;
-    const remainingMs = this.#deadline - this.#modules.now();
-    const usualMs = this.#modules.limits.timeoutMs;
-    const timeoutMs = Math.max(Math.min(remainingMs, usualMs), REQUEST_MS_MIN);
+    const remainingMs = this.remainingMs();
+    const usualMs = Math.max(this.#modules.limits.timeoutMs, REQUEST_MS_MIN);
+    const limitMs = remainingMs + OVERRUN_MS;
+    const timeoutMs = Math.min(usualMs, limitMs);
     const sending: Sending = { writeId: this.#writeId, repeats, timeoutMs, signal };
     if (this.#granted !== undefined) return this.#key.renew(sending, this.#granted);
-    if (this.#replaces) return this.#key.replace(sending);
+    if (this.#replaces !== undefined) return this.#key.replace(sending, this.#replaces);
     if (ifHeld !== "wait" || !this.#canQueue) return this.#key.create(sending, 0);
     const longestMs = Math.min(Math.max(this.#key.ttlMs, WAIT_MS.min), WAIT_MS.max);
     const waitMs = remainingMs < WAIT_MS.worthwhile ? 0 : Math.min(remainingMs, longestMs);
-    return this.#key.create({ ...sending, timeoutMs: waitMs + timeoutMs }, waitMs);
+    return this.#key.create({ ...sending, timeoutMs: Math.min(waitMs + usualMs, limitMs) }, waitMs);
   }
 
   /** Prepares the next request after a failed one, or throws if there must be none. */
@@ -139,7 +158,7 @@ class Acquisition {
     if (wasGranted || error.data.reason === "superseded" || this.#attempt.ifHeld === "replace") {
       this.#restart(undefined);
     }
-    if (this.#attempt.ifHeld === "replace") this.#replaces = error.data.etag !== undefined;
+    if (this.#attempt.ifHeld === "replace") this.#replaces = error.data.etag;
     if (this.#attempt.ifHeld === "fail" && !wasGranted) throw this.#held();
   }
 

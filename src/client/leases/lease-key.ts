@@ -83,9 +83,9 @@ export class LeaseKey {
     return this.#write(waitMs > 0 ? { ...call, waitMs } : call);
   }
 
-  /** Writes the key if it has a value, whoever holds it. */
-  replace(sending: Sending): Promise<Version> {
-    return this.#write(this.#putCall(sending, { ifMatch: "*" }));
+  /** Writes the key over another holder's version. */
+  replace(sending: Sending, etag: string): Promise<Version> {
+    return this.#write(this.#putCall(sending, { ifMatch: etag }));
   }
 
   /** A conditional write instead of a touch, because it also stores the token for observers. */
@@ -104,6 +104,23 @@ export class LeaseKey {
     } catch (error) {
       if (hasCode(error, "condition-unmet")) return false;
       throw error;
+    }
+  }
+
+  /**
+   * Undoes a write that may still be in flight, which a read could overtake. This delete has the write's id and
+   * condition, and a node applies only one write per id: either the write is refused from now on, or the delete is.
+   * @param ifMatch the write's condition; undefined: that the key has no value
+   */
+  async revoke(writeId: WriteId, ifMatch: string | undefined, timeoutMs: number): Promise<void> {
+    const options = { bucket: this.bucket, ifMatch };
+    const call = deleteCall(this.name, { options, writeId, timeoutMs });
+    if (ifMatch === undefined) call.headers["if-none-match"] = "*";
+    try {
+      await this.#perform(call);
+    } catch (error) {
+      if (hasCode(error, "write-id-reused")) await this.removeWrite(writeId, timeoutMs);
+      else if (!hasCode(error, "condition-unmet")) throw error;
     }
   }
 

@@ -9,7 +9,7 @@ export interface Lease extends AsyncDisposable {
   readonly token: number;
   /**
    * Aborts when the holder must stop: when the lease is released, or with the reason `lease-lost` when it could not be
-   * renewed. That is a fifth of its length before it can expire in the cluster.
+   * renewed or the client closes. That is at least a fifth of its length before it can expire in the cluster.
    */
   readonly signal: AbortSignal;
   /**
@@ -17,7 +17,10 @@ export interface Lease extends AsyncDisposable {
    * also right immediately after the process was paused.
    */
   remainingMs(): number;
-  /** How long the holder may take to stop once the lease is lost: a tenth of its length, or less after a pause. */
+  /**
+   * How long the holder may take to stop once the lease is lost: a tenth of its length, or less after a pause. After
+   * `close()`, it is the time until the client frees the key.
+   */
   graceMs(): number;
   /**
    * Aborts `signal`, then deletes the key if this lease still holds it. It may be called repeatedly, and does not
@@ -53,9 +56,17 @@ export interface Grant {
   readonly begunAt: Instant;
 }
 
+/** What a lost lease may have left in its key. */
+export interface LastGrant extends Grant {
+  /** A renewal of this grant that may have been applied. */
+  readonly unconfirmed: WriteId | undefined;
+}
+
 interface Modules extends LeaseModules {
   /** Called once the lease needs no more requests: it was lost, or its release has finished. */
   readonly onGone: () => void;
+  /** Limits how long {@link HeldLease.close} waits for the holder. */
+  readonly closeGraceMsMax: number;
 }
 
 export class HeldLease implements Lease {
@@ -63,6 +74,9 @@ export class HeldLease implements Lease {
   readonly #key: LeaseKey;
   readonly #modules: Modules;
   readonly #ended = new AbortController();
+  readonly #releasing = new AbortController();
+  /** When a closing client frees the key. */
+  #freedAt = Infinity;
   #etag: string;
   #begunAt: Instant;
   /** The renewal that may have been applied, but is not confirmed. */
@@ -97,10 +111,14 @@ export class HeldLease implements Lease {
 
   graceMs(): number {
     const { signal, stopped } = LEASE_SHARES;
-    return Math.max(
-      0,
-      Math.min(this.#untilShare(stopped), Math.round(this.#key.ttlMs * (stopped - signal))),
-    );
+    const fullMs = Math.round(this.#key.ttlMs * (stopped - signal));
+    const untilFreedMs = Math.floor(this.#freedAt - this.#modules.now());
+    return Math.max(0, Math.min(fullMs, this.#untilShare(stopped), untilFreedMs));
+  }
+
+  lastGrant(): LastGrant {
+    const { token } = this;
+    return { token, etag: this.#etag, begunAt: this.#begunAt, unconfirmed: this.#unconfirmed };
   }
 
   release(): Promise<boolean> {
@@ -109,12 +127,17 @@ export class HeldLease implements Lease {
       .then(() => this.#remove())
       .finally(this.#modules.onGone);
     this.#ended.abort();
+    this.#releasing.abort();
     return this.#released;
   }
 
-  /** Releases it under its holder, who sees that as a loss. */
-  close(): Promise<boolean> {
+  /** Tells the holder to stop, and frees the key once the holder has released it or its grace time has passed. */
+  async close(): Promise<boolean> {
+    const { now, sleep, closeGraceMsMax } = this.#modules;
+    const { signal } = this.#releasing;
+    this.#freedAt = now() + Math.min(this.graceMs(), closeGraceMsMax);
     this.#lose("the client was closed", undefined);
+    while (!signal.aborted && this.graceMs() > 0) await sleep(this.graceMs(), signal);
     return this.release();
   }
 

@@ -8,20 +8,33 @@ import { checkLeaseOptions, LEASE_OPTIONS } from "./lease-options.ts";
 import type { LeaseOptions, LockOptions } from "./lease-options.ts";
 import { HeldLease } from "./lease.ts";
 import type { Lease } from "./lease.ts";
-import { checkName, RenewedRegistration, servicePrefix } from "./registration.ts";
+import { checkName, servicePrefix } from "./registration.ts";
 import type { Registration } from "./registration.ts";
+import { Registrations } from "./registrations.ts";
+
+/**
+ * How long closing waits for the holder of a lease without a `work` function. Such a holder may leave the release to
+ * `close()`, which must not then take a tenth of a long lease.
+ */
+const CLOSE_GRACE_MS_MAX = 3_000;
 
 /** The locks, leaderships and registrations of one client. */
 export class Leases {
   readonly #closing: AbortSignal;
   readonly #modules: LeaseModules;
   readonly #held = new Set<HeldLease>();
-  /** Acquisitions, which clean up after themselves when the client closes. */
-  readonly #acquiring = new Set<Promise<unknown>>();
+  readonly #registrations: Registrations;
+  /** The acquisitions, cleanups and releases that closing waits for. */
+  readonly #pending = new Set<Promise<unknown>>();
 
   constructor(closing: AbortSignal, modules: LeaseModules) {
     this.#closing = closing;
     this.#modules = modules;
+    this.#registrations = new Registrations(closing, {
+      ...modules,
+      take: (key, attempt) => this.#take(key, attempt, 0),
+      track: (promise) => this.#track(promise),
+    });
   }
 
   lock(name: string, options: LockOptions): Promise<HeldLease> {
@@ -45,8 +58,11 @@ export class Leases {
     options: LockOptions,
     work: (lock: Lease) => T | Promise<T>,
   ): Promise<T> {
-    const lease = await this.lock(name, options);
+    const key = this.#lockKey(name, options);
+    const attempt = { ifHeld: "wait", ...limitsOf(options, Infinity) } as const;
+    const lease = await this.#take(key, attempt, Infinity);
     try {
+      lease.signal.throwIfAborted();
       const result = await work(lease);
       const isLost = lease.remainingMs() === 0 && hasCode(lease.signal.reason, "lease-lost");
       if (isLost) lease.signal.throwIfAborted();
@@ -72,18 +88,15 @@ export class Leases {
     const name = servicePrefix(service) + instance;
     const key = new LeaseKey({ ...options, name, value }, this.#modules);
     const limits = limitsOf(options, this.#modules.limits.timeoutMs);
-    return new RenewedRegistration(
-      await this.#take(key, { ifHeld: "replace", ...limits }),
-      (signal) => this.#take(key, { ifHeld: "wait", timeoutMs: Infinity, signal }),
-    );
+    return this.#registrations.register(key, limits);
   }
 
-  /** Releases every lease. The `closing` signal must have aborted. */
+  /** Releases every lease once its holder has stopped. The `closing` signal must have aborted. */
   async close(): Promise<void> {
-    await Promise.allSettled([
-      ...[...this.#held].map((lease) => lease.close()),
-      ...this.#acquiring,
-    ]);
+    this.#registrations.close();
+    for (const lease of this.#held) this.#track(lease.close());
+    // An acquisition that fails adds its cleanup.
+    while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
   }
 
   #lockKey(name: string, options: LockOptions): LeaseKey {
@@ -93,22 +106,30 @@ export class Leases {
     return new LeaseKey({ ...options, name, value }, this.#modules);
   }
 
-  async #take(key: LeaseKey, attempt: Omit<Attempt, "signal"> & Signalled): Promise<HeldLease> {
+  #take(
+    key: LeaseKey,
+    attempt: Omit<Attempt, "signal"> & Signalled,
+    closeGraceMsMax = CLOSE_GRACE_MS_MAX,
+  ): Promise<HeldLease> {
     const closing = this.#closing;
     const signal = attempt.signal ? AbortSignal.any([attempt.signal, closing]) : closing;
-    const taking = this.#acquire(key, { ...attempt, signal });
-    this.#acquiring.add(taking);
-    try {
-      return await taking;
-    } finally {
-      this.#acquiring.delete(taking);
-    }
+    const taking = this.#acquire(key, { ...attempt, signal }, closeGraceMsMax);
+    this.#track(taking);
+    return taking;
   }
 
-  async #acquire(key: LeaseKey, attempt: Attempt): Promise<HeldLease> {
-    const grant = await acquire(key, attempt, this.#modules);
+  #track(promise: Promise<unknown>): void {
+    const untrack = (): boolean => this.#pending.delete(promise);
+    this.#pending.add(promise);
+    promise.then(untrack, untrack);
+  }
+
+  async #acquire(key: LeaseKey, attempt: Attempt, closeGraceMsMax: number): Promise<HeldLease> {
+    const onCleanup = (cleanup: Promise<void>): void => this.#track(cleanup);
+    const grant = await acquire(key, attempt, { ...this.#modules, onCleanup });
     const lease: HeldLease = new HeldLease(key, grant, {
       ...this.#modules,
+      closeGraceMsMax,
       onGone: () => this.#held.delete(lease),
     });
     this.#held.add(lease);

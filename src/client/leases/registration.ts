@@ -1,12 +1,12 @@
 import { KvError } from "../../core/errors.ts";
 import { shown } from "../arguments.ts";
-import type { HeldLease } from "./lease.ts";
+import type { HeldLease, LastGrant } from "./lease.ts";
 
 /** A registered instance. It is renewed in the background, and keeps the process alive until it ends. */
 export interface Registration extends AsyncDisposable {
   /**
-   * Aborts when the registration has ended for good: it was released, or the cluster refuses it, for example because
-   * the bucket was removed. An outage does not end it.
+   * Aborts when the registration has ended for good: it was released, this client registered the name again, or the
+   * cluster refuses it, for example because the bucket was removed. An outage does not end it.
    */
   readonly signal: AbortSignal;
   /**
@@ -29,13 +29,15 @@ export function checkName(what: string, name: unknown): void {
   throw new TypeError(`${what} must be a string that is not empty, not ${shown(name)}`);
 }
 
+/** Resumes the lost lease, or else waits until the key is free: two processes must not overwrite each other in turn. */
+type NextLease = (lost: LastGrant, signal: AbortSignal) => Promise<HeldLease>;
+
 /** A series of leases on one key: whenever one is lost, the next is acquired. */
 export class RenewedRegistration implements Registration {
   readonly #ended = new AbortController();
   readonly #finished: Promise<boolean>;
 
-  /** @param next waits until the key is free, so that two processes with one name do not overwrite each other */
-  constructor(first: HeldLease, next: (signal: AbortSignal) => Promise<HeldLease>) {
+  constructor(first: HeldLease, next: NextLease) {
     this.#finished = this.#keep(first, next).catch((error: unknown) => {
       this.#ended.abort(error);
       return false;
@@ -47,7 +49,12 @@ export class RenewedRegistration implements Registration {
   }
 
   release(): Promise<boolean> {
-    this.#ended.abort();
+    return this.end(undefined);
+  }
+
+  /** Releases it, with this reason for its signal. */
+  end(reason: unknown): Promise<boolean> {
+    this.#ended.abort(reason);
     return this.#finished;
   }
 
@@ -55,14 +62,10 @@ export class RenewedRegistration implements Registration {
     await this.release();
   }
 
-  async #keep(
-    first: HeldLease,
-    next: (signal: AbortSignal) => Promise<HeldLease>,
-  ): Promise<boolean> {
-    for (let lease = first; ; lease = await next(this.signal)) {
+  async #keep(first: HeldLease, next: NextLease): Promise<boolean> {
+    for (let lease = first; ; lease = await next(lease.lastGrant(), this.signal)) {
       await firstAborted(lease.signal, this.signal);
-      const isConfirmed = await lease.release();
-      if (this.signal.aborted) return isConfirmed;
+      if (this.signal.aborted) return lease.release();
     }
   }
 }

@@ -1,7 +1,9 @@
+import { EventEmitter, once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../../src/client/client.ts";
 import { tokenOf } from "../../../../src/client/leases/lease-label.ts";
+import type { Lease } from "../../../../src/client/leases/lease.ts";
 import { Leases } from "../../../../src/client/leases/leases.ts";
 import { limitsOf, MODULES } from "../../../../src/client/options.ts";
 import type { Call } from "../../../../src/client/sending/call.ts";
@@ -21,7 +23,8 @@ class Stage {
   readonly clocks = { monotonicMs: 0, wallMs: 0 };
   readonly sent: Sent[] = [];
   readonly #timers = new Map<() => void, number>();
-  readonly leases = new Leases(new AbortController().signal, {
+  readonly #closing = new AbortController();
+  readonly leases = new Leases(this.#closing.signal, {
     ...MODULES,
     limits: limitsOf({ endpoints: [] }),
     now: () => this.clocks.monotonicMs,
@@ -53,6 +56,21 @@ class Stage {
     this.pauseUntil(ms);
     for (const [wake, at] of this.#timers) if (at <= ms && this.#timers.delete(wake)) wake();
     await nextTurn();
+  }
+
+  close(): Promise<void> {
+    this.#closing.abort("closed");
+    return this.leases.close();
+  }
+
+  register(value: string) {
+    return this.leases.register({ service: "api", instance: "a", value }, {});
+  }
+
+  async registered() {
+    const registering = this.register("ready");
+    await this.last.respond({ etag: '"a-1"' });
+    return registering;
   }
 
   async held() {
@@ -195,11 +213,30 @@ describe("acquiring", () => {
     const failed = stage.leases.lock("job", { signal: abort.signal }).catch((why: unknown) => why);
     const { writeId } = stage.last.call;
     await nextTurn(abort.abort("enough"));
+    const headers = { "if-none-match": "*" };
+    expect(stage.last.call).toMatchObject({ method: "DELETE", writeId, headers });
+    await stage.last.fail(new KvError("write-id-reused", "applied"));
     await stage.last.respond({ kind: "value", writeId, etag: '"a-1"' });
     expect(stage.last.call).toMatchObject({ method: "DELETE", headers: { "if-match": '"a-1"' } });
     await stage.last.respond({});
     expect(await failed).toBe("enough");
   });
+
+  test.for([100, 3_000])(
+    "fails 500 ms after a timeout of %i ms if nodes hang, and close() waits for the cleanup",
+    async (timeoutMs) => {
+      const stage = new Stage();
+      const failed = errorOf(stage.leases.lock("job", { timeoutMs }));
+      expect(stage.last.call.timeoutMs).toBe(timeoutMs + 500);
+      await stage.runUntil(timeoutMs + 500);
+      await stage.last.fail(unknown());
+      expect((await failed).code).toBe("write-unknown");
+      const closed = stage.close();
+      expect(await Promise.race([closed, nextTurn("pending")])).toBe("pending");
+      await stage.last.fail(unknown());
+      await closed;
+    },
+  );
 
   test("for a function fails if the lock was lost before the function ended", async () => {
     const stage = new Stage();
@@ -207,6 +244,83 @@ describe("acquiring", () => {
     await stage.last.respond({ etag: '"a-1"' });
     await stage.last.respond({});
     expect((await failed).code).toBe("lease-lost");
+  });
+});
+
+describe("closing", () => {
+  test("frees the key as soon as the work has ended, and not before", async () => {
+    const stage = new Stage();
+    const work = new EventEmitter();
+    const failed = errorOf(stage.leases.withLock("job", {}, () => once(work, "end")));
+    await stage.last.respond({ etag: '"a-1"' });
+    const closed = stage.close();
+    await stage.runUntil(500);
+    expect(stage.sent).toHaveLength(1);
+    await nextTurn(work.emit("end"));
+    await stage.last.respond({});
+    await closed;
+    expect([stage.last.call.method, (await failed).code]).toEqual(["DELETE", "lease-lost"]);
+  });
+
+  test.for([
+    { ttlSeconds: 100, hasWork: true, graceMs: 10_000 },
+    { ttlSeconds: 10, hasWork: false, graceMs: 1_000 },
+    { ttlSeconds: 100, hasWork: false, graceMs: 3_000 },
+  ])(
+    "frees an unreleased key when graceMs() reaches 0 (%j)",
+    async ({ ttlSeconds, hasWork, graceMs }) => {
+      const stage = new Stage();
+      const locking = new Promise<Lease>((resolve) => {
+        const endless = (held: Lease) => new Promise(() => resolve(held));
+        if (hasWork) void stage.leases.withLock("job", { ttlSeconds }, endless);
+        else resolve(stage.leases.lock("job", { ttlSeconds }));
+      });
+      await stage.last.respond({ etag: '"a-1"' });
+      const lease = await locking;
+      void stage.close();
+      await stage.runUntil(graceMs - 1);
+      expect([lease.signal.aborted, lease.graceMs(), stage.sent.length]).toEqual([true, 1, 1]);
+      await stage.runUntil(graceMs);
+      expect([lease.graceMs(), stage.last.call.method]).toEqual([0, "DELETE"]);
+    },
+  );
+});
+
+describe("a registration", () => {
+  test("ends when a later call replaces it, also if the calls overlap", async () => {
+    const stage = new Stage();
+    const [first, second] = [stage.register("ready"), stage.register("draining")];
+    expect(stage.sent).toHaveLength(1);
+    await stage.last.respond({ etag: '"a-1"' });
+    await stage.last.fail(unmet({ etag: '"a-1"' }));
+    await stage.runUntil(100);
+    await stage.last.respond({ etag: '"b-1"' });
+    expect((await first).signal.reason).toMatchObject({ code: "lease-lost" });
+    expect((await second).signal.aborted).toBe(false);
+  });
+
+  test("continues if the call to replace it fails", async () => {
+    const stage = new Stage();
+    const first = await stage.registered();
+    const failed = errorOf(stage.register("draining"));
+    await stage.last.fail(new KvError("forbidden", "no"));
+    expect([(await failed).code, first.signal.aborted]).toEqual(["forbidden", false]);
+  });
+
+  test("renews its own version after an outage, and waits only if the key has another", async () => {
+    const stage = new Stage();
+    await stage.registered();
+    await stage.runUntil(4_000);
+    const { writeId, headers } = stage.last.call;
+    await stage.runUntil(8_000);
+    await stage.last.fail(unknown());
+    await stage.runUntil(30_000);
+    expect(stage.last.call).toMatchObject({ method: "PUT", writeId, headers, repeats: true });
+    await stage.last.respond({ etag: '"b-1"' });
+    expect(stage.last.call.headers["if-match"]).toBe('"b-1"');
+    await stage.last.fail(unmet({ etag: '"c-1"' }));
+    await stage.runUntil(30_100);
+    expect(stage.last.call.target).toContain("wait");
   });
 });
 
@@ -219,9 +333,10 @@ describe("the client", () => {
     const options = { ttlSeconds: 3_600 };
     const lock = await client.lock("job", options);
     const registration = await client.register("api", "a", "here", options);
+    lock.signal.addEventListener("abort", () => void lock.release());
     await client.close();
     expect(node.requests.map(({ method }) => method)).toEqual(["PUT", "PUT", "DELETE", "DELETE"]);
-    expect([lock.signal.aborted, await registration.release()]).toEqual([true, false]);
+    expect([lock.signal.aborted, await registration.release()]).toEqual([true, true]);
     expect((await errorOf(client.lock("job"))).message).toBe("the client is closed");
   });
 

@@ -1,0 +1,19 @@
+import type { ClientModules } from "../options.ts";
+import { TIMER_MS_MAX } from "../sending/timer.ts";
+
+/**
+ * Waits until the promise settles, `ms` have passed or the signal aborts. It leaves no timer behind.
+ * @returns whether the promise has settled
+ */
+export async function settleWithin(
+  promise: Promise<unknown>,
+  { ms, signal }: { readonly ms: number; readonly signal?: AbortSignal | undefined },
+  { sleep }: Pick<ClientModules, "sleep">,
+): Promise<boolean> {
+  const settled = new AbortController();
+  const wake = (): void => settled.abort();
+  promise.then(wake, wake);
+  const either = signal ? AbortSignal.any([signal, settled.signal]) : settled.signal;
+  if (ms > 0 && !either.aborted) await sleep(Math.min(ms, TIMER_MS_MAX), either);
+  return settled.signal.aborted;
+}
