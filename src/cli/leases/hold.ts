@@ -1,7 +1,8 @@
 import { once } from "node:events";
 import { InvalidArgumentError } from "commander";
 import type { Command } from "commander";
-import type { KvClient } from "../../client/client.ts";
+import type { KvClient, Reading } from "../../client/client.ts";
+import { isTemporary } from "../../client/leases/lease-errors.ts";
 import { LEASE_SECONDS } from "../../client/leases/lease-options.ts";
 import type { Lease } from "../../client/leases/lease.ts";
 import { utf8Text } from "../../core/encoding/bytes.ts";
@@ -37,6 +38,9 @@ interface Modules {
   readonly output: Output;
 }
 
+/** How much of `--wait` the first read may take. */
+const HOLDER_READ_MS = 5_000;
+
 export function addLeaseOptions(command: KvCommand): KvCommand {
   return addBucketOptions(command).option(
     "--ttl <SECONDS>",
@@ -48,7 +52,11 @@ export function addLeaseOptions(command: KvCommand): KvCommand {
 
 export function addHoldOptions(command: KvCommand): KvCommand {
   return addLeaseOptions(command)
-    .option("--wait <SECONDS>", "exit with 4 after waiting this long (default: no limit)", seconds)
+    .option(
+      "--wait <SECONDS>",
+      "wait this long, also through an outage; then exit with 4 if there is another holder (default: no limit)",
+      seconds,
+    )
     .option("--no-wait", "exit with 4 at once if there is another holder");
 }
 
@@ -81,7 +89,8 @@ export async function hold(wanted: Wanted, flags: HoldFlags, modules: Modules): 
   using watchdog = wanted.command.length > 0 ? Watchdog.start(output) : undefined;
   const lease = await acquire(wanted, flags, { ...modules, client });
   try {
-    if (watchdog !== undefined) return await runCommand(wanted.command, lease, { shell, watchdog });
+    if (watchdog !== undefined)
+      return await runCommand(wanted.command, lease, { ...modules, watchdog });
     const { token } = lease;
     if (output.forPrograms) await output.json({ bucket: flags.bucket, name: wanted.name, token });
     else await output.data(`${token}\n`);
@@ -107,14 +116,14 @@ export function notReleased(name: string, { ttl }: LeaseFlags): string {
 
 async function acquire(
   { name, value }: Wanted,
-  { bucket, ttl, wait }: HoldFlags,
-  { client, shell: { signal }, output }: Modules & { readonly client: KvClient },
+  flags: HoldFlags,
+  modules: Modules & { readonly client: KvClient },
 ): Promise<Lease> {
-  const options = { bucket, ttlSeconds: ttl, value, signal };
-  // `lock` would wait silently for endpoints that are wrong. A missing bucket is left to it, for its advice.
-  const current = await client.get(name, { bucket, signal }).catch((error: unknown) => {
-    if (!hasCode(error, "bucket-not-found")) throw error;
-  });
+  const { bucket, ttl, wait } = flags;
+  const { client, shell, output } = modules;
+  const options = { bucket, ttlSeconds: ttl, value, signal: shell.signal };
+  const startedAt = performance.now();
+  const current = await readHolder(name, flags, modules);
   const text = current?.kind === "value" ? utf8Text(current.value) : undefined;
   const held = `'${name}' is held${text ? ` by ${excerpt(text)}` : ""}`;
   if (wait === false || wait === 0) {
@@ -127,10 +136,31 @@ async function acquire(
     await output.note(`${held}${end}; waiting`);
   }
   try {
-    return await client.lock(name, { ...options, timeoutMs: wait && wait * 1000 });
+    const timeoutMs = wait && Math.max(1, Math.ceil(startedAt + wait * 1000 - performance.now()));
+    return await client.lock(name, { ...options, timeoutMs });
   } catch (error) {
     if (!hasCode(error, "lock-held")) throw error;
     throw new CliError(EXIT.conflict, `'${name}' is still held after ${wait} s`);
+  }
+}
+
+/** Reads the key first, because `lock` does not report why it waits. */
+async function readHolder(
+  name: string,
+  { bucket, wait }: HoldFlags,
+  { client, shell: { signal }, output }: Modules & { readonly client: KvClient },
+): Promise<Reading | undefined> {
+  const timeoutMs = wait ? Math.min(Math.ceil(wait * 1000), HOLDER_READ_MS) : undefined;
+  try {
+    return await client.get(name, { bucket, signal, timeoutMs });
+  } catch (error) {
+    // Left to `lock`, for its advice.
+    if (hasCode(error, "bucket-not-found")) return undefined;
+    // Without a limit, kv would wait for ever for endpoints that are wrong.
+    const waits = wait === undefined ? !hasCode(error, "unreachable") : Boolean(wait);
+    if (!waits || !isTemporary(error)) throw error;
+    await output.note(`cannot read '${name}' (${error.message}); waiting`);
+    return undefined;
   }
 }
 

@@ -2,9 +2,26 @@ import { spawn } from "node:child_process";
 import type { ChildProcessByStdio } from "node:child_process";
 import type { Writable } from "node:stream";
 import type { Output } from "../output/output.ts";
+import type { Root } from "./process-tree.ts";
 
-/** The second `read` ends only when kv does. */
-const SCRIPT = 'read -r target && { read -r _; kill -s KILL -- "$target"; }';
+/**
+ * The second `read` ends only when kv does. With /proc, the script then also kills the command's session, and the
+ * processes with its marker in kv's session. It makes three passes, because they may fork meanwhile.
+ */
+const SCRIPT = `
+session_of() { read -r stat <"$1/stat" && set -- \${stat##*) } && session=$4; }
+session_of /proc/$PPID; shared=$session
+read -r target marker || exit
+read -r _
+kill -s KILL -- "$target"
+for _ in 1 2 3; do
+  for path in /proc/[0-9]*; do
+    session_of "$path" || continue
+    if [ "-$session" = "$target" ] || { [ "$session" = "$shared" ] && grep -qF "$marker" "$path/environ"; }; then
+      kill -s KILL "\${path#/proc/}"
+    fi
+  done
+done`;
 
 /** A process that kills the command if kv itself is killed, which ends the renewals. */
 export class Watchdog implements Disposable {
@@ -26,9 +43,8 @@ export class Watchdog implements Disposable {
     return new Watchdog(shell);
   }
 
-  /** @param target a process id, or the negative id of a process group */
-  watch(target: number): void {
-    this.#process.stdin.write(`${target}\n`);
+  watch({ pid, leadsSession, marker }: Root): void {
+    this.#process.stdin.write(`${leadsSession ? -pid : pid} ${marker}\n`);
   }
 
   [Symbol.dispose](): void {

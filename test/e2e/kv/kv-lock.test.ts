@@ -3,6 +3,7 @@ import process from "node:process";
 import { PassThrough } from "node:stream";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
+import { FakeNode, problem, WRITTEN } from "../../support/fakes/fake-node.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
@@ -22,8 +23,8 @@ afterAll(async () => {
 });
 
 const bucket = "locks";
-/** Prints the process id of a child. Both ignore SIGTERM. */
-const STUBBORN = 'trap "" TERM; sleep 600 & echo "child $!"; wait';
+/** Prints the process id of an orphan in a process group of its own, as under timeout(1). All ignore SIGTERM. */
+const STUBBORN = String.raw`trap "" TERM; bash -c "set -m; sleep 600 & echo child \$!"; sleep 600`;
 
 function start(
   argv: readonly string[],
@@ -92,6 +93,38 @@ describe("kv lock", () => {
     expect((await client.get("c", { bucket })).kind).toBe("absent");
   });
 
+  test("holds the lock while a script's worker cleans up after one SIGTERM", async () => {
+    const stdin = new PassThrough();
+    const worker = `trap "echo term; head -n 1; exit" TERM; echo ready; while :; do sleep 0.05; done`;
+    const run = start(["lock", "h", "--", "sh", "-c", `sh -c '${worker}'; true`], { stdin });
+    await run.shows(/ready/);
+    run.child.kill("SIGTERM");
+    await run.shows(/waiting for the command's children/);
+    expect(await client.tryLock("h", { bucket })).toBeUndefined();
+    stdin.end("finished\n");
+    expect([(await run.ended).exitCode, run.stdout]).toEqual([143, "ready\nterm\nfinished\n"]);
+  });
+
+  test("sends SIGTERM to a background job that ignores SIGINT, and kills it at the next interrupt", async () => {
+    const job = 'trap "echo term" TERM; echo "child $$"; while :; do sleep 0.05; done';
+    const run = lock("i", `sh -c '${job}' & wait`, "--ttl", "6");
+    const child = await childOf(run);
+    run.child.kill("SIGINT");
+    await run.shows(/term/);
+    run.child.kill("SIGINT");
+    expect([(await run.ended).exitCode, await gone(child)]).toEqual([130, true]);
+  });
+
+  test("waits through an outage that began before it, with --wait", async () => {
+    let isDown = true;
+    const granted = { ...WRITTEN, headers: { ...WRITTEN.headers, etag: '"a-1"' } };
+    await using node = await FakeNode.open(() => (isDown ? problem("read-unavailable") : granted));
+    const run = lock("j", "echo ran", "--wait", "60", "--endpoints", node.url);
+    await run.shows(/cannot read 'j' .*; waiting/);
+    isDown = false;
+    expect([(await run.ended).exitCode, run.stdout]).toEqual([0, "ran\n"]);
+  });
+
   test("kills the command and its children when the lock is lost, and exits with 10", async () => {
     const run = lock("d", STUBBORN, "--ttl", "6");
     const child = await childOf(run);
@@ -142,6 +175,20 @@ describe("kv lock", () => {
     });
     expect((await client.get("g", { bucket })).kind).toBe("absent");
   });
+});
+
+test("the write of an aborted lock() is refused if it arrives after the cleanup", async () => {
+  const ids = ["delayed"];
+  const mintWriteId = (): string => ids.pop() ?? crypto.randomUUID();
+  const aborted = new KvClient({ endpoints: cluster.urls }, { mintWriteId });
+  const abort = new AbortController();
+  const locking = aborted.lock("k", { bucket, signal: abort.signal });
+  abort.abort("enough");
+  await expect(locking).rejects.toBe("enough");
+  await aborted.close();
+  const late = client.put("k", "", { bucket, ifAbsent: true, ttlSeconds: 10, writeId: "delayed" });
+  await expect(late).rejects.toMatchObject({ code: "write-id-reused" });
+  expect((await client.get("k", { bucket })).kind).toBe("absent");
 });
 
 test("kv elect: the second candidate leads once the first is interrupted, and a listener sees both", async () => {
