@@ -163,8 +163,9 @@ export class KvClient implements AsyncDisposable {
   readonly #updates: KeyUpdates;
   readonly #leases: Leases;
   readonly #counters = new CounterVersions();
-  /** Aborted by `close`, which ends the watches and rejects further calls. */
+  /** Aborted by `close`, which ends watches and the waits for locks. */
   readonly #closing = new AbortController();
+  #closed: Promise<void> | undefined;
 
   constructor(options: ClientSettings, modules: Partial<ClientModules> = {}) {
     const urls = endpointsOf(options);
@@ -173,10 +174,10 @@ export class KvClient implements AsyncDisposable {
     const allModules = { ...MODULES, ...modules };
     const closing = this.#closing.signal;
     const credentials = { ca, cert, key, token };
-    this.#updates = new KeyUpdates(limits, allModules);
     this.#limits = limits;
     this.#modules = allModules;
     this.#runner = new CallRunner({ urls, limits, credentials, closing }, allModules);
+    this.#updates = new KeyUpdates(this.#runner.newKeyQueue(), allModules);
     this.#leases = new Leases(closing, {
       ...allModules,
       limits,
@@ -191,7 +192,7 @@ export class KvClient implements AsyncDisposable {
     const target = targetOf(key, bucket, { r, version });
     checkOptions(options);
     const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
-    const { value } = await this.#runner.perform({
+    const { value } = await this.#runner.performOnKey({
       method: "GET",
       target,
       headers: {},
@@ -258,14 +259,18 @@ export class KvClient implements AsyncDisposable {
   /** Writes a key. Do not modify the value's bytes until the promise settles, because a retry sends them again. */
   async put(key: string | Uint8Array, value: Value, options: PutOptions = {}): Promise<Written> {
     checkOptions(options, INCREMENT_ONLY);
-    // Only streams are awaited, so that other calls are queued in the order in which they were made.
-    const buffered = isStream(value) ? await streamBytes(value) : value;
-    const call = putCall(key, buffered, this.#writing(options));
+    const runner = this.#runner;
+    const readBody = isStream(value) ? () => streamBytes(value) : undefined;
+    const call = putCall(key, readBody ? new Uint8Array() : value, this.#writing(options));
     if (options.wait === true) {
+      if (readBody) call.body = await runner.bodyOf(call, readBody);
       const { now } = this.#modules;
       return waitingPut(call, { now, perform: (one) => this.#runner.perform(one) });
     }
-    return writtenResult(await this.#write(key, options, call), call.writeId);
+    const writing = readBody
+      ? runner.performOnKey(call, readBody)
+      : this.#write(key, options, call);
+    return writtenResult(await writing, call.writeId);
   }
 
   /** Deletes a key by writing a tombstone. Also succeeds if the key is absent; in mode `strong`, see `removed`. */
@@ -282,7 +287,7 @@ export class KvClient implements AsyncDisposable {
   async touch(key: string | Uint8Array, options: TouchOptions): Promise<TouchResult> {
     checkTouchOptions(options);
     const call = touchCall(key, this.#writing(options));
-    const { value, attempts } = await this.#runner.perform(call);
+    const { value, attempts } = await this.#runner.performOnKey(call);
     return value.kind === "absent" ? value : { ...value, writeId: call.writeId, attempts };
   }
 
@@ -299,7 +304,7 @@ export class KvClient implements AsyncDisposable {
     const counter = { key, bucket: options.bucket };
     const after = this.#counters.get(counter);
     const call = incrementCall(key, this.#writing(options), after);
-    const { value, attempts } = await this.#runner.perform(call);
+    const { value, attempts } = await this.#runner.performOnKey(call);
     if (value.kind === "limited") return value;
     this.#counters.set(counter, value.etag);
     return { ...value, writeId: call.writeId, attempts };
@@ -330,8 +335,12 @@ export class KvClient implements AsyncDisposable {
     const modules = this.#modules;
     const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
     const { bucket, signal } = options;
-    return this.#updates.inTurn(targetOf(key, bucket, {}), { timeoutMs, signal }, (backoff) =>
-      update(key, merge, { options: { ...options, timeoutMs }, calls: this, modules, backoff }),
+    const { waits } = this.#runner;
+    const context = { options: { ...options, timeoutMs }, calls: this, modules, waits };
+    return this.#runner.operation(() =>
+      this.#updates.run(targetOf(key, bucket, {}), { timeoutMs, signal }, (backoff) =>
+        update(key, merge, { ...context, backoff }),
+      ),
     );
   }
 
@@ -629,16 +638,26 @@ export class KvClient implements AsyncDisposable {
     });
   }
 
-  /** Rejects further calls, ends watches, releases leases, waits for the calls in flight, then disconnects. */
-  async close(): Promise<void> {
-    this.#closing.abort(new KvError("unreachable", "the client is closed"));
-    await Promise.allSettled([this.#leases.close(), this.#runner.idle()]);
-    await this.#runner.disconnect();
+  /**
+   * Ends watches and releases leases, rejects further calls, waits for the operations in progress, then disconnects.
+   * Calls are accepted until the leases are released, because their holders need them to stop cleanly.
+   */
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close());
   }
 
   /** `await using client = new KvClient(…)` */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  async #close(): Promise<void> {
+    const { hasHolders } = this.#leases;
+    this.#closing.abort(new KvError("unreachable", "the client is closed"));
+    const released = this.#leases.close();
+    if (hasHolders) await released;
+    await Promise.all([released, this.#runner.drain()]);
+    await this.#runner.disconnect();
   }
 
   /** The signal for a long poll, which closing the client also aborts. */
@@ -686,7 +705,7 @@ export class KvClient implements AsyncDisposable {
 
   #write(key: string | Uint8Array, options: PutOptions, call: WriteCall) {
     const batchable = this.#limits.autoBatch ? batchableWrite(key, options, call) : undefined;
-    return this.#runner.perform(Object.assign(call, { batchable }));
+    return this.#runner.performOnKey(Object.assign(call, { batchable }));
   }
 
   /** A write's options, with its write id and timeout. */

@@ -40,6 +40,11 @@ export interface ClientOptions {
   /** Sends concurrent `get`, `put` and `delete` calls together as batch requests. Default true. */
   readonly autoBatch?: boolean | undefined;
   /**
+   * Applies the `get`, `put`, `delete`, `touch` and `increment` calls on each key in the order in which they were made,
+   * even if they are not awaited. Each write to a key then waits for the response to the previous one. Default false.
+   */
+  readonly ordered?: boolean | undefined;
+  /**
    * Maximum concurrent calls per endpoint. Further calls are queued. Default: 64 connections, which carry up to 1,024
    * calls in batches.
    */
@@ -54,7 +59,7 @@ export interface ClientOptions {
    * timeout, unless no endpoint responds at all for that long. Default 250,000, which takes about 1 GB.
    */
   readonly waitingMax?: number;
-  /** Maximum concurrent watches per endpoint. They have their own connection pool. Default 1,000. */
+  /** Maximum concurrent watches per endpoint, and separately lock waiters. Each uses a connection. Default 1,000. */
   readonly watchesMax?: number;
   /** Maximum size of a response body. Default 64 MiB. */
   readonly answerBytesMax?: number;
@@ -68,10 +73,16 @@ export interface ClientSettings extends Omit<ClientOptions, "endpoints"> {
 /** The options with which a client and its endpoints authenticate each other. */
 export type ClientCredentials = Pick<ClientOptions, "ca" | "cert" | "key" | "token">;
 
-type Unlimited = "endpoints" | "attemptTimeoutMs" | "autoBatch" | keyof ClientCredentials;
+type Unlimited =
+  | "endpoints"
+  | "attemptTimeoutMs"
+  | "autoBatch"
+  | "ordered"
+  | keyof ClientCredentials;
 export type ClientLimits = Required<Omit<ClientOptions, Unlimited>> & {
   readonly attemptTimeoutMs: number | undefined;
   readonly autoBatch: boolean;
+  readonly ordered: boolean;
   /** Maximum calls in flight per endpoint, alone or in batches. */
   readonly callsMax: number;
 };
@@ -101,6 +112,7 @@ const NAMES = [
   "token",
   "attemptTimeoutMs",
   "autoBatch",
+  "ordered",
   ...Object.keys(LIMITS),
 ];
 
@@ -117,19 +129,22 @@ export function limitsOf(options: ClientSettings): ClientLimits {
     }
     throw new TypeError(`the option ${name} takes a number, not ${shown(value)}`);
   });
-  const numbers = Object.fromEntries(limits) as Omit<ClientLimits, "autoBatch" | "callsMax">;
+  const numbers = Object.fromEntries(limits) as Omit<
+    ClientLimits,
+    "autoBatch" | "ordered" | "callsMax"
+  >;
   // A response limit that suits single values may be too low for the results of a batch.
-  const autoBatch = autoBatchOf(options.autoBatch ?? true) && numbers.answerBytesMax >= MiB;
+  const autoBatch = flagOf("autoBatch", options.autoBatch ?? true) && numbers.answerBytesMax >= MiB;
   // A program that sets `connectionsMax` relies on it to limit its concurrent calls.
   const isLimited = !autoBatch || (options.connectionsMax ?? undefined) !== undefined;
   const callsMax = isLimited ? numbers.connectionsMax : COALESCED_CALLS_MAX;
-  return { ...numbers, autoBatch, callsMax };
+  return { ...numbers, autoBatch, ordered: flagOf("ordered", options.ordered ?? false), callsMax };
 }
 
-function autoBatchOf(value: unknown): boolean {
+function flagOf(name: string, value: unknown): boolean {
   if (value === true || value === "true") return true;
   if (value === false || value === "false") return false;
-  throw new TypeError(`the option autoBatch takes true or false, not ${shown(value)}`);
+  throw new TypeError(`the option ${name} takes true or false, not ${shown(value)}`);
 }
 
 /** @throws TypeError unless the endpoints are strings or URLs */
@@ -172,7 +187,8 @@ export const MODULES: ClientModules = {
         resolve();
       };
       const timer = setTimeout(wake, ms);
-      if (signal !== undefined) onAbort(signal, wake);
+      if (signal?.aborted === true) wake();
+      else if (signal !== undefined) onAbort(signal, wake);
     }),
   mintWriteId: () => crypto.randomUUID(),
 };

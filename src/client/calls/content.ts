@@ -46,7 +46,10 @@ export function isStream(value: unknown): value is Blob | AsyncIterable<unknown>
 
 /** Reads a stream or blob to its end, so that a retry can send it again. */
 export async function streamBytes(stream: Blob | AsyncIterable<unknown>): Promise<Uint8Array> {
-  if (stream instanceof Blob) return new Uint8Array(await stream.arrayBuffer());
+  if (stream instanceof Blob) {
+    if (stream.size > VALUE_BYTES_MAX) throw tooLarge();
+    return new Uint8Array(await stream.arrayBuffer());
+  }
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of stream) {

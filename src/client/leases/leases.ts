@@ -37,6 +37,10 @@ export class Leases {
     });
   }
 
+  get hasHolders(): boolean {
+    return this.#held.size > 0;
+  }
+
   lock(name: string, options: LockOptions): Promise<HeldLease> {
     const key = this.#lockKey(name, options);
     return this.#take(key, { ifHeld: "wait", ...limitsOf(options, Infinity) });

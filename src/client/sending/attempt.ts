@@ -3,7 +3,7 @@ import type { ErrorCode } from "../../core/errors.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import { connectionError, causeText } from "../responses/connection-error.ts";
 import type { Refusal } from "../responses/response.ts";
-import { changesCluster, isWrite } from "./call.ts";
+import { attemptSignal, changesCluster, isWrite } from "./call.ts";
 import type { Call } from "./call.ts";
 import type { AttemptEnd, CallQueue, Reservation } from "./call-queue.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
@@ -79,7 +79,10 @@ export async function attemptAt<T>(
     signal?.throwIfAborted();
     const request = requestOf(call, { timeoutMs, attempt: nth });
     const { headers } = endpoint;
-    const exchanged = await exchange({ pool, headers }, request, { timeoutMs, signal });
+    const exchanged = await exchange({ pool, headers }, request, {
+      timeoutMs,
+      signal: attemptSignal(call),
+    });
     if (exchanged.kind === "responded") {
       ended = "responded";
       endpoints.responded(endpoint);

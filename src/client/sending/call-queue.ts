@@ -27,8 +27,8 @@ const BUSY_CALLS = 16;
 export interface QueueRequest {
   /** Endpoints to avoid if there is another. */
   readonly tried: ReadonlySet<Endpoint>;
-  /** The call, or the update it belongs to, has sent a request before. It goes ahead of new calls. */
-  readonly hasBegun: boolean;
+  /** When the call, or the update it belongs to, sent its first request. Such a call goes ahead of new ones. */
+  readonly begunAt: number | undefined;
 }
 
 /** How an attempt that started at `from` ended. `unsent` says nothing about the endpoint's capacity. */
@@ -113,7 +113,7 @@ export class CallQueue {
   #next = this.#small;
   #count = 0;
   readonly #groups = new CallGroups<Waiting>();
-  /** While admission is deferred: the shortest timeout of the calls that have arrived since. */
+  /** While admission is deferred: the shortest remaining timeout of the calls that have arrived since. */
   #deferredTimeoutMs: number | undefined;
   #callsInFlight = 0;
   readonly #bySignal = new SignalGroups<Waiting>((waiting, reason) => {
@@ -124,6 +124,7 @@ export class CallQueue {
   #sent = 0;
   /** The time of the last response, or of the first request after it; undefined if no response is due. */
   #silentSince: number | undefined;
+  #respondedAt = -Infinity;
   #sweep: { readonly at: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
 
   constructor(
@@ -135,11 +136,17 @@ export class CallQueue {
     this.#now = now;
   }
 
+  /** When an endpoint last responded to an admitted request. */
+  get respondedAt(): number {
+    return this.#respondedAt;
+  }
+
   /**
    * Waits for capacity at an endpoint.
    * @throws the signal's reason
    */
-  take<T>(call: Call<T>, { tried, hasBegun }: QueueRequest): Promise<Admission<T>> {
+  take<T>(call: Call<T>, { tried, begunAt }: QueueRequest): Promise<Admission<T>> {
+    const hasBegun = begunAt !== undefined;
     if (this.#count >= this.#waitingMax && !hasBegun) {
       // Only calls that lack capacity count, not those that wait for the end of the tick.
       this.#admit();
@@ -151,7 +158,7 @@ export class CallQueue {
       const group = hasBegun ? undefined : call.batchable?.group;
       const since = this.#now();
       const isOver = false;
-      this.#enter({ call, tried, hasBegun, bytes, group, since, resolve, reject, isOver });
+      this.#enter({ call, tried, begunAt, bytes, group, since, resolve, reject, isOver });
     });
     // A coalesced attempt's value comes from this call's own `batchable`.
     return admission as Promise<Admission<T>>;
@@ -163,7 +170,7 @@ export class CallQueue {
     this.#count += 1;
     this.#groups.add(waiting);
     if (waiting.group !== undefined || this.#deferredTimeoutMs !== undefined)
-      this.#defer(timeoutMs);
+      this.#defer(timeoutMs - (waiting.since - (waiting.begunAt ?? waiting.since)));
     else {
       this.#admit();
       if (waiting.isOver) return;
@@ -204,6 +211,7 @@ export class CallQueue {
       this.#sent -= 1;
       const { from, end } = attempt;
       if (end === "responded" || end === "overloaded") {
+        this.#respondedAt = to;
         this.#silentSince = this.#sent === 0 ? undefined : to;
       }
       if (end !== "unsent") {
@@ -262,9 +270,9 @@ export class CallQueue {
     this.#sweep = undefined;
   }
 
-  /** When the call times out, unless an endpoint responds to any request before then. */
-  #endOf({ since, call }: Waiting): number {
-    return Math.max(since, this.#silentSince ?? this.#now()) + call.timeoutMs;
+  /** When the call times out. Until its first request is sent, every response from an endpoint postpones that. */
+  #endOf({ since, begunAt, call }: Waiting): number {
+    return (begunAt ?? Math.max(since, this.#silentSince ?? this.#now())) + call.timeoutMs;
   }
 
   #scheduleSweep(at: number): void {
@@ -300,7 +308,7 @@ class Lane {
   readonly #fresh = new Fifo<Waiting>();
 
   push(waiting: Waiting): void {
-    (waiting.hasBegun ? this.#begun : this.#fresh).push(waiting);
+    (waiting.begunAt === undefined ? this.#fresh : this.#begun).push(waiting);
   }
 
   get first(): Waiting | undefined {

@@ -4,10 +4,13 @@ import { connectionError } from "../responses/connection-error.ts";
 import type { HttpResponse } from "../responses/response.ts";
 import { activeTraceparent } from "./active-trace.ts";
 import type { CallContext } from "./attempt.ts";
+import { BoundedWaits } from "./bounded-waits.ts";
 import type { Call, Performed } from "./call.ts";
+import { inOrder } from "./call-order.ts";
 import { CallQueue } from "./call-queue.ts";
 import { EndpointSet } from "./endpoints.ts";
 import { exchange } from "./exchange.ts";
+import { KeyQueue } from "./key-queue.ts";
 import { perform } from "./perform.ts";
 import { RetryBudget } from "./retry-budget.ts";
 
@@ -15,19 +18,25 @@ interface RunnerOptions {
   readonly urls: readonly string[];
   readonly limits: ClientLimits;
   readonly credentials: ClientCredentials;
-  /** Once it aborts, further calls are rejected. */
+  /** Aborts when the client starts to close. Its reason is the error of the calls that are rejected. */
   readonly closing: AbortSignal;
 }
+
+type ReadBody = () => Promise<Uint8Array>;
 
 interface OnceOptions {
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Owns a client's connections, queue and retry budget, and counts its calls so that closing can wait for them. */
+/** Owns a client's connections, queue and retry budget, and counts its operations so that closing can wait for them. */
 export class CallRunner {
+  readonly waits: BoundedWaits = new BoundedWaits();
   readonly #callContext: CallContext;
   readonly #closing: AbortSignal;
+  /** Present with the option `ordered`. */
+  readonly #keys: KeyQueue | undefined;
+  #isDraining = false;
   #inFlight = 0;
   readonly #onIdle: (() => void)[] = [];
 
@@ -45,21 +54,51 @@ export class CallRunner {
       queue: new CallQueue(limits, { endpoints, now }),
       budget: new RetryBudget({ ratio, burst, reserve }, now),
     };
+    this.#keys = limits.ordered ? this.newKeyQueue() : undefined;
+  }
+
+  /** A queue whose calls keep waiting while this client's endpoints respond. */
+  newKeyQueue(): KeyQueue {
+    const { limits, modules, queue } = this.#callContext;
+    return new KeyQueue(limits, { now: modules.now, respondedAt: () => queue.respondedAt });
+  }
+
+  /** Runs an operation that closing waits for as a whole. Its calls must have a `sharedStart`. */
+  operation<T>(run: () => Promise<T>): Promise<T> {
+    this.#checkOpen();
+    return this.#tracked(run());
   }
 
   /** Performs a call of the application: with its trace context, and in its session's order. */
   perform<T>(call: Call<T>): Promise<Performed<T>> {
-    this.#closing.throwIfAborted();
-    const traceparent = activeTraceparent();
-    const traced = traceparent === undefined ? call : withTrace(call, traceparent);
-    const { session, signal } = call;
-    if (session === undefined) return this.#tracked(perform(traced, this.#callContext));
-    return this.#tracked(session.inTurn(() => perform(traced, this.#callContext), signal));
+    return this.#perform(call, undefined, undefined);
+  }
+
+  /**
+   * Like {@link perform}, and with the option `ordered` also in its key's order. Not for long polls.
+   * @param readBody reads a streamed body, while the call keeps its place in the order
+   */
+  performOnKey<T>(call: Call<T>, readBody?: ReadBody): Promise<Performed<T>> {
+    // Only an update's first read is ordered. Its later calls have a running deadline, and write only over what it read.
+    const keys = call.sharedStart?.begunAt === undefined ? this.#keys : undefined;
+    // The next call could overtake a write that was abandoned in flight.
+    const finishesAttempt =
+      keys !== undefined && call.method !== "GET" && call.signal !== undefined;
+    return this.#perform(finishesAttempt ? { ...call, finishesAttempt } : call, keys, readBody);
   }
 
   /** Performs a call of the client itself, which may also run while it closes. */
   performOwn<T>(call: Call<T>): Promise<Performed<T>> {
-    return perform(call, this.#callContext);
+    return perform({ ...call, hasPriority: call.waitMs === undefined }, this.#callContext);
+  }
+
+  /** Waits for a streamed body. A slow stream times out only if it can hold up other calls, or the client closes. */
+  bodyOf({ timeoutMs, signal }: Call<unknown>, readBody: ReadBody): Promise<Uint8Array> {
+    const startsOn = this.#keys === undefined ? this.#closing : undefined;
+    const detail = `the value's stream did not end within ${timeoutMs} ms; nothing was sent`;
+    return this.operation(() =>
+      this.waits.wait(readBody(), { timeoutMs, signal, startsOn, detail }),
+    );
   }
 
   /** Sends one GET request to one endpoint, without retries. */
@@ -74,9 +113,8 @@ export class CallRunner {
     signal?.throwIfAborted();
     const endpoint = this.#callContext.endpoints.named(url);
     const request = { method: "GET", path, headers: {}, body: undefined } as const;
-    // Uses the watch pool, so that a health check does not queue behind other calls.
-    const { headers, watchPool: pool } = endpoint;
-    this.#closing.throwIfAborted();
+    const { headers, priorityPool: pool } = endpoint;
+    this.#checkOpen();
     const exchanged = await this.#tracked(
       exchange({ pool, headers }, request, { timeoutMs, signal }),
     );
@@ -85,13 +123,36 @@ export class CallRunner {
     throw connectionError(url, exchanged.cause);
   }
 
-  /** Resolves when no call is in flight. */
-  async idle(): Promise<void> {
+  /** Rejects new operations, and waits for those in progress. The `closing` signal must have aborted. */
+  async drain(): Promise<void> {
+    this.#isDraining = true;
     if (this.#inFlight > 0) await new Promise<void>((resolve) => this.#onIdle.push(resolve));
   }
 
   disconnect(): Promise<void> {
     return this.#callContext.endpoints.close();
+  }
+
+  #perform<T>(
+    call: Call<T>,
+    keys: KeyQueue | undefined,
+    readBody: ReadBody | undefined,
+  ): Promise<Performed<T>> {
+    if (call.sharedStart === undefined) this.#checkOpen();
+    const traceparent = activeTraceparent();
+    const traced = traceparent === undefined ? call : withTrace(call, traceparent);
+    if (readBody === undefined) {
+      return this.#tracked(inOrder(call, keys, () => perform(traced, this.#callContext)));
+    }
+    const reading = this.bodyOf(call, readBody);
+    const send = async () => perform({ ...traced, body: await reading }, this.#callContext);
+    if (keys !== undefined) return this.#tracked(inOrder(call, keys, send));
+    // The stream may itself make calls in the session, so it must not hold the session while it has no time limit.
+    return this.#tracked(reading.then(() => inOrder(call, keys, send)));
+  }
+
+  #checkOpen(): void {
+    if (this.#isDraining) throw this.#closing.reason;
   }
 
   #tracked<T>(promise: Promise<T>): Promise<T> {

@@ -28,11 +28,15 @@ export interface Call<T> {
   readonly timeoutMs: number;
   /** A long poll: neither `attemptsMax` nor the retry budget ends the call. */
   readonly isLongPoll?: boolean;
+  /** With `isLongPoll`: the node responds without waiting, and the request must not queue behind those that wait. */
+  readonly hasPriority?: boolean;
   /** Replaces the client's timeout for one attempt. */
   readonly attemptTimeoutMs?: number | undefined;
   /** How long the node may wait for a change. Each attempt's timeout is extended by this much. */
   readonly waitMs?: number | undefined;
   readonly signal: AbortSignal | undefined;
+  /** The signal prevents further attempts, but does not end the one in flight. */
+  readonly finishesAttempt?: boolean;
   /** Calls with the same start share a deadline, and are queued ahead of calls that have not started. */
   readonly sharedStart?: SharedStart | undefined;
   readonly session?: Session | undefined;
@@ -64,6 +68,11 @@ export interface Performed<T> {
   readonly attempts: number;
   /** No later than when the successful attempt was sent. */
   readonly sentAt: number;
+}
+
+/** The signal that ends an attempt in flight. */
+export function attemptSignal<T>({ signal, finishesAttempt }: Call<T>): AbortSignal | undefined {
+  return finishesAttempt === true ? undefined : signal;
 }
 
 export function isWrite<T>(call: Call<T>): boolean {

@@ -9,6 +9,7 @@ import type { HttpResponse } from "../responses/response.ts";
 import { SignalGroups } from "../shared-signal.ts";
 import { attemptAt, attemptMs } from "./attempt.ts";
 import type { CallContext, Failed } from "./attempt.ts";
+import { attemptSignal } from "./call.ts";
 import type { Call } from "./call.ts";
 import type { BatchMember, BatchReservation, CoalescedAttempt, Reservation } from "./call-queue.ts";
 import type { Endpoint } from "./endpoints.ts";
@@ -89,7 +90,8 @@ function watchSignals(admitted: readonly BatchMember[]): Watched {
     const { signal } = member.call;
     if (signal?.aborted === true) member.reject(signal.reason);
     else members.push(member);
-    if (signal?.aborted === false) bySignal.add(signal, member);
+    const ending = attemptSignal(member.call);
+    if (ending?.aborted === false) bySignal.add(ending, member);
   }
   const release = (): void => {
     for (const member of members) {

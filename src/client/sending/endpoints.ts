@@ -6,6 +6,8 @@ import { CongestionWindow } from "./congestion-window.ts";
 import { createPool } from "./pool.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
+/** Connections are opened on demand, so this matters only when as many leases are renewed at the same moment. */
+const PRIORITY_CONNECTIONS_MAX = 1_000;
 /** The initial and minimum sizes of an endpoint's congestion windows, in requests, calls and bytes. */
 const REQUESTS = { start: 16, min: 16 };
 const CALLS = { start: 256, min: 16 };
@@ -18,6 +20,10 @@ export interface Endpoint {
   readonly pool: Pool;
   /** A separate pool for long polls, so that they cannot use up the connections for other calls. */
   readonly watchPool: Pool;
+  /** For writes that wait for a lock, so that watches cannot keep a free lock from being acquired. */
+  readonly waiterPool: Pool;
+  /** For lease renewals, releases and health checks, which must wait neither for long polls nor for a burst. */
+  readonly priorityPool: Pool;
   /** Sent with every request. */
   readonly headers: Readonly<Record<string, string>>;
   /** Other endpoints are preferred until this time. */
@@ -141,9 +147,13 @@ export class EndpointSet {
   }
 
   async close(): Promise<void> {
-    await Promise.all(
-      this.#endpoints.flatMap(({ pool, watchPool }) => [pool.destroy(), watchPool.destroy()]),
-    );
+    const pools = this.#endpoints.flatMap((each) => [
+      each.pool,
+      each.watchPool,
+      each.waiterPool,
+      each.priorityPool,
+    ]);
+    await Promise.all(pools.map((pool) => pool.destroy()));
   }
 
   #open(url: string, { token, ...credentials }: ClientCredentials): Endpoint {
@@ -154,14 +164,15 @@ export class EndpointSet {
       headersTimeout: 0,
       bodyTimeout: 0,
     };
-    const pool = createPool(url, { ...options, connections: this.#limits.connectionsMax });
-    const watchPool = createPool(url, { ...options, connections: this.#limits.watchesMax });
+    const poolOf = (connections: number): Pool => createPool(url, { ...options, connections });
     const headers = token === undefined ? {} : { authorization: `Bearer ${checkedToken(token)}` };
-    const { connectionsMax, callsMax, bytesInFlightMax } = this.#limits;
+    const { connectionsMax, callsMax, bytesInFlightMax, watchesMax } = this.#limits;
     return {
       url,
-      pool,
-      watchPool,
+      pool: poolOf(connectionsMax),
+      watchPool: poolOf(watchesMax),
+      waiterPool: poolOf(watchesMax),
+      priorityPool: poolOf(PRIORITY_CONNECTIONS_MAX),
       headers,
       cooldownUntil: 0,
       cooldownMs: 0,

@@ -68,10 +68,11 @@ export class KeyQueue {
       const key = this.#keys.get(id) ?? this.#open(id);
       const mustWait = key.waiting.firstWaiting() !== undefined || !admits(key, request);
       if (mustWait && this.#waiting >= this.#waitingMax) throw overloaded(this.#waitingMax);
+      const inContext = mustWait ? inCurrentContext(task) : task;
       const entry: Entry = {
         key,
         request,
-        task: async () => resolve(await task()),
+        task: async () => resolve(await inContext()),
         reject,
         timer: undefined,
         isOver: !mustWait,
@@ -165,6 +166,18 @@ export class KeyQueue {
     if (remainingMs > 0) this.#checkProgressIn(entry, remainingMs);
     else this.#reject(entry, stalled(request, key.failure));
   }
+}
+
+/** A waiting task would otherwise run with the trace span and AsyncLocalStorage of the call before it. */
+function inCurrentContext<T>(task: () => Promise<T>): () => Promise<T> {
+  let start: () => void;
+  const result = new Promise<void>((resolve) => {
+    start = resolve;
+  }).then(task);
+  return () => {
+    start();
+    return result;
+  };
 }
 
 function admits(key: KeyState, { access }: KeyRequest): boolean {

@@ -28,8 +28,8 @@ export async function perform<T>(call: Call<T>, callContext: CallContext): Promi
   let attempt = 1;
   budget.earn();
   for (;;) {
-    const hasBegun = sharedStart.begunAt !== undefined;
-    let admission = await reserve(call, { tried, hasBegun }, callContext);
+    const { begunAt } = sharedStart;
+    let admission = await reserve(call, { tried, begunAt }, callContext);
     if (typeof admission !== "string" && admission.kind === "batch") {
       admission = await leadBatch(call, admission, callContext);
     }
@@ -40,7 +40,8 @@ export async function perform<T>(call: Call<T>, callContext: CallContext): Promi
     const remainingMs = deadline - sentAt;
     if (typeof admission === "string" || (admission.kind === "single" && remainingMs <= 0)) {
       if (typeof admission !== "string") admission.end();
-      const error = lastError ?? admissionError(admission, call, callContext);
+      const error =
+        lastError ?? admissionError(remainingMs <= 0 ? "expired" : admission, call, callContext);
       throw finalError(error, { writes, mayBeApplied, writeId });
     }
     let result: { readonly value: T } | Failed | undefined;
@@ -88,22 +89,23 @@ function sentAtOf<T>(admission: Admission<T>): number | undefined {
     : undefined;
 }
 
-/** Waits for capacity at an endpoint. Long polls skip the queue, because they have their own connection pool. */
+/** Waits for capacity at an endpoint. Long polls skip the queue, because they have their own connection pools. */
 function reserve<T>(
   call: Call<T>,
-  { tried, hasBegun }: Pick<QueueRequest, "tried" | "hasBegun">,
+  request: QueueRequest,
   { endpoints, queue, modules }: CallContext,
 ): Promise<Admission<T>> | Reservation {
   call.signal?.throwIfAborted();
-  if (call.isLongPoll !== true) return queue.take(call, { tried, hasBegun });
-  const endpoint = endpoints.pick(tried);
-  const pool = endpoint.watchPool;
+  if (call.isLongPoll !== true) return queue.take(call, request);
+  const endpoint = endpoints.pick(request.tried);
+  const longPollPool = isWrite(call) ? endpoint.waiterPool : endpoint.watchPool;
+  const pool = call.hasPriority === true ? endpoint.priorityPool : longPollPool;
   return { kind: "single", endpoint, pool, begin: modules.now, end: () => undefined };
 }
 
 /** The error of a call that was never sent. */
 function admissionError<T>(
-  reservation: Reservation | AdmissionFailure,
+  reservation: Reservation | AdmissionFailure | "expired",
   call: Call<T>,
   { limits }: CallContext,
 ): KvError {

@@ -1,4 +1,5 @@
 import { hasCode, KvError } from "../../core/errors.ts";
+import type { BoundedWaits } from "../sending/bounded-waits.ts";
 import type { SharedStart } from "../sending/call.ts";
 import { SHARED_START } from "../calls/call-options.ts";
 import type {
@@ -17,6 +18,7 @@ import type { Written } from "../responses/results.ts";
 
 /** High, so that the timeout normally ends an update first. */
 const ROUNDS_MAX = 100;
+const OUT_OF_TIME = "reading and merging took up the whole timeout; nothing was written";
 
 type Key = string | Uint8Array;
 
@@ -31,6 +33,7 @@ interface UpdateContext {
   readonly calls: Calls;
   readonly modules: ClientModules;
   readonly backoff: ContentionBackoff;
+  readonly waits: BoundedWaits;
 }
 
 /**
@@ -42,7 +45,7 @@ interface UpdateContext {
 export async function update(
   key: Key,
   merge: Merge<Value>,
-  { options, calls, modules, backoff }: UpdateContext,
+  { options, calls, modules, backoff, waits }: UpdateContext,
 ): Promise<Written | undefined> {
   const { now, sleep } = modules;
   const { roundsMax = ROUNDS_MAX, timeoutMs, signal, session } = options;
@@ -56,7 +59,13 @@ export async function update(
   for (let round = 1; ; round++) {
     const begunAt = now();
     try {
-      const written = await readAndWrite(key, merge, { options, calls, sharedStart, leftMs });
+      const written = await readAndWrite(key, merge, {
+        options,
+        calls,
+        waits,
+        sharedStart,
+        leftMs,
+      });
       backoff.win(now());
       return written;
     } catch (error) {
@@ -86,9 +95,10 @@ async function readAndWrite(
   {
     options,
     calls,
+    waits,
     sharedStart,
     leftMs,
-  }: Pick<UpdateContext, "options" | "calls"> & {
+  }: Pick<UpdateContext, "options" | "calls" | "waits"> & {
     readonly sharedStart: SharedStart;
     readonly leftMs: () => number;
   },
@@ -96,12 +106,10 @@ async function readAndWrite(
   const { bucket, r, roundsMax: _, timeoutMs, signal, session, ...write } = options;
   const shared = { bucket, session, timeoutMs, signal, [SHARED_START]: sharedStart };
   const reading = await calls.get(key, { r, ...shared });
-  const merged = await merge(contentsOf(reading));
+  const merging = Promise.resolve(merge(contentsOf(reading)));
+  const merged = await waits.wait(merging, { timeoutMs: leftMs(), signal, detail: OUT_OF_TIME });
   if (merged === undefined) return undefined;
-  if (leftMs() <= 0) {
-    const detail = "reading and merging took up the whole timeout; nothing was written";
-    throw new KvError("write-unavailable", detail);
-  }
+  if (leftMs() <= 0) throw new KvError("write-unavailable", OUT_OF_TIME);
   const { ifAbsent, ...seen } = whatWasSeen(reading);
   const { w, durability } = write;
   // There is nothing to delete.

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { KeyQueue } from "../../../src/client/sending/key-queue.ts";
 import type { KeyRequest } from "../../../src/client/sending/key-queue.ts";
@@ -37,6 +38,12 @@ test("10,000 calls wait for one key and run in order, and one beyond waitingMax 
   expect((await errorOf(count())).code).toBe("overloaded");
   expect(await Promise.all(calls)).toEqual([...calls.keys()]);
   expect(vi.getTimerCount()).toBe(0);
+});
+
+test("a task that waited runs in the async context of its own caller", async () => {
+  const [queue, storage] = [newQueue(), new AsyncLocalStorage<number>()];
+  const call = () => queue.run("a", WRITE, () => Promise.resolve(storage.getStore()));
+  expect(await Promise.all([1, 2].map((id) => storage.run(id, call)))).toEqual([1, 2]);
 });
 
 test("an abort rejects at once, skips a waiting task, and leaves the key to a running one", async () => {

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { ContentionBackoff } from "../../../src/client/sending/contention-backoff.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
@@ -55,12 +55,18 @@ test("whoever never gets through is told of contention, not of a condition", asy
   expect(error.message).toMatch(/conflicted with other writers for 5 rounds/);
 });
 
-test("an update whose merge hangs keeps the next one waiting for its own time only", async () => {
+test("an update whose merge hangs fails at its timeout, and the next one runs", async () => {
+  const clock = await manualClock();
   const { behave, value } = counter();
   await using node = await FakeNode.open(behave);
   await using client = new KvClient({ endpoints: node.url });
-  void client.update("hits", () => new Promise(() => undefined), { timeoutMs: 100 });
-  await client.update("hits", plusOne);
+  const merge = vi.fn<() => Promise<never>>(() => new Promise(() => undefined));
+  const hung = errorOf(client.update("hits", merge, { timeoutMs: 100 }));
+  const next = client.update("hits", plusOne);
+  await eventually(() => expect(merge).toHaveBeenCalled());
+  await clock.advance(100);
+  expect(await hung).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
+  await next;
   expect(value()).toBe(1);
 });
 
