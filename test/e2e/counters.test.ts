@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
-import { formerRelease, needsFormer } from "../support/former/release.ts";
+import { formerRelease, needsFormer, RELEASE_0_5_0 } from "../support/former/release.ts";
 import { startFront } from "../support/front/front.ts";
 import { describeFronts } from "../support/front/fronts.ts";
 import { startCluster } from "../support/processes/cluster.ts";
@@ -135,7 +135,10 @@ describeFronts("plain POSTs behind it", (program) => {
 });
 
 test.skipIf(!needsFormer())("a node of 0.5.0 makes the client ask for an upgrade", async () => {
-  await using former = await startCluster({ nodes: 1, main: () => formerRelease().main });
+  await using former = await startCluster({
+    nodes: 1,
+    main: () => formerRelease(RELEASE_0_5_0).main,
+  });
   await using old = new KvClient({ endpoints: former.urls, timeoutMs: TIMEOUT_MS });
   await old.putBucket(bucket, { mode: "strong" });
   await old.put("k", "1", { bucket });

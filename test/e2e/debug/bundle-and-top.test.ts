@@ -5,7 +5,7 @@ import { gunzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import type { Overview } from "../../../src/cli/top/overview.ts";
-import { formerRelease, needsFormer } from "../../support/former/release.ts";
+import { formerRelease, needsFormer, RELEASE_0_5_0 } from "../../support/former/release.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
@@ -172,7 +172,10 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
 test.skipIf(!needsFormer())(
   "a node of 0.5.0 is named as too old, and bundled as far as possible",
   async () => {
-    await using cluster = await startCluster({ nodes: 1, main: () => formerRelease().main });
+    await using cluster = await startCluster({
+      nodes: 1,
+      main: () => formerRelease(RELEASE_0_5_0).main,
+    });
     const file = join(temporaryFolder(), "file");
     const message = "n1 runs 0.5.0, which has no debug routes";
     const run = (...argv: string[]) => kv([...argv, "-e", cluster.urls.join()]);

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from "vitest";
 import type { Answer, Delivery } from "../../support/fakes/stub-node.ts";
-import { formerRelease, needsFormer } from "../../support/former/release.ts";
+import { formerRelease, needsFormer, RELEASE_0_5_0 } from "../../support/former/release.ts";
 import { startFront } from "../../support/front/front.ts";
 import { NGINX } from "../../support/front/front-programs.ts";
 import { expectProblem, frontStubs } from "../../support/front/fronted-stubs.ts";
@@ -140,7 +140,7 @@ describeFronts("batches", (program) => {
   });
 
   test.skipIf(!needsFormer())("real nodes of release 0.5.0 run them", async () => {
-    const { main } = formerRelease();
+    const { main } = formerRelease(RELEASE_0_5_0);
     const cluster = await startCluster({ nodes: 1, main: () => main });
     onTestFinished(() => cluster.stop());
     const { host } = new URL(cluster.node("n1").url);

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { KvClient, KvError } from "../../../src/client/client.ts";
-import { FORMER, kvOfCommit } from "../../support/former/release.ts";
+import { FORMER, kvOfCommit, RELEASE_0_5_0 } from "../../support/former/release.ts";
 import { needsCommit } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 
@@ -61,7 +61,7 @@ test("coalesced calls return what single requests return, in every mode", async 
   await expectSameResults(undefined, ["siblings", "strong"]);
 });
 
-for (const commit of [FORMER, "bbc5f6d"]) {
+for (const commit of [FORMER, RELEASE_0_5_0, "bbc5f6d"]) {
   test.runIf(needsCommit(commit))(`and so they do with a node of ${commit}`, async () => {
     await expectSameResults(kvOfCommit(commit), ["siblings", "strong"]);
   });

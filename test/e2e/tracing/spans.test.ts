@@ -4,7 +4,7 @@ import { LISTED_RECORD_BYTES_MAX } from "../../../src/core/listing/listed-values
 import { kvMain } from "../../support/build-of.ts";
 import { openCollector } from "../../support/collector.ts";
 import type { CollectedSpan, Collector } from "../../support/collector.ts";
-import { formerRelease, needsFormer } from "../../support/former/release.ts";
+import { formerRelease, needsFormer, RELEASE_0_5_0 } from "../../support/former/release.ts";
 import { startCluster, waitConnected } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
@@ -213,9 +213,9 @@ test("no export so far contains a key or a value", () => {
   for (const { body } of collector.exports) expect(String(body)).not.toContain(MARKER);
 });
 
-describe.skipIf(!needsFormer())("beside a node of the previous release", () => {
+describe.skipIf(!needsFormer())("beside a node of release 0.5.0", () => {
   test("a traced write reaches that node without a trace context", async () => {
-    const [former, current] = [formerRelease().main, kvMain(undefined)];
+    const [former, current] = [formerRelease(RELEASE_0_5_0).main, kvMain(undefined)];
     await using mixed = await startCluster({
       nodes: 3,
       nodeEnv: () => exportingTo(collector),

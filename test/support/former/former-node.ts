@@ -8,43 +8,48 @@ import { readClusterConfig } from "../../../src/core/messages/cluster-config.ts"
 import type { ServedNode } from "../../../src/node/served-node.ts";
 import { StorageError } from "../../../src/ports/storage.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
-import { formerRelease } from "./release.ts";
+import { FORMER, formerRelease } from "./release.ts";
 
 type OpenArguments = Parameters<Program["open"]>;
-/** The previous release calls the cluster configuration `document`. */
-type WithDocument<T> = Omit<T, "clusterConfig"> & { readonly document: ClusterConfig };
-type FormerModules = WithDocument<OpenArguments[1]>;
-type FormerNode = WithDocument<ServedNode>;
+/** Release 0.5.0 calls the cluster configuration `document`. */
+type FormerModules = OpenArguments[1] & { readonly document: ClusterConfig };
 
-/** Members of {@link ServedNode} that have another name in the previous release. */
-const FORMER_NAMES: ReadonlyMap<string | symbol, string> = new Map<keyof ServedNode, string>([
+/** Members of {@link ServedNode} that have another name in release 0.5.0. */
+const NAMES_0_5_0: ReadonlyMap<string | symbol, string> = new Map<keyof ServedNode, string>([
+  ["clusterConfig", "document"],
   ["hasClusterConfig", "isInformed"],
   ["startupChecked", "judged"],
 ]);
 
 interface FormerModule {
-  readonly documentJson: (document: ClusterConfig) => unknown;
-  readonly firstClusterDocument: (members: readonly Member[]) => ClusterConfig;
+  readonly clusterConfigJson: (config: ClusterConfig) => unknown;
+  readonly firstClusterConfig: (members: readonly Member[]) => ClusterConfig;
   readonly KvError: typeof KvError;
   readonly Node: {
-    open(options: OpenArguments[0], modules: FormerModules): Promise<FormerNode>;
+    open(options: OpenArguments[0], modules: FormerModules): Promise<ServedNode>;
   };
-  readonly readDocument: (json: unknown, layout: Layout) => ClusterConfig;
+  readonly readClusterConfig: (json: unknown, layout: Layout) => ClusterConfig;
   readonly StorageError: typeof StorageError;
 }
 
-/** The previous release's node, adapted to run on the same port interfaces as the current one. */
-export async function formerNode(): Promise<Program> {
-  const path = pathToFileURL(formerRelease().node).href;
+/** The node of the previous release, or of 0.5.0, adapted to run on the same port interfaces as the current one. */
+export async function formerNode(commit = FORMER): Promise<Program> {
+  const path = pathToFileURL(formerRelease(commit).node).href;
   const former = (await import(path)) as FormerModule;
   shareErrors(former);
   return {
     open: async (options, { clusterConfig, ...modules }) => {
       const { layout } = clusterConfig;
-      const first = former.firstClusterDocument(layout.members);
-      const document = former.readDocument(clusterConfigJson(clusterConfig), first.layout);
-      const node = await former.Node.open(options, { ...modules, document });
-      return asPresent(node, (its) => readClusterConfig(former.documentJson(its), layout));
+      const first = former.firstClusterConfig(layout.members);
+      const config = former.readClusterConfig(clusterConfigJson(clusterConfig), first.layout);
+      const node = await former.Node.open(options, {
+        ...modules,
+        clusterConfig: config,
+        document: config,
+      });
+      return asPresent(commit === FORMER ? node : withCurrentNames(node), (its) =>
+        readClusterConfig(former.clusterConfigJson(its), layout),
+      );
     },
   };
 }
@@ -67,27 +72,38 @@ function shareErrors(former: FormerModule): void {
  * whose methods may have other names.
  */
 function asPresent(
-  node: FormerNode,
+  node: ServedNode,
   translated: (its: ClusterConfig) => ClusterConfig,
 ): ServedNode {
-  let its = node.document;
-  let document = translated(its);
+  let its = node.clusterConfig;
+  let config = translated(its);
   return new Proxy(node, {
     get(target, name) {
       if (name === "clusterConfig") {
-        if (its !== target.document) {
-          its = target.document;
-          document = translated(its);
+        if (its !== target.clusterConfig) {
+          its = target.clusterConfig;
+          config = translated(its);
         }
-        return document;
+        return config;
       }
-      // In that release, the properties of `MemberStatus` are on the node itself.
-      if (name === "memberStatus") return target;
       if (name === "change") {
         return async (change: ConfigChange) => translated(await target.change(change));
       }
-      const member: unknown = Reflect.get(target, FORMER_NAMES.get(name) ?? name, target);
-      return typeof member === "function" ? (member.bind(target) as unknown) : member;
+      return boundMember(target, name);
     },
-  }) as unknown as ServedNode;
+  });
+}
+
+/** Adapts a node of release 0.5.0, which has the properties of `MemberStatus` on the node itself. */
+function withCurrentNames(node: ServedNode): ServedNode {
+  return new Proxy(node, {
+    get: (target, name) =>
+      name === "memberStatus" ? target : boundMember(target, NAMES_0_5_0.get(name) ?? name),
+  });
+}
+
+/** Private fields are not accessible through a proxy, so methods must run on the node itself. */
+function boundMember(node: ServedNode, name: string | symbol): unknown {
+  const member: unknown = Reflect.get(node, name);
+  return typeof member === "function" ? member.bind(node) : member;
 }

@@ -7,10 +7,11 @@ import type { BuildOptions } from "esbuild";
 import { needsCommit } from "../needs.ts";
 import { PROJECT } from "../project.ts";
 
-/** The commit of release 0.5.0: its nodes run beside those of the present program in one cluster. */
-export const FORMER = "78f7fd13";
-/** What it says of itself. */
-export const FORMER_VERSION = "0.5.0";
+/** The commit of the previous release, whose nodes run in one cluster with those of the current one. */
+export const FORMER = "6ab6a233";
+export const FORMER_VERSION = "0.6.0";
+/** The commit of release 0.5.0, for tests of the features that are gated on 0.6.0. */
+export const RELEASE_0_5_0 = "78f7fd13";
 
 /** `npm run build` empties `dist`. Here the programs find the packages of this project. */
 const CACHE = join(PROJECT, "node_modules/.cache/former-releases");
@@ -30,18 +31,25 @@ const BUNDLE: BuildOptions = {
 };
 /**
  * What the simulator needs: the node, the errors by which it tells operating faults from bugs, and what makes, reads
- * and writes cluster documents.
+ * and writes cluster configurations.
  */
 const NODE_MODULE = `
 export { KvError } from "./src/core/errors.ts";
-export { firstClusterDocument } from "./src/core/layout/cluster-document.ts";
-export { documentJson } from "./src/core/layout/document-json.ts";
-export { readDocument } from "./src/core/messages/document.ts";
+export { firstClusterConfig } from "./src/core/layout/cluster-config.ts";
+export { clusterConfigJson } from "./src/core/layout/config-json.ts";
+export { readClusterConfig } from "./src/core/messages/cluster-config.ts";
+export { Node } from "./src/node/node.ts";
+export { StorageError } from "./src/ports/storage.ts";`;
+const NODE_MODULE_0_5_0 = `
+export { KvError } from "./src/core/errors.ts";
+export { firstClusterDocument as firstClusterConfig } from "./src/core/layout/cluster-document.ts";
+export { documentJson as clusterConfigJson } from "./src/core/layout/document-json.ts";
+export { readDocument as readClusterConfig } from "./src/core/messages/document.ts";
 export { Node } from "./src/node/node.ts";
 export { StorageError } from "./src/ports/storage.ts";`;
 /** A folder that was made in another way has another name. */
 const RECIPE = createHash("sha256")
-  .update(JSON.stringify([SOURCES, BUNDLE, NODE_MODULE]))
+  .update(JSON.stringify([SOURCES, BUNDLE, NODE_MODULE, NODE_MODULE_0_5_0]))
   .digest("hex")
   .slice(0, 8);
 
@@ -57,13 +65,14 @@ export interface FormerRelease {
 
 /** Asks for the history from which the former release is built, as `needs` asks for a program. */
 export function needsFormer(): boolean {
-  return needsCommit(FORMER);
+  return needsCommit(FORMER) && needsCommit(RELEASE_0_5_0);
 }
 
 /** Builds the former release, or an earlier one, unless it was built before. */
 export function formerRelease(commit = FORMER): FormerRelease {
   const folder = join(CACHE, `${commit}-${RECIPE}`);
-  if (!existsSync(folder)) make(commit, folder, NODE_MODULE);
+  const module = commit === FORMER ? NODE_MODULE : NODE_MODULE_0_5_0;
+  if (!existsSync(folder)) make(commit, folder, module);
   return {
     kv: join(folder, "kv"),
     main: join(folder, "dist/kv/main.js"),

@@ -7,7 +7,7 @@ import { Node } from "../../../../src/node/node.ts";
 import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { formerNode } from "../../../support/former/former-node.ts";
-import { needsFormer } from "../../../support/former/release.ts";
+import { needsFormer, RELEASE_0_5_0 } from "../../../support/former/release.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
@@ -169,9 +169,9 @@ test("the tombstone of an old value has a recent ballot, by which it is collecte
   expect(msOfTimestamp(timestampOfBallot(accepted))).toBeGreaterThanOrEqual(readAtMs);
 });
 
-describe.skipIf(!needsFormer())("after an upgrade from the former release", () => {
+describe.skipIf(!needsFormer())("after an upgrade from release 0.5.0", () => {
   test("until it is final, a value that an old node wrote below the watermark stays live", async () => {
-    const cluster = await opened({ programs: { 2: await formerNode() } });
+    const cluster = await opened({ programs: { 2: await formerNode(RELEASE_0_5_0) } });
     const [n1, old] = [cluster.node(1), cluster.node(2)];
     const key = cluster.keyOf(...cluster.nodes);
     await cluster.run(n1.put(key, "old"));
@@ -191,7 +191,7 @@ describe.skipIf(!needsFormer())("after an upgrade from the former release", () =
   });
 
   test("registers are collected only once it is final, and by a watermark reached since", async () => {
-    const former = await formerNode();
+    const former = await formerNode(RELEASE_0_5_0);
     const programs = { 1: former, 2: former, 3: former };
     const cluster = await opened({ programs, options: { finaliseAfterMs: 0 } });
     const node = cluster.node(1);

@@ -4,7 +4,7 @@ import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/node.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
 import { formerNode } from "../../../support/former/former-node.ts";
-import { needsFormer } from "../../../support/former/release.ts";
+import { needsFormer, RELEASE_0_5_0 } from "../../../support/former/release.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -82,9 +82,9 @@ test("a replacement cluster with the same names and secret refuses all tokens of
   });
 });
 
-describe.skipIf(!needsFormer())("tokens and the former release", () => {
+describe.skipIf(!needsFormer())("tokens and release 0.5.0", () => {
   async function openFormer(): Promise<{ cluster: VirtualCluster; former: Program }> {
-    const former = await formerNode();
+    const former = await formerNode(RELEASE_0_5_0);
     const programs = { 1: former, 2: former, 3: former };
     return { cluster: await open({ options: { finaliseAfterMs: 0 }, programs }), former };
   }
