@@ -36,7 +36,7 @@ export function checkersOf(world: World): readonly Checker[] {
   const clocks = machines.map((it) => it.wallOffsets);
   const judged =
     isStrong(scenario) || scenario.changesN === true
-      ? byOneClock(exceptLeaseTimes(expiry(clocks, { clockOffsetMaxMs })))
+      ? byOneClock(expiry(clocks, { clockOffsetMaxMs }))
       : expiry(clocks, {
           clockOffsetMaxMs,
           decidingOn: (operation) => decidingOn(operation, world),
@@ -81,24 +81,6 @@ function decidingOn({ key, node }: Operation, world: World): Deciding | undefine
 function byOneClock(checker: Checker): Checker {
   return ({ operations, ...history }) =>
     checker({ ...history, operations: operations.map((it) => ({ ...it, r: 1 })) });
-}
-
-/**
- * The TTL of a conditional write is an exclusive lease. It ignores wall clocks and may start again when its replicas
- * restart, so its `expiresAt` is not binding. The lock workload checks its length; the other rules of expiry still apply.
- */
-function exceptLeaseTimes(checker: Checker): Checker {
-  return ({ operations, ...history }) => {
-    const leases = new Set(
-      operations.flatMap((it) => (it.condition === undefined ? [] : (it.version ?? []))),
-    );
-    const isLease = ({ version }: Operation): boolean =>
-      version !== undefined && leases.has(version);
-    return checker({
-      ...history,
-      operations: operations.map((it) => (isLease(it) ? { ...it, expiresAt: undefined } : it)),
-    });
-  };
 }
 
 /** The guarantees that `readRepair=background` gives up for unacknowledged writes. */
