@@ -193,6 +193,7 @@ paths:
         - $ref: "#/components/parameters/Durability"
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/WaitForTurn"
+        - $ref: "#/components/parameters/Lease"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/Context"
@@ -405,6 +406,7 @@ paths:
         - $ref: "#/components/parameters/Durability"
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/WaitForTurn"
+        - $ref: "#/components/parameters/Lease"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/Context"
@@ -1434,6 +1436,15 @@ components:
         With `If-None-Match: *`, in mode `strong`: while the key has a value, wait until it is deleted or expires.
         Waiters are served in order of arrival. When `timeout` expires the response is 412; a request that is sent
         again with the same `KV-Write-Id` keeps its place.
+      schema: { const: "" }
+      example: ""
+    Lease:
+      name: lease
+      in: query
+      allowEmptyValue: true
+      description: |
+        With a condition and a `ttl` of at most 60, in mode `strong`: the TTL is an exclusive lease, as a lock needs.
+        No wall clock ends it early, and it may start again if its replicas restart while it is held. `wait` implies it.
       schema: { const: "" }
       example: ""
     Prefix:

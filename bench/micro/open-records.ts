@@ -4,7 +4,7 @@ import { ValueSeparatingStorage } from "../../src/node/store/value-separation.ts
 import { CommitQueue } from "../../src/node/store/commit-queue.ts";
 import { ChangeLog } from "../../src/node/store/change-log.ts";
 import { GcWatermark } from "../../src/node/store/gc-watermark.ts";
-import { LeaseTimers } from "../../src/node/store/lease-timers.ts";
+import { LeaseTimers } from "../../src/node/store/leases/lease-timers.ts";
 import { Quarantine } from "../../src/node/store/quarantine.ts";
 import { ReadQueue } from "../../src/node/replica/read-queue.ts";
 import { RecordCache } from "../../src/node/store/record-cache.ts";

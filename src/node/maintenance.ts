@@ -21,7 +21,7 @@ import { AntiEntropy } from "./repair/anti-entropy.ts";
 import type { AntiEntropyOptions } from "./repair/anti-entropy.ts";
 import { Hints } from "./repair/hints.ts";
 import { DamageRepair } from "./repair/damage-repair.ts";
-import { OverdueLeases } from "./repair/overdue-leases.ts";
+import { LeaseRevoker } from "./repair/lease-revoker.ts";
 import { ValueCheck } from "./repair/value-check.ts";
 import type { Store } from "./store/store.ts";
 import { Stage } from "./transfer/stage.ts";
@@ -67,7 +67,7 @@ export class Maintenance {
   readonly #valueCheck: ValueCheck;
   readonly #removedNames: RemovedBucketNames;
   readonly #damageRepair: DamageRepair;
-  readonly #overdueLeases: OverdueLeases;
+  readonly #leaseRevoker: LeaseRevoker;
 
   constructor(options: MaintenanceOptions, modules: MaintenanceModules) {
     const { changes, clock, coordinator, clusterConfig, configManager, ownership } = modules;
@@ -137,7 +137,7 @@ export class Maintenance {
       telemetry,
     });
     this.#damageRepair = createDamageRepair(options, modules);
-    this.#overdueLeases = new OverdueLeases(options, { ...modules, leases: store.leases, repair });
+    this.#leaseRevoker = new LeaseRevoker(options, { ...modules, repair });
     this.transfers = createTransfers(modules, this.stage, isUp);
     this.usage = createUsageCounter(options, modules);
   }
@@ -154,14 +154,14 @@ export class Maintenance {
     this.#removedNames.start();
     this.finaliser.start();
     this.#damageRepair.start();
-    this.#overdueLeases.start();
+    this.#leaseRevoker.start();
     this.transfers.start();
   }
 
   /** Stops all tasks. Requests in flight are not cancelled. */
   async close(): Promise<void> {
     this.#damageRepair.stop();
-    this.#overdueLeases.stop();
+    this.#leaseRevoker.stop();
     this.antiEntropy.stop();
     this.#hints.stop();
     this.enrolment.stop();

@@ -61,6 +61,8 @@ export interface WriteRequest extends Traced {
    * timeout. A client that has left by its turn is skipped.
    */
   readonly wait?: { readonly hasLeft: () => boolean } | undefined;
+  /** Only with a condition: the TTL is an exclusive lease (docs/design/012-leases.md). `wait` implies it. */
+  readonly lease?: boolean | undefined;
   /** 2 or more: an earlier attempt of this write may have reached a node. */
   readonly attempt: number;
   /** As in {@link ReadRequest}. The write supersedes what the session has seen of the key. */

@@ -72,8 +72,8 @@ export const AREAS: readonly Area[] = [
       "client/leases/lease.ts",
       "coordinator/waiting/",
       "core/version/strong/lease.ts",
-      "node/repair/overdue-leases.ts",
-      "node/store/lease-timers.ts",
+      "node/repair/lease-revoker.ts",
+      "node/store/leases/lease-timers.ts",
     ],
     tests: [
       "node/store/lease-timers",

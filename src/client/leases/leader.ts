@@ -2,7 +2,7 @@ import { equalBytes } from "../../core/encoding/bytes.ts";
 import { readable } from "../responses/readable.ts";
 import type { HasValue } from "../responses/readable.ts";
 import type { Reading } from "../responses/reading.ts";
-import { tokenOf } from "./lease-label.ts";
+import { tokenOf } from "../../core/version/strong/lease-label.ts";
 
 /** The holder of a leadership or a lock. */
 export interface Leader extends HasValue {

@@ -11,7 +11,7 @@ import { deleteCall, putCall } from "../calls/write-call.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import { interpretReading, UNTYPED } from "../responses/reading.ts";
 import type { Call } from "../sending/call.ts";
-import { labelled } from "./lease-label.ts";
+import { labelled } from "../../core/version/strong/lease-label.ts";
 import { LEASE_SECONDS } from "./lease-options.ts";
 import type { LeaseOptions } from "./lease-options.ts";
 

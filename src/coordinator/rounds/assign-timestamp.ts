@@ -125,6 +125,6 @@ export function versionOf(
   if (seconds === undefined || leasing === undefined) return version;
   return {
     ...version,
-    lease: leaseOf(version, ttlMsOf(seconds), leasing === "conditional", ballot),
+    lease: leaseOf(version, ttlMsOf(seconds), leasing, ballot),
   };
 }

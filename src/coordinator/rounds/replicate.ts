@@ -6,6 +6,7 @@ import type { NodeId } from "../../core/ids.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
+import type { LeaseKind } from "../../core/version/strong/lease.ts";
 import type { Content, VersionIdentity } from "../../core/version/version.ts";
 import type { Update } from "../../core/version/strong/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
@@ -21,8 +22,8 @@ export interface WritePlan {
   /** The TTL set by the client; undefined: use the bucket's. */
   readonly ttlSeconds: number | undefined;
   readonly bucketTtlSeconds?: number | undefined;
-  /** Set if a TTL is also recorded as a lease. `conditional`: the lease may be exclusive. */
-  readonly leasing?: "conditional" | "unconditional" | undefined;
+  /** Set if a TTL is also recorded as a lease. */
+  readonly leasing?: LeaseKind | undefined;
   readonly identity: WriteIdentity;
   readonly attempt: number;
   readonly durability: Durability;

@@ -21,6 +21,7 @@ import { Deadline } from "../rounds/deadline.ts";
 import { SiblingsSequencer } from "../siblings/siblings-sequencer.ts";
 import type { SiblingsSequencerModules } from "../siblings/siblings-sequencer.ts";
 import { IncrementCombiner, isIncrement } from "../strong/increment-combiner.ts";
+import { leaseKindFor } from "../strong/next-version.ts";
 import { Proposer } from "../strong/proposer.ts";
 import type { ProposerModules } from "../strong/proposer.ts";
 import { notSequenced } from "../key-sequencer.ts";
@@ -225,14 +226,13 @@ function planOf(
 ): SequencerPlan {
   const replicas = layout.replicaSet(partitionOfRecordKey(key), properties);
   const hasLeases = properties.mode === "strong" && isFinal({ finality }, FEATURES.leases.since);
-  const leasing = condition === undefined ? "unconditional" : "conditional";
   return {
     intent,
     key,
     content,
     ttlSeconds,
     bucketTtlSeconds: properties.ttlSeconds,
-    leasing: hasLeases ? leasing : undefined,
+    leasing: hasLeases ? leaseKindFor(condition, content) : undefined,
     // The coordinator accounts for earlier attempts. It needs the outcome of this attempt alone, because it may try
     // another replica next.
     attempt: 1,

@@ -1,20 +1,38 @@
 import { KvError } from "../../core/errors.ts";
+import type { Condition } from "../../core/version/strong/condition.ts";
+import { isLabelled } from "../../core/version/strong/lease-label.ts";
+import { kindOfLease, type LeaseKind } from "../../core/version/strong/lease.ts";
 import type { WriteEffects } from "../../core/version/strong/update.ts";
-import type { Version } from "../../core/version/version.ts";
+import type { Content, Version } from "../../core/version/version.ts";
+import type { ForwardPlan } from "../rounds/forward.ts";
 import type { WritePlan } from "../rounds/replicate.ts";
+
+/** The kind of lease that a write asks for, should it have a TTL. */
+export function leaseKindFor(
+  condition: Condition | undefined,
+  content: Content | undefined,
+): LeaseKind {
+  if (condition === undefined) return "plain";
+  if (condition.lease === true || isLabelled(content?.contentType)) return "requested";
+  return condition.lease === false ? "plain" : "inferred";
+}
 
 /**
  * The plain write that a plan amounts to. A touch takes its content from the version that this round found, so however
- * late it runs, it cannot bring back an earlier one.
+ * late it runs, it cannot bring back an earlier one. A touch or a conditional write of an exclusive lease renews it.
  *
  * @param present the key's value; undefined if it has none
  */
-export function planOver(plan: WritePlan, present: Version | undefined): WritePlan {
-  if (plan.update === undefined) return plan;
+export function planOver(plan: ForwardPlan, present: Version | undefined): WritePlan {
+  const held = kindOfLease(present?.lease);
+  if (plan.update === undefined) {
+    const renews = held !== "plain" && plan.condition !== undefined && plan.leasing !== "requested";
+    return renews ? { ...plan, leasing: held } : plan;
+  }
   if (plan.update.kind !== "touch" || present === undefined) {
     throw new KvError("internal", `the proposer cannot run this ${plan.update.kind}`);
   }
-  const leasing = present.lease?.isExclusive === true ? "conditional" : plan.leasing;
+  const leasing = held === "plain" ? plan.leasing : "requested";
   return { ...plan, content: present.content, bucketTtlSeconds: undefined, leasing };
 }
 

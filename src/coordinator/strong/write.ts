@@ -20,11 +20,14 @@ export async function write(
   modules: ProtocolModules,
 ): Promise<WriteResult> {
   const { request, target, w } = operation;
-  const { condition } = request;
+  const isWaiting = request.wait !== undefined;
+  const condition = request.condition && {
+    ...request.condition,
+    lease: isWaiting || request.lease === true,
+  };
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
   const { version, acked, effects } = await writeRegister(plan, condition, modules);
-  const isWaiting = request.wait !== undefined;
   // Its client would otherwise believe that it holds a lock that another may hold by now.
   if (isWaiting && effects?.earlier === "superseded") {
     const detail =

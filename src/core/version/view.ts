@@ -1,5 +1,6 @@
 import type { HlcTimestamp } from "../hlc.ts";
 import type { KvRecord } from "./record.ts";
+import { kindOfLease } from "./strong/lease.ts";
 import { isExpired } from "./version.ts";
 import type { Version } from "./version.ts";
 import { writeIdentity } from "./write-identity.ts";
@@ -34,7 +35,7 @@ export function viewOf(record: KvRecord | undefined, clock: HlcTimestamp): Recor
   if (record.mode !== "siblings") {
     const { version } = record;
     if (version === undefined) return NOTHING;
-    const expired = isExpired(version, clock);
+    const expired = isHidden(version, clock);
     return { version, expired, siblings: [], hidesExpired: expired };
   }
   const newestFirst = record.versions.toSorted(
@@ -65,7 +66,12 @@ export function needsValues(metadata: KvRecord | undefined, clock: HlcTimestamp)
 }
 
 function isAlive(version: Version, clock: HlcTimestamp): boolean {
-  return version.content !== undefined && !isExpired(version, clock);
+  return version.content !== undefined && !isHidden(version, clock);
+}
+
+/** No wall clock ends a requested lease: it is live until its tombstone is written. */
+function isHidden(version: Version, clock: HlcTimestamp): boolean {
+  return isExpired(version, clock) && kindOfLease(version.lease) !== "requested";
 }
 
 /** Removes duplicate attempts of the same write. */

@@ -7,6 +7,7 @@ import { latin1 } from "../../core/encoding/bytes.ts";
 import { hash32 } from "../../core/encoding/hash.ts";
 import { parseWriteId } from "../../core/ids.ts";
 import { etagOf, timestampOfEtag } from "../../core/version/etag.ts";
+import { labelled } from "../../core/version/strong/lease-label.ts";
 import type { VersionIdentity } from "../../core/version/version.ts";
 import type { Connection } from "../driver/driver.ts";
 import { OperationError } from "../driver/versioned.ts";
@@ -45,7 +46,9 @@ export function quorateConnection({ node, client }: Endpoint, bucket: TestBucket
     put: async (key, value) => void (await client.put(key, value, options)),
     increment: async (key) => (await client.increment(key, options)).value,
     async acquire(key, owner, ttlMs) {
-      const lease = { ...options, writeId: owner, ifAbsent: true, ttlSeconds: ttlMs / 1_000 };
+      const ttlSeconds = ttlMs / 1_000;
+      const contentType = labelled("text/plain", { ttlSeconds });
+      const lease = { ...options, writeId: owner, ifAbsent: true, ttlSeconds, contentType };
       const written = await unlessUnmet(client.put(key, owner, lease));
       return written && { token: timestampOf(written.etag) ?? Number.NaN };
     },

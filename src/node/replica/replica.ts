@@ -32,7 +32,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { LogReader } from "./log-reader.ts";
 import type { Directory } from "../store/directory.ts";
-import type { LeaseTimers } from "../store/lease-timers.ts";
+import type { LeaseTimers } from "../store/leases/lease-timers.ts";
 import type { StoreRecords } from "../store/store.ts";
 import { Lister } from "./lister.ts";
 import { ReadQueue } from "./read-queue.ts";

@@ -75,7 +75,8 @@ function addRecords(
   commits: readonly KeyCommit[],
   which: "all" | "changed",
 ): void {
-  for (const { changes, write } of commits) {
+  for (const { changes, write, indexWrite } of commits) {
     if (write !== undefined && (changes || which === "all")) writes.push(write);
+    if (indexWrite !== undefined) writes.push(indexWrite);
   }
 }

@@ -24,7 +24,8 @@ import type {
 import type { GcWatermark } from "./gc-watermark.ts";
 import { KeyCommit } from "./key-commit.ts";
 import type { QueuedWrite } from "./key-commit.ts";
-import type { LeaseTimers } from "./lease-timers.ts";
+import { isInLeaseIndex, leaseIndexWrite } from "./leases/lease-index.ts";
+import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { RecordCache } from "./record-cache.ts";
 import type { SpaceWatch } from "./space-watch.ts";
@@ -264,6 +265,7 @@ export class CommitQueue {
     for (const { key, record } of entries) {
       leases.note(key, undefined, record);
       writes.push({ key, value: record.bytes, replacedBytes: 0 });
+      if (isInLeaseIndex(record)) writes.push(leaseIndexWrite(key, record));
       copied.push({ key, merged: record, isCopy: true, isNews: true });
     }
     const onWritten = (error: unknown): void => onDone(error === undefined);

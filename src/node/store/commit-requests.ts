@@ -30,7 +30,7 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
       readonly canDiscard: (stored: StrongRecord) => boolean;
     }
   | {
-      /** Writes the stored record again, which removes a separately stored value that has lost its record metadata. */
+      /** Writes the stored record again, which removes an orphaned separate value or lease index entry. */
       readonly kind: "rewrite";
     }
   | {

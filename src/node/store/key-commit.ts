@@ -11,7 +11,8 @@ import { unconfirmedBytes } from "../../core/version/unconfirmed.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { Span } from "../../ports/tracing.ts";
-import type { LeaseTimers } from "./lease-timers.ts";
+import { isInLeaseIndex, leaseIndexWrite } from "./leases/lease-index.ts";
+import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { StoredMetadata } from "./stored-records.ts";
 
 /** A write that is waiting in the commit queue. */
@@ -62,6 +63,8 @@ export class KeyCommit {
   #replacedBytes: number | undefined;
   /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
   needsValues = false;
+  /** The change to the lease index, if `merged` needs one. */
+  indexWrite: StorageWrite | undefined;
 
   readonly #leases: LeaseTimers;
 
@@ -115,6 +118,9 @@ export class KeyCommit {
     if (isRewritten) this.#replacedBytes = undefined;
     this.changes = this.merged !== before || this.lifts || isRewritten;
     this.isNews = this.changes && !isSameToReaders(before, this.merged);
+    const isIndexed = isRewritten || isInLeaseIndex(before) || isInLeaseIndex(this.merged);
+    this.indexWrite =
+      this.changes && isIndexed ? leaseIndexWrite(this.key, this.merged) : undefined;
     this.needsValues =
       stored.kind === "metadata"
         ? !replaces(this.merged, stored.metadata.record)

@@ -15,7 +15,7 @@ import type { CommitQueueOptions } from "./commit-queue.ts";
 import type { CurrentConfig } from "./current-config.ts";
 import { Directory } from "./directory.ts";
 import { GcWatermark } from "./gc-watermark.ts";
-import { LeaseTimers } from "./lease-timers.ts";
+import { LeaseTimers } from "./leases/lease-timers.ts";
 import { Quarantine } from "./quarantine.ts";
 import { RecordCache } from "./record-cache.ts";
 import { SpaceWatch } from "./space-watch.ts";
@@ -115,6 +115,7 @@ export class Store implements StoreParts {
     const cache = new RecordCache(options, { telemetry });
     const quarantine = new Quarantine({ cache, telemetry });
     const stored = new StoredRecords({ clock, quarantine, storage, telemetry });
+    const leases = new LeaseTimers({ clock, telemetry });
     const space = await SpaceWatch.open(options, {
       clock,
       onStorageError,
@@ -124,12 +125,12 @@ export class Store implements StoreParts {
         await storage.reopen();
         // The failed batch may be in the storage now, while the cache holds what was there before it.
         cache.clear();
+        leases.needsRestore = true;
         await directory.renew();
       },
     });
     const floor = await GcWatermark.open(storage);
     const changeLog = await ChangeLog.open({ clock, storage });
-    const leases = new LeaseTimers({ clock, telemetry });
     const commits = new CommitQueue(options, {
       cache,
       changeLog,

@@ -126,7 +126,7 @@ export class Locks implements Clients {
       request: (_, hasLeft) => ({
         content,
         condition: { ifNoneMatch: ["*"] },
-        ...(waits && { wait: { hasLeft } }),
+        ...(waits ? { wait: { hasLeft } } : { lease: true }),
       }),
       succeeded: ({ waitedMs }) => ({ waitedMs }),
     });

@@ -78,6 +78,22 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     find: "lease.isExclusive ? leftMs :",
     replace: "false ? leftMs :",
   },
+  "expired-value-returns": {
+    breaks: "as in 0.6.0, the TTL of every conditional write starts again after a restart",
+    mode: "strong",
+    seeds: 100,
+    checkers: ["expiry"],
+    file: "src/coordinator/strong/next-version",
+    find: 'condition.lease === false ? "plain" : "inferred"',
+    replace: '"requested"',
+    also: [
+      {
+        file: "src/node/store/leases/lease-timers",
+        find: "table === this.#exclusive ? 0 : wallMs + slackMs",
+        replace: "wallMs + slackMs",
+      },
+    ],
+  },
   "lease-outlives-its-length": {
     ...OF_LOCKS,
     breaks: "a lease that began while the clocks were ahead lasts until they reach its expiry",

@@ -10,6 +10,8 @@ export interface Condition {
   readonly ifMatch?: readonly string[] | undefined;
   /** The key's current version must have none of these ETags; with `*`, there must be no current version. */
   readonly ifNoneMatch?: readonly string[] | undefined;
+  /** Whether the write asks for an exclusive lease. Coordinators set it, except those of 0.6.0, which also ignores it. */
+  readonly lease?: boolean | undefined;
 }
 
 /**

@@ -8,7 +8,14 @@ import type { Version, VersionIdentity } from "../version.ts";
  * The longest exclusive lease. Monotonic clocks do not survive a restart, so when all replicas restart, an exclusive
  * lease may start again. This limits for how long.
  */
-const EXCLUSIVE_MS_MAX = 60_000;
+export const EXCLUSIVE_MS_MAX = 60_000;
+/** Covers the default limit on clock offsets, in both directions, when wall clocks must end an exclusive lease. */
+const CLOCK_MARGIN_MS = 1_000;
+/**
+ * Starts the id of a requested lease. It is not a flag of its own, because 0.6.0 would read any other flag as "not
+ * exclusive" during a rolling upgrade.
+ */
+const REQUESTED_ID_PREFIX = "ffffff";
 const ID_BYTES = 8;
 export const LEASE_BYTES = ID_BYTES + 8 + 1;
 
@@ -24,20 +31,35 @@ export interface Lease {
   readonly isExclusive: boolean;
 }
 
-/**
- * @param isConditional whether the write has a condition, or renews an exclusive lease
- * @param ballot that of the proposal which starts the lease
- */
+export type LeaseKind =
+  /** An ordinary TTL. It ends by a timer or by the wall clock, whichever is first. */
+  | "plain"
+  /** The client asked for an exclusive lease. Only a timer ends it, and its tombstone is then written. */
+  | "requested"
+  /**
+   * Any conditional write through a node of 0.6.0: a lock, or just as well a one-time token. It is exclusive, but a lost
+   * timer does not start again.
+   */
+  | "inferred";
+
+export function kindOfLease(lease: Lease | undefined): LeaseKind {
+  if (lease?.isExclusive !== true) return "plain";
+  return lease.id.startsWith(REQUESTED_ID_PREFIX) ? "requested" : "inferred";
+}
+
+/** @param ballot that of the proposal which starts the lease */
 export function leaseOf(
   { stamp, writeId }: VersionIdentity,
   ms: number,
-  isConditional: boolean,
+  kind: LeaseKind,
   ballot?: Ballot,
 ): Lease {
   // Two proposals over the same version may both take its successor as their timestamp, even for the same write. The
   // timer of the abandoned one must not end the other's lease.
-  const id = hash64(`${stamp}/${writeId}${ballot ?? ""}`);
-  return { id, ms, isExclusive: isConditional && ms <= EXCLUSIVE_MS_MAX };
+  const hash = hash64(`${stamp}/${writeId}${ballot ?? ""}`);
+  const prefix = kind === "requested" ? REQUESTED_ID_PREFIX : "";
+  const id = prefix + hash.slice(prefix.length);
+  return { id, ms, isExclusive: kind !== "plain" && ms <= EXCLUSIVE_MS_MAX };
 }
 
 /**
@@ -49,7 +71,8 @@ export function expiresInMs(
   { expiresAt = Infinity, lease }: Pick<Version, "expiresAt" | "lease">,
   { leftMs, wallMs }: { readonly leftMs: number | undefined; readonly wallMs: number },
 ): number {
-  if (lease === undefined || leftMs === undefined) return expiresAt - wallMs;
+  if (lease === undefined) return expiresAt - wallMs;
+  if (leftMs === undefined) return expiresAt - wallMs + (lease.isExclusive ? CLOCK_MARGIN_MS : 0);
   return lease.isExclusive ? leftMs : Math.min(leftMs, expiresAt - wallMs);
 }
 

@@ -2,7 +2,7 @@ import { EventEmitter, once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../../src/client/client.ts";
-import { tokenOf } from "../../../../src/client/leases/lease-label.ts";
+import { tokenOf } from "../../../../src/core/version/strong/lease-label.ts";
 import type { Lease } from "../../../../src/client/leases/lease.ts";
 import { Leases } from "../../../../src/client/leases/leases.ts";
 import { limitsOf, MODULES } from "../../../../src/client/options.ts";

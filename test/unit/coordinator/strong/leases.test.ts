@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
@@ -15,7 +16,8 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const HOUR_MS = 3_600_000;
 const LEASE_MS = 5_000;
 const POLL_MS = 100;
-const LOCK = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: LEASE_MS / 1_000 };
+const TOKEN = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: LEASE_MS / 1_000 };
+const LOCK = { ...TOKEN, lease: true };
 
 /** A key that n1 proposes, written when `start` is called. */
 class Scenario {
@@ -89,7 +91,7 @@ describe("a lock of 5 s ends after 5 s", () => {
       return scenario;
     }
 
-    test.each(["waiter", "reader"] as const)("for a %s", async (by) => {
+    test.each(["waiter", "reader", "listing"] as const)("for a %s", async (by) => {
       expectBetween(await (await stepped()).lastedMs(by), LEASE_MS);
     });
 
@@ -151,11 +153,11 @@ describe("a lock of 5 s ends after 5 s", () => {
     expectBetween(await scenario.lastedMs("reader"), 2 * LEASE_MS + 1_000);
   });
 
-  test("and leaves listings a second later, although nobody asks for the key", async () => {
+  test("and leaves listings, although nobody asks for the key", async () => {
     const scenario = await Scenario.open(HOUR_MS);
     await scenario.start();
     scenario.setClocks(0);
-    expectBetween(await scenario.lastedMs("listing"), LEASE_MS, LEASE_MS + 1_000 + 2 * POLL_MS);
+    expectBetween(await scenario.lastedMs("listing"), LEASE_MS);
   });
 
   test.each(["with", "without"])("counted from a touch %s If-Match", async (how) => {
@@ -165,10 +167,70 @@ describe("a lock of 5 s ends after 5 s", () => {
     await cluster.time.advance(3_000);
     const condition = how === "with" ? { ifMatch: [etagOf(version)] } : undefined;
     await cluster.run(
-      cluster.node(3).delete(key, { ...LOCK, condition, update: { kind: "touch" } }),
+      cluster.node(3).delete(key, { ...TOKEN, condition, update: { kind: "touch" } }),
     );
     scenario.setClocks(HOUR_MS);
     expectBetween(await scenario.lastedMs("waiter"), 3_000 + LEASE_MS);
+  });
+});
+
+describe("a write is an exclusive lease", () => {
+  const content = {
+    value: EMPTY_BYTES,
+    contentType: "text/plain; lease=5",
+    contentEncoding: undefined,
+  };
+
+  test.each([
+    ["waits, as in the HTTP recipe", { wait: { hasLeft: () => false } }],
+    ["has the client's label", { content }],
+  ])("if it %s", async (_, request) => {
+    const scenario = await Scenario.open();
+    await scenario.start({ ...TOKEN, ...request });
+    scenario.setClocks(HOUR_MS);
+    expectBetween(await scenario.lastedMs("waiter"), LEASE_MS);
+  });
+
+  test("if it replaces one with If-Match", async () => {
+    const scenario = await Scenario.open();
+    const { version } = await scenario.start();
+    await scenario.start({ ...TOKEN, condition: { ifMatch: [etagOf(version)] } });
+    scenario.setClocks(HOUR_MS);
+    expectBetween(await scenario.lastedMs("waiter"), LEASE_MS);
+  });
+});
+
+describe("after a restart of all nodes", () => {
+  async function isGoneAfterRestart(scenario: Scenario): Promise<readonly boolean[]> {
+    const { cluster, key } = scenario;
+    await scenario.restart(cluster.nodes);
+    const node = cluster.node(2);
+    return [await cluster.run(IS_GONE.listing(node)), await cluster.run(IS_GONE.reader(node, key))];
+  }
+
+  test("a lock that had ended unread stays ended", async () => {
+    const scenario = await Scenario.open();
+    await scenario.start();
+    await scenario.cluster.time.advance(LEASE_MS + POLL_MS);
+    expect(await isGoneAfterRestart(scenario)).toEqual([true, true]);
+  });
+
+  test("a lock that had ended unread after an earlier restart stays ended", async () => {
+    const scenario = await Scenario.open();
+    await scenario.start();
+    await scenario.restart(scenario.cluster.nodes);
+    await scenario.cluster.time.advance(LEASE_MS + POLL_MS);
+    expect(await isGoneAfterRestart(scenario)).toEqual([true, true]);
+  });
+
+  test.each([
+    ["a lock that was held is live", LOCK, false],
+    ["a one-time token is gone", TOKEN, true],
+  ])("%s an hour later, for listings and reads alike", async (_, request, isGone) => {
+    const scenario = await Scenario.open();
+    await scenario.start(request);
+    scenario.setClocks(HOUR_MS);
+    expect(await isGoneAfterRestart(scenario)).toEqual([isGone, isGone]);
   });
 });
 
@@ -191,6 +253,7 @@ test("a replica that copies a lock after losing its disk does not end it early",
 
 describe.each([
   ["an unconditional TTL of 5 s", { ttlSeconds: 5 }],
+  ["a one-time token of 5 s", TOKEN],
   ["a lock of 61 s", { ...LOCK, ttlSeconds: 61 }],
 ])("%s", (_, request) => {
   const ttlMs = request.ttlSeconds * 1_000;
@@ -216,7 +279,7 @@ test("two proposals of one write with the same timestamp start different leases"
   const actor = parseActorId("a".repeat(24));
   const version = { stamp: 9 as HlcTimestamp, writeId: parseWriteId("w") };
   const [first, second] = [1, 2].map((stamp) =>
-    leaseOf(version, LEASE_MS, true, ballotOf({ stamp: stamp as HlcTimestamp, actor })),
+    leaseOf(version, LEASE_MS, "requested", ballotOf({ stamp: stamp as HlcTimestamp, actor })),
   );
   expect(first?.id).not.toBe(second?.id);
 });

@@ -6,9 +6,9 @@ import { decodeVoteResponse, encodeVoteResponse } from "../../../../src/core/mes
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { recordOf } from "../../../../src/core/version/record.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
-import { leaseOf } from "../../../../src/core/version/strong/lease.ts";
+import { leaseOf, type LeaseKind } from "../../../../src/core/version/strong/lease.ts";
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
-import { LeaseTimers } from "../../../../src/node/store/lease-timers.ts";
+import { LeaseTimers } from "../../../../src/node/store/leases/lease-timers.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 import { encoded } from "../../core/messages/support.ts";
 import { ReplicaBench } from "../support.ts";
@@ -16,7 +16,7 @@ import { ReplicaBench } from "../support.ts";
 const KEY = addressOf("k");
 
 /** A register with a lease of 5 s. All have the same timestamp. */
-function leased(writeId: string, { key = KEY, isExclusive = true } = {}) {
+function leased(writeId: string, { key = KEY, kind = "requested" as LeaseKind } = {}) {
   const dot = { stamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
   const identity = { ...dot, writeId: parseWriteId(writeId) };
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
@@ -24,7 +24,7 @@ function leased(writeId: string, { key = KEY, isExclusive = true } = {}) {
     ...identity,
     content,
     expiresAt: 2,
-    lease: leaseOf(identity, 5_000, isExclusive),
+    lease: leaseOf(identity, 5_000, kind),
   };
   const held = encodeRecord(key, version, EMPTY_BYTES);
   return encodeStrong(key, { promised: ballotOf(dot), accepted: ballotOf(dot), held });
@@ -67,14 +67,31 @@ test.each([
     timers.note(KEY, undefined, lock);
     for (let i = 0; i < 20; i++) {
       const key = addressOf(`other-${i}`);
-      timers.note(key, undefined, leased("w2", { key, isExclusive }));
+      timers.note(key, undefined, leased("w2", { key, kind: isExclusive ? "requested" : "plain" }));
     }
     expect(timers.leftMs(KEY, lock.version)).toBe(leftMs);
   },
 );
 
+test("a requested lease differs from one of 0.6.0 only in the prefix of its id", () => {
+  expect(leased("w1").version?.lease).toEqual({
+    id: "ffffffa2618b2dbd",
+    ms: 5_000,
+    isExclusive: true,
+  });
+});
+
+test("an expired lease of 0.6.0 gets no more time from a restart or from being copied", async () => {
+  const { timers } = await open();
+  const token = leased("w1", { kind: "inferred" });
+  timers.reset();
+  expect(timers.leftMs(KEY, token.version)).toBeUndefined();
+  timers.note(KEY, undefined, token);
+  expect(timers.leftMs(KEY, token.version)).toBeUndefined();
+});
+
 test("a version with a lease keeps these bytes for ever, and so does a promise that reports one", () => {
-  const record = leased("w1");
+  const record = leased("w1", { kind: "inferred" });
   const stored =
     "020128" +
     "0000000000000001" +

@@ -44,7 +44,7 @@ export function conditionOf({ headers }: RequestHead): Condition | undefined {
 export function parseCondition({
   ifMatch,
   ifNoneMatch,
-}: Readonly<Record<keyof Condition, string | undefined>>): Condition | undefined {
+}: Readonly<Record<"ifMatch" | "ifNoneMatch", string | undefined>>): Condition | undefined {
   if (ifMatch === undefined && ifNoneMatch === undefined) return undefined;
   return {
     // A weak ETag stays as it is and so never matches: the ETag of a stored version is strong.

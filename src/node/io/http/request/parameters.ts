@@ -3,6 +3,7 @@ import { integerOf } from "../../../../core/encoding/integer-text.ts";
 import { KvError, excerpt } from "../../../../core/errors.ts";
 import { KEY_BYTES_MAX, parseWriteId } from "../../../../core/ids.ts";
 import type { Key, WriteId } from "../../../../core/ids.ts";
+import { EXCLUSIVE_MS_MAX } from "../../../../core/version/strong/lease.ts";
 import { TTL_FORM, ttlSecondsOf } from "../../../../core/version/ttl-text.ts";
 import { CONTENT_HEADER_LENGTH_MAX } from "../../../../core/version/version.ts";
 import { DEBUG_SECONDS_MAX, debugSecondsOf } from "../../../../ports/debug.ts";
@@ -28,6 +29,8 @@ export interface Parameters {
   readonly explain: ExplainChoice | undefined;
   /** Long poll: respond only when there is a change or the timeout expires. */
   readonly wait: boolean;
+  /** For a conditional put: its TTL is an exclusive lease. */
+  readonly lease: boolean;
   /** For the change feed: the cursor to resume from, or `now`. */
   readonly since: string | undefined;
   /** The key prefix, as bytes. */
@@ -62,6 +65,7 @@ const NONE: Parameters = {
   version: undefined,
   explain: undefined,
   wait: false,
+  lease: false,
   since: undefined,
   prefix: undefined,
   from: undefined,
@@ -91,7 +95,7 @@ type RequestKind =
   | "plain";
 const ALLOWED: Readonly<Record<RequestKind, readonly string[]>> = {
   read: ["r", "timeout", "version", "wait"],
-  put: ["w", "timeout", "durability", "ttl", "wait"],
+  put: ["w", "timeout", "durability", "ttl", "wait", "lease"],
   delete: ["w", "timeout", "durability"],
   touch: ["ttl", "timeout"],
   increment: ["increment", "min", "max", "ttl", "timeout"],
@@ -157,6 +161,7 @@ export function parseQuery(query: string, kind: RequestKind): Parameters {
     version: parseVersion(values.get("version")),
     explain: parseExplain(values.get("explain")),
     wait: parseWait(values.get("wait")),
+    lease: parseLease(values.get("lease"), values.get("ttl")),
     since: values.get("since"),
     prefix: parsePrefix(values.get("prefix")),
     from: parseFrom(values.get("from")),
@@ -244,6 +249,16 @@ function parseWait(text: string | undefined): boolean {
   throw new KvError(
     "parameter-invalid",
     "wait takes no value: use timeout to set how long to wait",
+  );
+}
+
+function parseLease(text: string | undefined, ttl: string | undefined): boolean {
+  if (text === undefined) return false;
+  const secondsMax = EXCLUSIVE_MS_MAX / 1_000;
+  if (text === "" && (parseTtl(ttl) ?? Infinity) <= secondsMax) return true;
+  throw new KvError(
+    "parameter-invalid",
+    `lease takes no value, and needs a ttl of at most ${secondsMax} seconds, as in ?lease&ttl=10`,
   );
 }
 

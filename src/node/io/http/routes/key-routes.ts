@@ -169,6 +169,12 @@ async function putKey(
   const { request } = exchange;
   rejectPartialWrite(request);
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "put"));
+  if (requested.lease === true && requested.condition === undefined) {
+    throw new KvError(
+      "parameter-invalid",
+      "lease needs a condition: send If-None-Match: * to acquire it, or If-Match to renew it",
+    );
+  }
   // The body is read after all other checks, so that a client waiting for `100 Continue` does not upload a value that
   // would be rejected.
   const written = await operations.put(requested, async (limits) => {
@@ -247,7 +253,7 @@ function safeForProxies(error: unknown): unknown {
 function writeRequestOf(
   exchange: Exchange,
   { bucket, key }: KeyTarget,
-  { w, timeoutMs, durability, ttlSeconds, wait }: Parameters,
+  { w, timeoutMs, durability, ttlSeconds, wait, lease }: Parameters,
 ): WriteRequest {
   const { request, requestId, traceparent, span } = exchange;
   checkKvHeaders(request);
@@ -266,6 +272,7 @@ function writeRequestOf(
     attempt: attemptOf(request),
     context: contextOf(request),
     condition: conditionOf(request),
+    lease,
     wait: wait ? { hasLeft: () => exchange.hasClientClosed } : undefined,
     session: sessionOf(request),
   };

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { tokenOf } from "../../../../client/leases/lease-label.ts";
+import { tokenOf } from "../../../../core/version/strong/lease-label.ts";
 import type { Found, Reading } from "../../../../client/responses/reading.ts";
 import { TIMESTAMPS_PER_MS } from "../../../../core/hlc.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";

@@ -1,5 +1,5 @@
 import { useMemo, useState } from "preact/hooks";
-import { labelled } from "../../../../client/leases/lease-label.ts";
+import { labelled } from "../../../../core/version/strong/lease-label.ts";
 import { LEASE_SECONDS } from "../../../../client/leases/lease-options.ts";
 import type { Found, Reading } from "../../../../client/responses/reading.ts";
 import { utf8 } from "../../../../core/encoding/bytes.ts";

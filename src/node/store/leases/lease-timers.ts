@@ -1,12 +1,12 @@
-import { latin1, latin1Text } from "../../core/encoding/bytes.ts";
-import type { RecordKey } from "../../core/record-key.ts";
-import type { KvRecord } from "../../core/version/record.ts";
-import { leasedIn } from "../../core/version/strong/lease.ts";
-import type { Lease } from "../../core/version/strong/lease.ts";
-import type { Version } from "../../core/version/version.ts";
-import { awakeNow } from "../../ports/clock.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
+import type { RecordKey } from "../../../core/record-key.ts";
+import type { KvRecord } from "../../../core/version/record.ts";
+import { kindOfLease, leasedIn } from "../../../core/version/strong/lease.ts";
+import type { Lease } from "../../../core/version/strong/lease.ts";
+import type { Version } from "../../../core/version/version.ts";
+import { awakeNow } from "../../../ports/clock.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { Telemetry } from "../../../ports/telemetry.ts";
 
 /** Memory limit for the timers of exclusive leases, and again for those of the others: about 70,000 keys each. */
 const BYTES_MAX = 16 * 1024 * 1024;
@@ -19,6 +19,8 @@ interface LeaseTimer {
   readonly leaseId: string;
   readonly startedAt: number;
   readonly endsAt: number;
+  /** It started after a restart or after the expiry by the wall clock, so the lease may have ended long before. */
+  readonly isLate: boolean;
   /** The version's expiry by the wall clock; undefined once the version has been replaced. */
   expiresAt: number | undefined;
 }
@@ -39,6 +41,8 @@ interface LeaseTimersModules {
  * before this process started, or lost its timer to the memory limit.
  */
 export class LeaseTimers {
+  /** Whether some exclusive leases may have no timer. Whoever calls {@link restore} for them clears it first. */
+  needsRestore = true;
   readonly #modules: LeaseTimersModules;
   /** Separate, so that a flood of sessions cannot evict the timer of a lock. */
   readonly #exclusive = new TimerTable();
@@ -60,17 +64,51 @@ export class LeaseTimers {
     const replaced = old?.lease && this.#tableOf(old.lease).timers.get(id);
     if (replaced !== undefined) replaced.expiresAt = undefined;
     if (next?.lease === undefined) return;
-    const { lease, expiresAt } = next;
+    const { lease, expiresAt = 0 } = next;
     const startedAt = awakeNow(clock);
     const table = this.#tableOf(lease);
-    table.set(id, { leaseId: lease.id, startedAt, endsAt: startedAt + lease.ms, expiresAt });
+    const isLate = expiresAt <= clock.wallMs();
+    table.set(id, {
+      leaseId: lease.id,
+      startedAt,
+      endsAt: startedAt + lease.ms,
+      isLate,
+      expiresAt,
+    });
     if (table.bytes <= bytesMax) return;
     table.shrinkTo(bytesMax * (1 - EVICTED_SHARE));
+    if (lease.isExclusive) this.needsRestore = true;
     telemetry.metrics.refused.with("leaseTimersMax").add();
+  }
+
+  /**
+   * Gives a stored exclusive lease a timer if it has none, so that {@link sweep} reports its end.
+   *
+   * @returns false if the memory limit is reached
+   */
+  restore(key: RecordKey, { lease, expiresAt }: Version): boolean {
+    const [table, id] = [this.#exclusive, latin1Text(key)];
+    if (lease === undefined || table.timers.has(id)) return true;
+    if (!this.hasCapacity) return false;
+    const startedAt = Math.max(this.#since, table.evictedUpTo);
+    table.set(id, {
+      leaseId: lease.id,
+      startedAt,
+      endsAt: startedAt + lease.ms,
+      isLate: true,
+      expiresAt,
+    });
+    return true;
+  }
+
+  /** Whether timers can be restored without causing the next eviction. */
+  get hasCapacity(): boolean {
+    return this.#exclusive.bytes < (this.#modules.bytesMax ?? BYTES_MAX) * (1 - 2 * EVICTED_SHARE);
   }
 
   /** Starts all leases again. After a failed commit it is unknown which of them are stored. */
   reset(): void {
+    this.needsRestore = true;
     this.#since = awakeNow(this.#modules.clock);
     this.#exclusive.shrinkTo(0);
     this.#others.shrinkTo(0);
@@ -80,7 +118,7 @@ export class LeaseTimers {
   /**
    * An upper bound on the rest of the lease of a version that this replica stores.
    *
-   * @returns undefined if the version has no lease, or its timer may have been evicted
+   * @returns undefined if the version has no lease, or the wall clock has to decide
    */
   leftMs(key: RecordKey, version: Pick<Version, "lease"> | undefined): number | undefined {
     const lease = version?.lease;
@@ -88,38 +126,50 @@ export class LeaseTimers {
     const now = awakeNow(this.#modules.clock);
     const table = this.#tableOf(lease);
     const timer = table.timers.get(latin1Text(key));
-    if (timer !== undefined) {
-      return timer.leaseId === lease.id ? Math.max(0, timer.endsAt - now) : lease.ms;
-    }
-    if (table.evictedUpTo + lease.ms > now) return undefined;
-    return Math.max(0, this.#since + lease.ms - now);
+    if (timer !== undefined && timer.leaseId !== lease.id) return lease.ms;
+    if (timer === undefined && table.evictedUpTo + lease.ms > now) return undefined;
+    const leftMs = (timer?.endsAt ?? this.#since + lease.ms) - now;
+    if (leftMs <= 0) return 0;
+    return timer?.isLate !== false && kindOfLease(lease) === "inferred" ? undefined : leftMs;
   }
 
   /**
    * Drops the timers that are no longer needed.
    *
-   * @returns the keys whose lease has ended, although the wall clock gives them more than `slackMs`
+   * @returns the keys whose lease has ended and needs a tombstone: because it is exclusive, or because the wall clock
+   * gives it more than `slackMs`
    */
   sweep(slackMs: number): readonly RecordKey[] {
     const { clock } = this.#modules;
     const [now, wallMs] = [awakeNow(clock), clock.wallMs()];
-    const overdue: RecordKey[] = [];
+    const ended: RecordKey[] = [];
     for (const table of [this.#exclusive, this.#others]) {
+      const expiredUpTo = table === this.#exclusive ? 0 : wallMs + slackMs;
       for (const [id, { endsAt, expiresAt = 0 }] of table.timers) {
         if (endsAt > now) continue;
-        if (expiresAt > wallMs + slackMs) overdue.push(latin1(id) as RecordKey);
+        if (expiresAt > expiredUpTo) ended.push(latin1(id) as RecordKey);
         else table.delete(id);
       }
     }
-    return overdue;
+    return ended;
   }
 
-  /** Stops reporting the key as overdue. */
-  dismiss(key: RecordKey): void {
+  /** When the next exclusive lease ends; Infinity if none is running. */
+  get nextEnd(): number {
+    const now = awakeNow(this.#modules.clock);
+    let next = Infinity;
+    for (const { endsAt, expiresAt } of this.#exclusive.timers.values()) {
+      if (expiresAt !== undefined && endsAt > now) next = Math.min(next, endsAt);
+    }
+    return next;
+  }
+
+  /** Stops reporting the key, if its lease had ended by this time. */
+  dismiss(key: RecordKey, endedBy: number): void {
     const id = latin1Text(key);
     for (const table of [this.#exclusive, this.#others]) {
       const timer = table.timers.get(id);
-      if (timer !== undefined && timer.endsAt <= awakeNow(this.#modules.clock)) table.delete(id);
+      if (timer !== undefined && timer.endsAt <= endedBy) table.delete(id);
     }
   }
 
@@ -149,7 +199,7 @@ class TimerTable {
     for (const [id, { startedAt }] of this.timers) {
       if (this.bytes <= bytes) return;
       this.delete(id);
-      this.evictedUpTo = startedAt;
+      this.evictedUpTo = Math.max(this.evictedUpTo, startedAt);
     }
   }
 }

@@ -1,8 +1,9 @@
-import { timestampOfEtag } from "../../core/version/etag.ts";
+import { timestampOfEtag } from "../etag.ts";
 
 /**
  * A lease's key stores the holder's value unchanged, so that any reader can use it. What describes the lease itself is
  * in parameters of the content type: `text/plain; lease=10; token=3679…`.
+ * A conditional write with this label asks for an exclusive lease, in a form that nodes of every release accept.
  *
  * The token is the timestamp of the acquiring write, which that write cannot contain. Until the first renewal adds the
  * parameter, the token is in the ETag.
@@ -14,6 +15,10 @@ export function labelled(
   { ttlSeconds, token }: { readonly ttlSeconds: number; readonly token?: number | undefined },
 ): string {
   return `${contentType}; lease=${ttlSeconds}${token === undefined ? "" : `; token=${token}`}`;
+}
+
+export function isLabelled(contentType: string | undefined): boolean {
+  return contentType !== undefined && LABEL.test(contentType);
 }
 
 /** @returns the holder's fencing token; undefined if the key has no label, because another client wrote it */

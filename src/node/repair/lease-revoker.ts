@@ -1,0 +1,113 @@
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { bucketOfRecordKey } from "../../core/record-key.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import { leasedIn } from "../../core/version/strong/lease.ts";
+import { awakeNow, type Clock } from "../../ports/clock.ts";
+import { StorageError } from "../../ports/storage.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { Pauses } from "../pauses.ts";
+import { leaseIndexPages } from "../store/leases/lease-index.ts";
+import type { Store } from "../store/store.ts";
+import { Repairs } from "./repairs.ts";
+
+/** A sweep visits every timer, so leases that end at about the same time share one. */
+const SWEEP_INTERVAL_MS = { min: 100, max: 1_000 };
+/** The proposer's timer may end a little later than this replica's, so a revocation is repeated for this long. */
+const REPEAT_MS = 2_000;
+
+interface LeaseRevokerModules {
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly store: Pick<Store, "commits" | "leases" | "storage" | "stored">;
+  readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Replaces ended leases with tombstones where the wall clock does not hide them: exclusive leases, and the others after
+ * the clock was set back. Listings and the change feed then report the end, and no restart can undo it.
+ */
+export class LeaseRevoker {
+  readonly #clockOffsetMaxMs: number;
+  readonly #modules: LeaseRevokerModules;
+  readonly #pauses: Pauses;
+  readonly #repairs: Repairs;
+
+  constructor(options: { readonly clockOffsetMaxMs: number }, modules: LeaseRevokerModules) {
+    this.#clockOffsetMaxMs = options.clockOffsetMaxMs;
+    this.#modules = modules;
+    this.#pauses = new Pauses(modules.clock);
+    this.#repairs = new Repairs(modules);
+  }
+
+  start(): void {
+    void this.#run();
+  }
+
+  stop(): void {
+    this.#pauses.end();
+  }
+
+  async #run(): Promise<void> {
+    const { clock, store } = this.#modules;
+    const { leases } = store;
+    const { min, max } = SWEEP_INTERVAL_MS;
+    while (!this.#pauses.ended) {
+      if (leases.needsRestore && leases.hasCapacity && this.#hasStrongBucket()) {
+        leases.needsRestore = false;
+        if (!(await this.#restoreTimers())) leases.needsRestore = true;
+      }
+      const { nextEnd } = leases;
+      await this.#repairs.run(leases.sweep(this.#clockOffsetMaxMs), {
+        repair: (key) => this.#revoke(key),
+        isEnded: () => this.#pauses.ended,
+        onFailure: () => {
+          // The next sweep finds the key again.
+        },
+      });
+      await this.#pauses.pause(Math.min(max, Math.max(min, nextEnd - awakeNow(clock))));
+    }
+  }
+
+  #hasStrongBucket(): boolean {
+    return [...this.#modules.clusterConfig().buckets.values()].some(
+      ({ mode }) => mode === "strong",
+    );
+  }
+
+  /** @returns whether every lease in the index has a timer now */
+  async #restoreTimers(): Promise<boolean> {
+    const { commits, leases, storage, stored } = this.#modules.store;
+    try {
+      for await (const keys of leaseIndexPages(storage)) {
+        if (this.#pauses.ended) return false;
+        const records = await stored.getMany(keys);
+        const stale: RecordKey[] = [];
+        for (const [at, key] of keys.entries()) {
+          const found = records[at];
+          if (found?.kind === "failed") return false;
+          // The repair of a corrupt record starts its timer.
+          if (found?.kind !== "full") continue;
+          const version = leasedIn(found.record);
+          if (version?.lease?.isExclusive !== true) stale.push(key);
+          else if (!leases.restore(key, version)) return false;
+        }
+        await Promise.all(stale.map((key) => commits.maintain({ kind: "rewrite", key })));
+      }
+      return true;
+    } catch (error) {
+      if (error instanceof StorageError) return false;
+      throw error;
+    }
+  }
+
+  /** Any proposal replaces an expired value with a tombstone. @returns the size of the record */
+  async #revoke(key: RecordKey): Promise<number> {
+    const { clock, clusterConfig, repair, store } = this.#modules;
+    const begun = awakeNow(clock);
+    const isStrong = clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode === "strong";
+    const bytes = isStrong ? await repair(key, 1) : 0;
+    store.leases.dismiss(key, begun - REPEAT_MS);
+    return bytes;
+  }
+}
