@@ -62,7 +62,7 @@ test.skipIf(!needs("faketime"))(
 async function acquire(url: string, name: string) {
   const until = performance.now() + PATIENCE_MS;
   for (let sentAt = performance.now(); sentAt < until; sentAt = performance.now()) {
-    const response = await fetch(`${url}/v1/kv/locks/${name}?ttl=${LEASE_MS / 1_000}`, {
+    const response = await fetch(`${url}/v1/kv/locks/${name}?lease&ttl=${LEASE_MS / 1_000}`, {
       method: "PUT",
       headers: { "If-None-Match": "*" },
       body: "held",

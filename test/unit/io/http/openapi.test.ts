@@ -619,7 +619,7 @@ describe("a real node", () => {
     const anywhere = api.root["x-headers-anywhere"] as readonly string[];
     for (const operation of operations) {
       for (const [id, parameter] of known) {
-        const about = requestWith(parameter);
+        const about = requestWith(parameter, operation);
         if (about === undefined) continue;
         const { body, status } = await ask(withBody(operation), node.port, about);
         const isAnywhere = anywhere.includes(parameter.name) && operation.id !== "batch";
@@ -681,9 +681,13 @@ function withBody(operation: Operation): Operation {
   return operation.method === "HEAD" ? { ...operation, method: "GET" } : operation;
 }
 
-function requestWith({ name, in: place, example }: Parameter): Ask | undefined {
+function requestWith({ name, in: place, example }: Parameter, { id }: Operation): Ask | undefined {
   const about = { bucket: "beside", key: "of parameters" };
   if (name === "wait") return { ...about, query: "?wait&timeout=1" };
+  if (name === "lease") {
+    const headers = id.startsWith("putKey") ? { "If-Match": "*" } : {};
+    return { ...about, query: "?lease&ttl=1", headers };
+  }
   if (place === "query") return { ...about, query: `?${name}=${example ?? ""}` };
   // A retried increment needs a write id.
   if (name === "KV-Attempt") return { ...about, headers: { [name]: "1" } };

@@ -20,6 +20,7 @@ const NONE = {
   ttlSeconds: undefined,
   version: undefined,
   wait: false,
+  lease: false,
   values: false,
   metadata: false,
   removesTtl: false,
@@ -44,6 +45,13 @@ const TAKES = {
 } as const;
 
 describe("the query", () => {
+  test.each(["lease", "lease&ttl=61", "lease=10&ttl=10"])(
+    "rejects %s, and names the valid form",
+    (query) => {
+      expect(() => parseQuery(query, "put")).toThrow("?lease&ttl=10");
+    },
+  );
+
   test.each(["read", "put", "delete"] as const)("may be empty on a %s", (kind) => {
     expect(parseQuery("", kind)).toEqual(NONE);
   });
