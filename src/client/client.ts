@@ -3,6 +3,7 @@ import { parseWriteId } from "../core/ids.ts";
 import { refusalOf } from "./responses/response.ts";
 import type { Call } from "./sending/call.ts";
 import { CallRunner } from "./sending/call-runner.ts";
+import type { ReadBody } from "./sending/call-runner.ts";
 import {
   checkOptions,
   checkTouchOptions,
@@ -262,11 +263,7 @@ export class KvClient implements AsyncDisposable {
     const runner = this.#runner;
     const readBody = isStream(value) ? () => streamBytes(value) : undefined;
     const call = putCall(key, readBody ? new Uint8Array() : value, this.#writing(options));
-    if (options.wait === true) {
-      if (readBody) call.body = await runner.bodyOf(call, readBody);
-      const { now } = this.#modules;
-      return waitingPut(call, { now, perform: (one) => this.#runner.perform(one) });
-    }
+    if (options.wait === true) return runner.operation(() => this.#waitingPut(call, readBody));
     const writing = readBody
       ? runner.performOnKey(call, readBody)
       : this.#write(key, options, call);
@@ -701,6 +698,15 @@ export class KvClient implements AsyncDisposable {
     };
     const { value } = await this.#runner.perform({ ...call, ...about });
     return value;
+  }
+
+  /** Its first long poll is sent even if the client closes meanwhile. Later ones are new calls, which closing rejects. */
+  async #waitingPut(call: WriteCall, readBody: ReadBody | undefined): Promise<Written> {
+    const body = readBody ? await this.#runner.bodyOf(call, readBody) : call.body;
+    let polls = 0;
+    const perform = <T>(poll: Call<T>) =>
+      this.#runner.perform(polls++ === 0 ? { ...poll, sharedStart: { begunAt: undefined } } : poll);
+    return waitingPut({ ...call, body }, { now: this.#modules.now, perform });
   }
 
   #write(key: string | Uint8Array, options: PutOptions, call: WriteCall) {

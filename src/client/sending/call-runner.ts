@@ -1,3 +1,4 @@
+import { KvError } from "../../core/errors.ts";
 import { checkOptions } from "../arguments.ts";
 import type { ClientCredentials, ClientLimits, ClientModules } from "../options.ts";
 import { connectionError } from "../responses/connection-error.ts";
@@ -11,7 +12,7 @@ import { CallQueue } from "./call-queue.ts";
 import { EndpointSet } from "./endpoints.ts";
 import { exchange } from "./exchange.ts";
 import { KeyQueue } from "./key-queue.ts";
-import { perform } from "./perform.ts";
+import { finalError, perform } from "./perform.ts";
 import { RetryBudget } from "./retry-budget.ts";
 
 interface RunnerOptions {
@@ -22,7 +23,7 @@ interface RunnerOptions {
   readonly closing: AbortSignal;
 }
 
-type ReadBody = () => Promise<Uint8Array>;
+export type ReadBody = () => Promise<Uint8Array>;
 
 interface OnceOptions {
   readonly timeoutMs?: number | undefined;
@@ -138,6 +139,15 @@ export class CallRunner {
     keys: KeyQueue | undefined,
     readBody: ReadBody | undefined,
   ): Promise<Performed<T>> {
+    if (call.repeats !== true) return this.#start(call, keys, readBody);
+    return asRepeat(call, () => this.#start(call, keys, readBody));
+  }
+
+  #start<T>(
+    call: Call<T>,
+    keys: KeyQueue | undefined,
+    readBody: ReadBody | undefined,
+  ): Promise<Performed<T>> {
     if (call.sharedStart === undefined) this.#checkOpen();
     const traceparent = activeTraceparent();
     const traced = traceparent === undefined ? call : withTrace(call, traceparent);
@@ -165,6 +175,20 @@ export class CallRunner {
     this.#inFlight -= 1;
     if (this.#inFlight === 0) for (const resolve of this.#onIdle.splice(0)) resolve();
   };
+}
+
+/** A repeated write that is rejected before it is sent may still have been applied by its earlier call. */
+async function asRepeat<T>(
+  { signal, writeId }: Call<unknown>,
+  start: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await start();
+  } catch (error) {
+    if (!(error instanceof KvError) || error === signal?.reason || error.data.outcome !== undefined)
+      throw error;
+    throw finalError(error, { writes: true, mayBeApplied: true, writeId });
+  }
 }
 
 /** A request has one trace context, so only calls of the same span share a batch. */

@@ -134,7 +134,7 @@ function pauseAfter(
  * Converts the outcome of the last attempt into the outcome of the whole write. `condition-unmet` needs no conversion,
  * because the node has taken the earlier attempts into account.
  */
-function finalError(
+export function finalError(
   error: KvError,
   about: {
     readonly writes: boolean;

@@ -1,0 +1,80 @@
+import { PassThrough } from "node:stream";
+import { expect, test } from "vitest";
+import { KvClient } from "../../../src/client/client.ts";
+import { eventually } from "../../support/eventually.ts";
+import { FakeNode, found, siblings, WRITTEN } from "../../support/fakes/fake-node.ts";
+import { manualClock } from "../../support/manual-clock.ts";
+import { errorOf } from "./support.ts";
+
+test.each([{}, { ifAbsent: true, wait: true }])(
+  "close() waits for a Blob put (%j)",
+  async (options) => {
+    await manualClock();
+    await using node = await FakeNode.open(() => WRITTEN);
+    const client = new KvClient({ endpoints: node.url });
+    const put = client.put("k", new Blob(["v"]), options);
+    await client.close();
+    expect(node.requests.map(({ body }) => String(body))).toEqual(["v"]);
+    await put;
+  },
+);
+
+test("close() waits for running and queued updates of siblings, and rejects a new one", async () => {
+  await manualClock();
+  const items = ["1", "2"].map((id) => ({ version: id, writeId: id, lastModified: "", value: "" }));
+  await using node = await FakeNode.open(({ method }) =>
+    method === "GET" ? siblings("context", items) : WRITTEN,
+  );
+  const client = new KvClient({ endpoints: node.url });
+  const update = () => client.update("k", () => "merged");
+  const [, , , late] = await Promise.all([update(), update(), client.close(), errorOf(update())]);
+  expect(late.message).toBe("the client is closed");
+  expect(node.requests.map(({ method }) => method)).toEqual(["GET", "PUT", "GET", "PUT"]);
+});
+
+test("a stream that never ends delays close() by one timeout", async () => {
+  const clock = await manualClock();
+  await using node = await FakeNode.open(() => WRITTEN);
+  const client = new KvClient({ endpoints: node.url });
+  const failed = errorOf(client.put("k", new PassThrough()));
+  await Promise.all([client.close(), clock.advance(5_000)]);
+  expect(await failed).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
+});
+
+test("a repeated write that the key queue or close() rejects has an unknown outcome", async () => {
+  await manualClock();
+  await using node = await FakeNode.open(() => WRITTEN);
+  const client = new KvClient({ endpoints: node.url, ordered: true, waitingMax: 1 });
+  const repeat = () => errorOf(client.put("k", "v", { writeId: "w", repeats: true }));
+  const puts = Promise.all([client.put("k", "1"), client.put("k", "2")]);
+  expect(await repeat()).toMatchObject({ code: "overloaded", outcome: "unknown" });
+  await Promise.all([puts, client.close()]);
+  expect(await repeat()).toMatchObject({ code: "unreachable", outcome: "unknown" });
+});
+
+test("long polls on all their connections block no lock, renewal, health check or ordered write", async () => {
+  const clock = await manualClock();
+  await using node = await FakeNode.open(({ method, query }) => {
+    if (query.has("wait") && !query.has("ttl")) return "hang";
+    return method === "GET"
+      ? found("v")
+      : { ...WRITTEN, headers: { ...WRITTEN.headers, etag: '"a-1"' } };
+  });
+  await using client = new KvClient({ endpoints: node.url, watchesMax: 1, ordered: true });
+  const control = new AbortController();
+  const options = { signal: control.signal, timeoutMs: 600_000 };
+  const watch = client.watch("k", options);
+  await watch.next();
+  const polls: Promise<unknown>[] = [watch.next()];
+  const lease = await client.lock("job", { ttlSeconds: 300 });
+  polls.push(client.put("k", "v", { ...options, ifAbsent: true, wait: true }));
+  await client.put("k", "v");
+  await client.ready(node.url);
+  await clock.advance(100_000);
+  await eventually(() =>
+    expect(node.requests.some(({ headers }) => "if-match" in headers)).toBe(true),
+  );
+  expect(await lease.release()).toBe(true);
+  control.abort();
+  await Promise.allSettled(polls);
+});
