@@ -413,10 +413,14 @@ export class KvClient implements AsyncDisposable {
     operations: readonly BatchOperation<Value>[],
     options?: RequestOptions,
   ): Promise<readonly BatchResult[]>;
-  batch(
+  /**
+   * A batch that may contain touches and increments. `Parameters<KvClient["batch"]>` selects this overload, so `Result`
+   * lets a wrapper that is declared to return `BatchResult`s keep that type.
+   */
+  batch<Result extends BatchResult | BatchUpdateResult = BatchUpdateResult>(
     operations: readonly (BatchOperation<Value> | BatchUpdate)[],
     options?: RequestOptions,
-  ): Promise<readonly (BatchResult | BatchUpdateResult)[]>;
+  ): Promise<readonly (BatchResult | Result)[]>;
   async batch(
     operations: readonly (BatchOperation<Value> | BatchUpdate)[],
     options: RequestOptions = {},

@@ -1,10 +1,12 @@
-// Programs as they were written against the released version 0.1.0. `npm run types` checks that they still compile.
+// Programs as they were written against released versions. `npm run types` checks that they still compile.
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { expect, test } from "vitest";
+import { expect, expectTypeOf, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import type {
   BatchOperation,
+  BatchResult,
+  BatchUpdateResult,
   ClientOptions,
   Merge,
   Readiness,
@@ -61,4 +63,27 @@ test("what is read prints and compares as its data, and takes a text of the prog
   expect(inspect(reading)).toBe(inspect({ ...reading }));
   Object.assign(reading, { text: "v" });
   expect(JSON.parse(JSON.stringify(reading))).toMatchObject({ text: "v" });
+});
+
+type BatchArguments = Parameters<KvClient["batch"]>;
+type AllResults = readonly (BatchResult | BatchUpdateResult)[];
+
+const batchOf050 = (kv: KvClient, ...given: BatchArguments): Promise<readonly BatchResult[]> =>
+  kv.batch(...given);
+const batchOf060 = (kv: KvClient, ...given: BatchArguments) => kv.batch(...given);
+const directBatches = async (kv: KvClient) => {
+  const [read] = await kv.batch([{ op: "get", key: "k" }]);
+  const [counted] = await kv.batch([{ op: "increment", key: "k" }]);
+  const [wrapped] = await Promise.all([batchOf060(kv, [{ op: "increment", key: "k" }])]);
+  return { read, counted, wrapped };
+};
+
+test("calls and wrappers of batch() keep the types that they had in 0.5.0 and 0.6.0", () => {
+  expectTypeOf(batchOf050).returns.resolves.toEqualTypeOf<readonly BatchResult[]>();
+  expectTypeOf<Awaited<ReturnType<KvClient["batch"]>>>().toEqualTypeOf<AllResults>();
+  expectTypeOf(directBatches).returns.resolves.toEqualTypeOf<{
+    read: BatchResult | undefined;
+    counted: AllResults[number] | undefined;
+    wrapped: AllResults;
+  }>();
 });
