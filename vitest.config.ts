@@ -43,7 +43,7 @@ const E2E_CI = [
   "test/e2e/backup/{durable-names,restore}.test.ts",
   "test/e2e/debug/*.test.ts",
   "test/e2e/front/{departed-waiter,front-routes,front-streams}.test.ts",
-  "test/e2e/install/{backup-scripts,install,readme-examples,tutorial}.test.ts",
+  "test/e2e/install/{backup-scripts,entry-points,install,readme-examples,tutorial}.test.ts",
   "test/e2e/kv/{kv-dev,kv-lock,kv-pipes,kv-serve,kv-signals,status}.test.ts",
   "test/e2e/locks/python-recipe.test.ts",
   "test/e2e/logs/*.test.ts",

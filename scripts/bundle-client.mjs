@@ -7,7 +7,6 @@ import { build } from "esbuild";
 import { writeDeclarations } from "./bundle/declarations.mjs";
 import { writeMetafile } from "./bundle/metafile.mjs";
 
-const FALLBACK = "require-fallback.mjs";
 const ADAPTERS = ["keyv", "unstorage", "express-session"];
 const CLIENT_BUILDS = {
   ".cjs": "client.cjs",
@@ -37,22 +36,26 @@ const bundle = async (entry, name, options) => {
   });
   return metafile;
 };
+/** Replaces the matching imports with an import of another file of the package. */
+const redirect = (filter, file) => ({
+  name: "redirect",
+  setup: ({ onResolve }) => onResolve({ filter }, () => ({ path: `./${file}`, external: true })),
+});
 writeMetafile("client-cjs", await bundle(built, "client.cjs"));
-const metafile = await bundle(built, "bundlers.mjs", { banner: { js: `import "./${FALLBACK}";` } });
+const metafile = await bundle(built, "bundlers.mjs", {
+  plugins: [redirect(/^undici\/lib\/dispatcher\/pool\.js$/, "undici-pool.mjs")],
+});
 writeMetafile("client-esm", metafile);
-copyFileSync(join(import.meta.dirname, "bundle", FALLBACK), join(outdir, FALLBACK));
+for (const name of ["undici-pool.mjs", "require-fallback.mjs"]) {
+  copyFileSync(join(import.meta.dirname, "bundle", name), join(outdir, name));
+}
 
 // `import` and `require` share one KvError, so that `instanceof` holds between them.
 const names = Object.values(metafile.outputs).flatMap((output) => output.exports);
 writeFileSync(join(outdir, "client.mjs"), `export { ${names.join(", ")} } from "./client.cjs";\n`);
 
 // Each build of an adapter imports the matching build of the client, so a program has one copy of its classes.
-const importing = (client) => ({
-  name: "external-client",
-  setup({ onResolve }) {
-    onResolve({ filter: /^\.\.\/client\.js$/ }, () => ({ path: `./${client}`, external: true }));
-  },
-});
+const importing = (client) => redirect(/^\.\.\/client\.js$/, client);
 const adapters = ADAPTERS.map((name) => join(dirname(built), "adapters", `${name}.js`));
 for (const entry of adapters) {
   for (const [ending, client] of Object.entries(CLIENT_BUILDS)) {
