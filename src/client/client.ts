@@ -4,6 +4,9 @@ import { refusalOf } from "./responses/response.ts";
 import type { Call } from "./sending/call.ts";
 import { CallRunner } from "./sending/call-runner.ts";
 import type { ReadBody } from "./sending/call-runner.ts";
+import { KeyQueue } from "./sending/key-queue.ts";
+import { ADAPTER_HOST } from "./adapter-host.ts";
+import type { AdapterHost } from "./adapter-host.ts";
 import {
   checkOptions,
   checkTouchOptions,
@@ -166,6 +169,7 @@ export class KvClient implements AsyncDisposable {
   readonly #counters = new CounterVersions();
   /** Aborted by `close`, which ends watches and the waits for locks. */
   readonly #closing = new AbortController();
+  readonly #adapterOperations = new Set<Promise<unknown>>();
   #closed: Promise<void> | undefined;
 
   constructor(options: ClientSettings, modules: Partial<ClientModules> = {}) {
@@ -652,11 +656,24 @@ export class KvClient implements AsyncDisposable {
     return this.close();
   }
 
+  /** Internal. An adapter gets the default limits if its client is a wrapper or comes from another package. */
+  static [ADAPTER_HOST](client: object): AdapterHost {
+    const isOwn = #runner in client;
+    const limits = isOwn ? client.#limits : limitsOf({ endpoints: [] });
+    const queue = isOwn ? client.#runner.newKeyQueue() : new KeyQueue(limits, MODULES);
+    const { timeoutMs } = limits;
+    return {
+      runInOrder: (key, access, task) => queue.run(key, { access, timeoutMs }, task),
+      operations: isOwn ? client.#adapterOperations : new Set(),
+    };
+  }
+
   async #close(): Promise<void> {
     const { hasHolders } = this.#leases;
     this.#closing.abort(new KvError("unreachable", "the client is closed"));
     const released = this.#leases.close();
     if (hasHolders) await released;
+    if (this.#adapterOperations.size > 0) await Promise.allSettled(this.#adapterOperations);
     await Promise.all([released, this.#runner.drain()]);
     await this.#runner.disconnect();
   }

@@ -1,6 +1,7 @@
 import { hasCode } from "../client.ts";
-import { checkTtlOption, KeySpace, secondsRoundedUp } from "./key-space.ts";
-import type { AdapterOptions } from "./key-space.ts";
+import type { Conflict, Found } from "../client.ts";
+import { checkTtlOption, KeySpace, clampedTtlSeconds } from "./key-space.ts";
+import type { AdapterOptions, KeyRequests } from "./key-space.ts";
 
 const TTL_SECONDS = 86_400;
 
@@ -84,15 +85,13 @@ class Sessions {
   constructor(options: SessionStoreOptions) {
     this.keys = new KeySpace(options, ["ttlSeconds"]);
     checkTtlOption(options.ttlSeconds);
-    this.#ttlSeconds = options.ttlSeconds ?? TTL_SECONDS;
+    this.#ttlSeconds = clampedTtlSeconds((options.ttlSeconds ?? TTL_SECONDS) * 1000);
   }
 
   async load(id: string): Promise<StoredSession | null> {
     const stored = await this.keys.get(id);
-    const session = stored.json<StoredSession>();
-    if (stored.kind !== "value" || session === undefined) return null;
-    // A touch renews the key, but not the date in its value.
-    if (session.cookie.expires) session.cookie.expires = stored.expiresAt;
+    if (stored.kind === "absent") return null;
+    const session = sessionOf(stored);
     this.#origins.set(session, { id, etag: stored.etag });
     return session;
   }
@@ -106,23 +105,24 @@ class Sessions {
 
   /** Saves a session that has been stored before only if it still exists, so that a slow request cannot undo a logout. */
   async save(id: string, session: StoredSession): Promise<void> {
-    const ifMatch = this.#originOf(id, session) === undefined ? undefined : "*";
-    const ttlSeconds = this.#ttlSecondsLeft(session);
-    const written = await ifConditionMet(this.keys.put(id, session, { ttlSeconds, ifMatch }));
-    if (written) this.#origins.set(session, { id, etag: written.result.etag });
+    // The request may go on changing the session while this call waits.
+    const json = JSON.stringify(session);
+    const options = { contentType: "application/json", ttlSeconds: this.#ttlSecondsLeft(session) };
+    await this.keys.write(id, async (requests) => {
+      const ifMatch = this.#originOf(id, session) === undefined ? undefined : "*";
+      const written = await ifConditionMet(requests.put(json, { ...options, ifMatch }));
+      if (written) this.#origins.set(session, { id, etag: written.result.etag });
+    });
   }
 
   /** Renews the TTL without sending the session. Does nothing if the session has ended. */
   async touch(id: string, session: StoredSession): Promise<void> {
-    const renew = (seen: StoredSession, ttlSeconds: number): Promise<unknown> =>
-      ifConditionMet(this.keys.touch(id, ttlSeconds, this.#originOf(id, seen)?.etag));
-    if (await renew(session, this.#ttlSecondsLeft(session))) return;
-    // Another request has written since this one began, and may have changed the cookie's lifetime ("remember me").
-    const current = await this.load(id);
-    if (current === null) return;
-    const lifetimeMs = current.cookie.originalMaxAge;
-    // If this condition fails too, yet another request has just renewed or ended the session.
-    await renew(current, lifetimeMs ? secondsRoundedUp(lifetimeMs) : this.#ttlSeconds);
+    const ttlSeconds = this.#ttlSecondsLeft(session);
+    await this.keys.overwrite(id, async (requests) => {
+      const etag = this.#originOf(id, session)?.etag;
+      if (!(await ifConditionMet(requests.touch(ttlSeconds, etag))))
+        await this.#renewCurrent(requests);
+    });
   }
 
   async destroy(id: string): Promise<void> {
@@ -130,13 +130,22 @@ class Sessions {
   }
 
   async all(): Promise<Record<string, StoredSession>> {
-    const sessions = new Map<string, StoredSession>();
-    for await (const [id, json] of this.keys.entries()) sessions.set(id, JSON.parse(json));
-    return Object.fromEntries(sessions);
+    const entries = await this.keys.entries();
+    return Object.fromEntries(entries.map(([id, stored]) => [id, sessionOf(stored)]));
   }
 
   async count(): Promise<number> {
     return (await this.keys.keys()).length;
+  }
+
+  /** Another request has written since this one began, and may have changed the cookie's lifetime ("remember me"). */
+  async #renewCurrent(requests: KeyRequests): Promise<void> {
+    const stored = await requests.get();
+    if (stored.kind === "absent") return;
+    const lifetimeMs = sessionOf(stored).cookie.originalMaxAge;
+    const ttlSeconds = lifetimeMs ? clampedTtlSeconds(lifetimeMs) : this.#ttlSeconds;
+    // If this condition fails too, another process has just renewed or ended the session.
+    await ifConditionMet(requests.touch(ttlSeconds, stored.etag));
   }
 
   #originOf(id: string, session: object): Origin | undefined {
@@ -145,8 +154,15 @@ class Sessions {
   }
 
   #ttlSecondsLeft({ cookie: { expires } }: StoredSession): number {
-    return expires ? secondsRoundedUp(new Date(expires).getTime() - Date.now()) : this.#ttlSeconds;
+    return expires ? clampedTtlSeconds(new Date(expires).getTime() - Date.now()) : this.#ttlSeconds;
   }
+}
+
+function sessionOf(stored: Found | Conflict): StoredSession {
+  const session = stored.json<StoredSession>();
+  // A touch renews the key, but not the date in its value.
+  if (stored.kind === "value" && session.cookie?.expires) session.cookie.expires = stored.expiresAt;
+  return session;
 }
 
 /** @returns undefined if the write's condition was not met. */

@@ -1,6 +1,9 @@
+import { TTL_SECONDS_MAX } from "../../core/version/version.ts";
 import { checkNames, shown } from "../arguments.ts";
 import { KvClient } from "../client.ts";
-import type { ClientSettings, PutOptions, Reading, Value, Written } from "../client.ts";
+import type { ClientSettings, KeyValue, PutOptions, Reading, Value, Written } from "../client.ts";
+import { ADAPTER_HOST } from "../adapter-host.ts";
+import { OperationOrder } from "./operation-order.ts";
 
 /** Where an adapter stores its keys. */
 export interface AdapterOptions {
@@ -12,12 +15,24 @@ export interface AdapterOptions {
   readonly prefix?: string | undefined;
 }
 
-/** The keys under one prefix of one bucket. All methods take and return keys without that prefix. */
+/** Requests on one key, for an operation that has reached the front of that key's queue. */
+export interface KeyRequests {
+  get(): Promise<Reading>;
+  put(value: Value, options: PutOptions): Promise<Written>;
+  touch(ttlSeconds: number, ifMatch: string | undefined): Promise<unknown>;
+  delete(): Promise<Written>;
+}
+
+/**
+ * The keys under one prefix of one bucket. All methods take and return keys without that prefix, and take effect on
+ * each key in call order.
+ */
 export class KeySpace {
   readonly client: KvClient;
   readonly #ownsClient: boolean;
   readonly #bucket: string;
   readonly #prefix: string;
+  readonly #order: OperationOrder;
 
   /** @throws TypeError naming an option that is missing, unknown or of the wrong type */
   constructor(options: AdapterOptions, adapterOptionNames: readonly string[] = []) {
@@ -33,50 +48,80 @@ export class KeySpace {
     this.#ownsClient = this.client !== client;
     this.#bucket = bucket;
     this.#prefix = prefix;
+    this.#order = new OperationOrder(KvClient[ADAPTER_HOST](this.client));
   }
 
   get(key: string): Promise<Reading> {
-    return this.client.get(this.#prefix + key, { bucket: this.#bucket });
+    return this.#order.run(idOf(key), "read", () => this.#requests(key).get());
   }
 
-  put(key: string, value: Value, options: PutOptions): Promise<Written> {
-    return this.client.put(this.#prefix + key, value, { ...options, bucket: this.#bucket });
+  /** No other operation on the key runs between the requests of `task`. */
+  write<T>(key: string, task: (requests: KeyRequests) => Promise<T>): Promise<T> {
+    return this.#order.run(idOf(key), "write", () => task(this.#requests(key)));
   }
 
-  async touch(key: string, ttlSeconds: number, ifMatch: string | undefined): Promise<void> {
-    await this.client.touch(this.#prefix + key, { bucket: this.#bucket, ttlSeconds, ifMatch });
+  /** Like {@link write}, but skipped if the next operation on the key is an overwrite that is already waiting. */
+  overwrite(key: string, task: (requests: KeyRequests) => Promise<unknown>): Promise<void> {
+    return this.#order.overwrite(idOf(key), () => task(this.#requests(key)));
   }
 
   /** @returns false only if the key is known to have had no value, which only a `strong` bucket reports. */
   async delete(key: string): Promise<boolean> {
-    const { removed } = await this.client.delete(this.#prefix + key, { bucket: this.#bucket });
+    const { removed } = await this.write(key, (requests) => requests.delete());
     return removed ?? true;
   }
 
-  async keys(prefix = ""): Promise<string[]> {
-    const all: string[] = [];
-    for await (const keys of this.#keyPages(prefix)) all.push(...keys);
-    return all;
+  keys(prefix = ""): Promise<string[]> {
+    return this.#order.list(async () => {
+      const all: string[] = [];
+      for await (const keys of this.#keyPages(prefix)) all.push(...keys);
+      return all;
+    });
   }
 
-  async *entries(prefix = ""): AsyncGenerator<[key: string, text: string], void> {
+  entries(): Promise<[key: string, stored: KeyValue][]> {
+    return this.#order.list(async () => {
+      const all: [string, KeyValue][] = [];
+      for await (const entry of this.#entries("")) all.push(entry);
+      return all;
+    });
+  }
+
+  /** No operation waits for an iteration, because its consumer may pause it or write during it. */
+  async *texts(prefix: string): AsyncGenerator<[key: string, text: string], void> {
+    await this.#order.settled();
+    for await (const [key, stored] of this.#entries(prefix)) yield [key, stored.text()];
+  }
+
+  clear(prefix = ""): Promise<void> {
+    return this.#order.clear({
+      prefix,
+      pages: () => this.#keyPages(prefix),
+      delete: (key) => this.#requests(key).delete(),
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#ownsClient ? this.client.close() : this.#order.settled();
+  }
+
+  #requests(name: string): KeyRequests {
+    const [client, bucket, key] = [this.client, this.#bucket, this.#prefix + name];
+    return {
+      get: () => client.get(key, { bucket }),
+      put: (value, options) => client.put(key, value, { ...options, bucket }),
+      touch: (ttlSeconds, ifMatch) => client.touch(key, { bucket, ttlSeconds, ifMatch }),
+      delete: () => client.delete(key, { bucket }),
+    };
+  }
+
+  async *#entries(prefix: string): AsyncGenerator<[key: string, stored: KeyValue], void> {
     const listing = { bucket: this.#bucket, prefix: this.#prefix + prefix, values: true } as const;
     for await (const { entries } of this.client.list(listing)) {
       for (const entry of entries) {
-        if (typeof entry.key !== "string") continue;
-        yield [entry.key.slice(this.#prefix.length), entry.text()];
+        if (typeof entry.key === "string") yield [entry.key.slice(this.#prefix.length), entry];
       }
     }
-  }
-
-  async clear(prefix = ""): Promise<void> {
-    for await (const keys of this.#keyPages(prefix)) {
-      await Promise.all(keys.map((key) => this.delete(key)));
-    }
-  }
-
-  async close(): Promise<void> {
-    if (this.#ownsClient) await this.client.close();
   }
 
   /** Omits keys that are not text: no adapter has written them. */
@@ -90,15 +135,20 @@ export class KeySpace {
   }
 }
 
-/** Rounds up to a whole millisecond, and to at least one, which is the shortest TTL. */
-export function secondsRoundedUp(ttlMs: number): number {
-  return Math.max(1, Math.ceil(ttlMs)) / 1000;
+/** Rounds up to a whole millisecond, and clamps to the range of TTLs that a node accepts. */
+export function clampedTtlSeconds(ttlMs: number): number {
+  return Math.min(Math.max(1, Math.ceil(ttlMs)) / 1000, TTL_SECONDS_MAX);
 }
 
 /** @throws TypeError unless the option is omitted or a positive number */
 export function checkTtlOption(ttlSeconds: unknown): void {
   if (ttlSeconds === undefined || (typeof ttlSeconds === "number" && ttlSeconds > 0)) return;
   throw wrongOption("ttlSeconds", "a positive number", ttlSeconds);
+}
+
+/** Keyv without a namespace passes on whatever key the application gave it, such as a number. */
+function idOf(key: unknown): string {
+  return String(key);
 }
 
 function wrongOption(name: string, takes: string, given: unknown): TypeError {

@@ -1,8 +1,27 @@
 import { shown } from "../arguments.ts";
-import { KeySpace, secondsRoundedUp } from "./key-space.ts";
+import { KeySpace, clampedTtlSeconds } from "./key-space.ts";
 import type { AdapterOptions } from "./key-space.ts";
 
 export type KeyvQuorateOptions = AdapterOptions;
+
+interface Entry {
+  readonly key: string;
+  readonly value: unknown;
+  readonly ttl?: number;
+}
+
+/** Without these, Keyv 6 awaits one key after another. The client sends concurrent calls as batches. */
+const KEYV_6_METHODS = {
+  async setMany(this: KeyvQuorate, entries: readonly Entry[]): Promise<boolean[]> {
+    return allFinished(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+  },
+  async deleteMany(this: KeyvQuorate, keys: readonly string[]): Promise<boolean[]> {
+    return allFinished(keys.map((key) => this.delete(key)));
+  },
+  async hasMany(this: KeyvQuorate, keys: string[]): Promise<boolean[]> {
+    return (await this.getMany(keys)).map((value) => value !== undefined);
+  },
+};
 
 /**
  * A store for Keyv 5 and 6: `new Keyv({ store: new KeyvQuorate({ client, bucket }) })`. Keyv serialises the values, and
@@ -11,9 +30,23 @@ export type KeyvQuorateOptions = AdapterOptions;
 export class KeyvQuorate {
   /** Keyv 5 offers `iterator()` only for a fixed list of dialects, and does nothing else with the name. */
   readonly opts = { dialect: "etcd" };
-  /** Set by Keyv 5. It must not exist before, or Keyv 6 would leave it to the store to prepend the namespace. */
+  /** Set by Keyv 5. It must not exist before, because its presence identifies that version. */
   declare namespace?: string | undefined;
   readonly #keys: KeySpace;
+
+  // Hidden from Keyv 5, which expects other result types and would skip its hooks. It writes concurrently by itself.
+  static {
+    for (const [name, method] of Object.entries(KEYV_6_METHODS)) {
+      Object.defineProperty(this.prototype, name, {
+        get(this: KeyvQuorate) {
+          return "namespace" in this ? undefined : method;
+        },
+        set(this: KeyvQuorate, value: unknown) {
+          Object.defineProperty(this, name, { value, writable: true, configurable: true });
+        },
+      });
+    }
+  }
 
   constructor(options: KeyvQuorateOptions) {
     this.#keys = new KeySpace(options);
@@ -32,8 +65,9 @@ export class KeyvQuorate {
     if (typeof value !== "string") {
       throw new TypeError(`Keyv must serialise values to strings, but passed ${shown(value)}`);
     }
-    const ttlSeconds = typeof ttlMs === "number" ? secondsRoundedUp(ttlMs) : undefined;
-    await this.#keys.put(key, value, { ttlSeconds });
+    const ttlSeconds =
+      typeof ttlMs === "number" && !Number.isNaN(ttlMs) ? clampedTtlSeconds(ttlMs) : undefined;
+    await this.#keys.overwrite(key, (requests) => requests.put(value, { ttlSeconds }));
     return true;
   }
 
@@ -46,7 +80,7 @@ export class KeyvQuorate {
   }
 
   iterator<Value = string>(namespace?: string): AsyncGenerator<(string | Awaited<Value>)[], void> {
-    return this.#keys.entries(prefixOf(namespace));
+    return this.#keys.texts(prefixOf(namespace));
   }
 
   async disconnect(): Promise<void> {
@@ -57,6 +91,12 @@ export class KeyvQuorate {
   on(): this {
     return this;
   }
+}
+
+/** Like `Promise.all`, but reports a failure only once no write is still running. */
+async function allFinished<T>(writes: readonly Promise<T>[]): Promise<T[]> {
+  await Promise.allSettled(writes);
+  return Promise.all(writes);
 }
 
 /** Matches the separators of both Keyv 5 (`:`) and Keyv 6 (`::`). */

@@ -1,6 +1,6 @@
 import type { KvClient, Value } from "../client.ts";
-import { checkTtlOption, KeySpace, secondsRoundedUp } from "./key-space.ts";
-import type { AdapterOptions } from "./key-space.ts";
+import { checkTtlOption, KeySpace, clampedTtlSeconds } from "./key-space.ts";
+import type { AdapterOptions, KeyRequests } from "./key-space.ts";
 
 export interface QuorateDriverOptions extends AdapterOptions {
   /** The TTL of items that are written without a `ttl` of their own. Defaults to the bucket's. */
@@ -42,7 +42,10 @@ export function quorateDriver(options: QuorateDriverOptions): QuorateDriver {
   checkTtlOption(options.ttlSeconds);
   const setItem = async (key: string, value: Value, item?: ItemOptions): Promise<void> => {
     const ttl = item?.ttl ?? options.ttlSeconds;
-    await keys.put(key, value, { ttlSeconds: ttl ? secondsRoundedUp(ttl * 1000) : undefined });
+    const ttlSeconds = ttl ? clampedTtlSeconds(ttl * 1000) : undefined;
+    const put = (requests: KeyRequests): Promise<unknown> => requests.put(value, { ttlSeconds });
+    // A raw value is never skipped, because it may be a stream that must be consumed.
+    await (typeof value === "string" ? keys.overwrite(key, put) : keys.write(key, put));
   };
   // unstorage calls these functions without `this`.
   return {
@@ -63,7 +66,7 @@ export function quorateDriver(options: QuorateDriverOptions): QuorateDriver {
       return {
         size: value.length,
         ...(lastModified && { mtime: new Date(lastModified) }),
-        ...(expiresAt && { ttl: secondsRoundedUp(Date.parse(expiresAt) - Date.now()) }),
+        ...(expiresAt && { ttl: clampedTtlSeconds(Date.parse(expiresAt) - Date.now()) }),
       };
     },
     setItem,

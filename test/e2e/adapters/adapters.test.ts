@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
+import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
 import express from "express";
 import session from "express-session";
@@ -21,6 +22,8 @@ declare module "express-session" {
 }
 
 const HOUR_MS = 3_600_000;
+const CENTURY_MS = 100 * 365 * 24 * HOUR_MS;
+const TTL_HOURS_MAX = 10 * 366 * 24;
 const bucket = "strong";
 const cluster = useCluster({ [bucket]: { mode: "strong" } });
 
@@ -105,6 +108,34 @@ describe.each([
     );
   });
 
+  test.each([Infinity, NaN, CENTURY_MS])("a set with the TTL %d is stored", async (ttl) => {
+    const keyv = keyvOf(new KeyvQuorate(fresh()), "app");
+    expect([await keyv.set("key", 1, ttl), await keyv.get("key")]).toEqual([true, 1]);
+  });
+
+  test("bulk calls keep call order, and return what Keyv's default store returns", async () => {
+    const keys = ["a", "b", "c"];
+    const results = async (keyv: Keyv): Promise<unknown[]> => {
+      const started: Promise<unknown>[] = [];
+      for (const call of [
+        () => keyv.setMany([...keys, "b"].map((key, value) => ({ key, value, ttl: HOUR_MS }))),
+        () => keyv.delete("c"),
+        () => keyv.getMany(keys),
+        () => keyv.deleteMany(keys),
+        () => keyv.set("c", "last"),
+        () => keyv.hasMany(keys),
+      ]) {
+        started.push(call());
+        // Keyv serialises a value asynchronously before it calls any store.
+        await setImmediate();
+      }
+      return Promise.all(started);
+    };
+    expect(await results(keyvOf(new KeyvQuorate(fresh()), "app"))).toEqual(
+      await results(keyvOf(new Map() as never, "app")),
+    );
+  });
+
   test("reports a missing bucket as an error event", async () => {
     const keyv = keyvOf(new KeyvQuorate({ ...fresh(), bucket: "missing" }), "app");
     const errors: unknown[] = [];
@@ -163,6 +194,19 @@ describe("unstorage", () => {
     expect(await storage.getKeys()).toHaveLength(1001);
     await storage.clear();
     expect(await storage.getKeys()).toEqual([]);
+  });
+
+  test("a TTL over the limit is clamped", async () => {
+    const options = fresh();
+    await quorateDriver(options).setItem("key", "v", { ttl: Infinity });
+    expect(await hoursLeft(`${options.prefix}key`)).toBe(TTL_HOURS_MAX);
+  });
+
+  test("a listing sees the earlier writes and clears that were not awaited", async () => {
+    const storage = createStorage({ driver: quorateDriver(fresh()) });
+    const writes = [storage.setItem("old", 1), storage.clear(), storage.setItem("new", 1)];
+    expect(await storage.getKeys()).toEqual(["new"]);
+    await Promise.all(writes);
   });
 
   test("an item's ttl overrides the driver's, and shows in its metadata", async () => {
@@ -265,6 +309,41 @@ describe("express-session", () => {
     await get("/logout");
     await finish();
     expect(await get("/")).toBe("no session");
+  });
+
+  test("a cookie or ttlSeconds over the TTL limit is clamped", async () => {
+    const { get, key } = await loggedIn({ maxAge: CENTURY_MS });
+    expect([await get("/"), await hoursLeft(key)]).toEqual(["red", TTL_HOURS_MAX]);
+    const options = fresh();
+    const store = createSessionStore(session, { ...options, ttlSeconds: Infinity });
+    await promisify(store.set)("id", { cookie: { originalMaxAge: null }, colour: "red" });
+    expect(await hoursLeft(`${options.prefix}id`)).toBe(TTL_HOURS_MAX);
+  });
+
+  test("a queued save stores the session as it was at the call", async () => {
+    const store = createSessionStore(session, fresh());
+    const data = { cookie: { originalMaxAge: null }, colour: "red" };
+    store.destroy("id");
+    store.set("id", data);
+    data.colour = "blue";
+    expect(await promisify(store.get)("id")).toMatchObject({ colour: "red" });
+  });
+
+  test("a read waits for all requests of an earlier touch of a changed session", async () => {
+    const { store, get, key, id } = await loggedIn();
+    const stale = await promisify(store.get)(id);
+    await get("/?colour=blue");
+    await cluster.client.touch(key, { bucket, ttlSeconds: 600 });
+    store.touch(id, stale as session.SessionData);
+    const expires = (await promisify(store.get)(id))?.cookie.expires;
+    expect(new Date(expires ?? 0).getTime()).toBeGreaterThan(Date.now() + HOUR_MS / 2);
+  });
+
+  test("all returns the expiry date that the last touch has set", async () => {
+    const { store, key, id } = await loggedIn();
+    await cluster.client.touch(key, { bucket, ttlSeconds: 600 });
+    const expires = new Date(await expiryOf(key)).toISOString();
+    expect(await promisify(store.all)()).toMatchObject({ [id]: { cookie: { expires } } });
   });
 
   test("all, length and clear cover the store's own sessions", async () => {

@@ -74,7 +74,7 @@ const batchOf060 = (kv: KvClient, ...given: BatchArguments) => kv.batch(...given
 const directBatches = async (kv: KvClient) => {
   const [read] = await kv.batch([{ op: "get", key: "k" }]);
   const [counted] = await kv.batch([{ op: "increment", key: "k" }]);
-  const [wrapped] = await Promise.all([batchOf060(kv, [{ op: "increment", key: "k" }])]);
+  const wrapped = await batchOf060(kv, [{ op: "increment", key: "k" }]);
   return { read, counted, wrapped };
 };
 

@@ -1,0 +1,12 @@
+/** Names an internal static method of `KvClient`. It is registered, because each adapter is bundled separately. */
+export const ADAPTER_HOST: unique symbol = Symbol.for("quorate.adapterHost");
+
+export type Access = "read" | "write";
+
+/** What an adapter needs from its client beyond the public methods. */
+export interface AdapterHost {
+  /** Runs `task` after the earlier tasks on the key, within the client's `timeoutMs` and `waitingMax`. */
+  runInOrder<T>(key: string, access: Access, task: () => Promise<T>): Promise<T>;
+  /** The client's `close()` waits for the operations that are in this set when it is called. */
+  readonly operations: Set<Promise<unknown>>;
+}
