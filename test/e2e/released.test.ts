@@ -54,6 +54,7 @@ const CLUSTER_HELD = {
 
 const RELEASE_0_4 = { commit: "072a6122", version: "0.4.0" };
 const RELEASE_0_5 = { commit: "78f7fd13", version: "0.5.0" };
+const RELEASE_0_6 = { commit: "6ab6a233", version: "0.6.0" };
 /** From 0.4.0 on it also has a bucket whose changes can be followed. */
 const FOLLOWED_HELD = {
   ...CLUSTER_HELD,
@@ -104,14 +105,21 @@ test.each([
   { commit: "ff792800", final: "0.3.0", single: 2 },
   { commit: RELEASE_0_4.commit, final: "0.4.0", single: 2, wanted: FOLLOWED_HELD },
   { commit: RELEASE_0_5.commit, final: "0.5.0", single: 2, wanted: FOLLOWED_HELD },
+  {
+    commit: RELEASE_0_6.commit,
+    final: "0.6.0",
+    single: 2,
+    wanted: FOLLOWED_HELD,
+    others: ["leases"],
+  },
 ])(
   "a cluster that $commit stored is whole, also once it is final: after changes of its members, a crash, and writes that one of them missed",
-  async ({ commit, final, single = 1, wanted = CLUSTER_HELD }) => {
+  async ({ commit, final, single = 1, wanted = CLUSTER_HELD, others = [] }) => {
     await using cluster = await storedCluster(commit);
     await using client = new KvClient({ endpoints: cluster.urls });
     expect(await held(client, wanted)).toEqual(wanted);
     const { buckets, removed } = await client.buckets();
-    expect(buckets.map(({ name }) => name)).toEqual(Object.keys(wanted).sort());
+    expect(buckets.map(({ name }) => name)).toEqual([...Object.keys(wanted), ...others].sort());
     expect(removed).toEqual(["gone"]);
     expect(buckets.find(({ name }) => name === "single")?.n).toBe(single);
 
@@ -128,7 +136,7 @@ test.each([
   },
 );
 
-test.each([RELEASE_0_4, RELEASE_0_5])(
+test.each([RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
   "a full and an incremental backup of $version are restored completely",
   async ({ commit }) => {
     const stored = await storedFiles(commit);
@@ -141,22 +149,27 @@ test.each([RELEASE_0_4, RELEASE_0_5])(
   },
 );
 
-test("an export of 0.5.0 is imported completely", async () => {
-  const stored = await storedFiles(RELEASE_0_5.commit);
-  await using cluster = await startCluster({ nodes: 1 });
-  await using client = new KvClient({ endpoints: cluster.urls });
-  await client.putBucket("carts", { mode: "siblings" });
-  await client.putBucket("jobs", { mode: "strong" });
-  for (const bucket of ["single", "news"]) await client.putBucket(bucket, {});
-  const imported = await kv(["import", join(stored, "export.jsonl"), "-e", cluster.urls.join()]);
-  expect(imported).toMatchObject({ exitCode: 0 });
-  expect(await held(client, FOLLOWED_HELD)).toEqual(FOLLOWED_HELD);
-});
+test.each([RELEASE_0_5, RELEASE_0_6])(
+  "an export of $version is imported completely",
+  async ({ commit }) => {
+    const stored = await storedFiles(commit);
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = new KvClient({ endpoints: cluster.urls });
+    await client.putBucket("carts", { mode: "siblings" });
+    await client.putBucket("jobs", { mode: "strong" });
+    for (const bucket of ["single", "news"]) await client.putBucket(bucket, {});
+    const imported = await kv(["import", join(stored, "export.jsonl"), "-e", cluster.urls.join()]);
+    expect(imported).toMatchObject({ exitCode: 0 });
+    expect(await held(client, FOLLOWED_HELD)).toEqual(FOLLOWED_HELD);
+  },
+);
 
 test.skipIf(!needs("faketime")).each([
   { ...RELEASE_0_4, cursor: "cursor", unread: {} },
   { ...RELEASE_0_5, cursor: "cursor", unread: {} },
   { ...RELEASE_0_5, cursor: "cursor-in-snapshot", unread: { kept: "before" } },
+  { ...RELEASE_0_6, cursor: "cursor", unread: {} },
+  { ...RELEASE_0_6, cursor: "cursor-in-snapshot", unread: { kept: "before" } },
 ])(
   "a subscriber resumes from a $cursor of $version, and receives a later delete",
   async ({ commit, cursor, unread }) => {
@@ -179,12 +192,39 @@ test.skipIf(!needs("faketime")).each([
   },
 );
 
+test("counters, leases and tokens of 0.6.0 keep working", async () => {
+  const stored = await storedFiles(RELEASE_0_6.commit);
+  // Tokens are signed with the secret, and the stored cluster had none.
+  await using cluster = await clusterUpon(stored, { wrap: () => ["env", "-u", "KV_SECRET"] });
+  const token = async (name: string): Promise<string> =>
+    (await readFile(join(stored, "tokens", name), "utf8")).trim();
+  const send = async (path: string, init?: RequestInit): Promise<string> => {
+    const response = await fetch(`${cluster.urls[0]}/v1/kv/${path}`, init);
+    return `${response.status} ${(await response.text()).trim()}`;
+  };
+  const retry = { "KV-Write-Id": "add-3", "KV-Attempt": "2" };
+  expect(await send("leases/counter?increment=3", { method: "POST", headers: retry })).toBe(
+    "200 3",
+  );
+  expect(await send("leases/counter?increment=1", { method: "POST" })).toBe("200 8");
+  expect(await send("leases/lasting")).toBe("200 value");
+
+  const session = { "KV-Session": await token("session") };
+  expect(await send("default/text", { headers: session })).toBe("200 hello again");
+  expect(await send(`single/?cursor=${await token("listing")}`)).toMatch(/^200 (?!.*"one").*"two"/);
+  // The context covers the two siblings that were written before the third.
+  await send("carts/both", { method: "DELETE", headers: { "KV-Context": await token("context") } });
+  await using client = new KvClient({ endpoints: cluster.urls });
+  const left = valuesOf(await client.get("both", { bucket: "carts" }));
+  expect(left).toEqual(["application/octet-stream cGx1bXM="]);
+});
+
 test.skipIf(!needsFormer())(
-  "a cluster that 0.4.0 stored is upgraded through 0.5.0, which refuses it once it is final",
+  "a cluster that 0.5.0 stored is upgraded through 0.6.0, which refuses it once it is final",
   async () => {
     const { main } = formerRelease();
     const upgraded = new Set<string>();
-    await using cluster = await storedCluster(RELEASE_0_4.commit, (id) =>
+    await using cluster = await storedCluster(RELEASE_0_5.commit, (id) =>
       upgraded.has(id) ? kvMain(undefined) : main,
     );
     await using client = new KvClient({ endpoints: cluster.urls });
@@ -236,7 +276,7 @@ function clusterUpon(stored: string, options: Partial<ClusterOptions>): Promise<
 async function held(client: KvClient, buckets: object = HELD): Promise<unknown> {
   const found = Object.keys(buckets).map(async (bucket) => {
     const values = new Map<unknown, readonly string[]>();
-    for await (const { keys } of client.list({ bucket })) {
+    for await (const { keys } of client.list({ bucket, timeoutMs: 10_000 })) {
       for (const key of keys) values.set(key, valuesOf(await client.get(key, { bucket })));
     }
     return [bucket, Object.fromEntries(values)] as const;

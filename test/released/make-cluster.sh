@@ -3,6 +3,8 @@
 # while n4 left. All clocks are three years behind. From 0.4.0 on there are also a cursor of somebody who follows the
 # bucket news, and two backups, of which the second has only what changed there. From 0.5.0 on there
 # are also an export of all buckets, and the cursor of a subscriber that has read one key of its initial snapshot.
+# From 0.6.0 on, the bucket leases has a counter and keys with a TTL, and the folder tokens has a session token, a causal
+# context and a listing cursor, which carry the cluster's identity.
 # From this folder:
 #   git worktree add /tmp/released COMMIT && (cd /tmp/released && npm run setup)
 #   sh make-cluster.sh COMMIT /tmp/released/kv
@@ -62,11 +64,12 @@ kv put merged right -b carts
 kv put job 1 -b jobs --if-absent
 large e 20000 | kv put large - -b jobs
 kv put done 1 -b jobs
-extras=
+extras= leases=
 case $(kv --version) in
   0.1.0 | 0.2.0 | 0.3.0) news= ;;
   0.4.0) news=yes ;;
-  *) news=yes extras="export.jsonl cursor-in-snapshot" ;;
+  0.5.0) news=yes extras="export.jsonl cursor-in-snapshot" ;;
+  *) news=yes leases=yes extras="export.jsonl cursor-in-snapshot tokens" ;;
 esac
 if [ $news ]; then
   # Ten years, so that the cursor is not too old for whoever opens this.
@@ -95,6 +98,20 @@ if [ $news ]; then
   kv backup create whole
   cursor '' >cursor
   [ -z "$extras" ] || cursor '?limit=1' >cursor-in-snapshot
+fi
+if [ $leases ]; then
+  keys=http://127.0.0.1:24801/v1/kv
+  kv bucket create leases --mode strong
+  for by in 3 4; do
+    curl -fsS -X POST "$keys/leases/counter?increment=$by" -H "KV-Write-Id: add-$by" -H 'KV-Attempt: 1'
+  done
+  kv put lasting value -b leases --if-absent --ttl 315360000
+  # It is never read, so its replicas still store the value after it has expired.
+  kv put one-time secret -b leases --if-absent --ttl 10
+  mkdir tokens
+  curl -fsS -o /dev/null -w '%header{kv-session}' -H 'KV-Session: new' "$keys/default/text" >tokens/session
+  curl -fsS -o /dev/null -w '%header{kv-context}' "$keys/carts/both" >tokens/context
+  curl -fsS "$keys/single/?limit=1" | sed 's/.*"cursor":"\([^"]*\)".*/\1/' >tokens/listing
 fi
 # n2 misses the last writes, and n3 has no time to close its directory.
 end TERM 2
