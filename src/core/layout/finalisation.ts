@@ -62,12 +62,13 @@ export function canSucceed(
 export function finalised(config: ClusterConfig, change: FinaliseChange): ClusterConfig {
   if (isFinal(config, change.release)) return config;
   const identity = config.finality?.identity ?? change.identity;
-  const voters = config.voters ?? parseVoters(change.voters);
+  // Only the first voters must reach every member. A member that misses a later finalisation loses its lease.
+  const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
   return {
     ...config,
     version: config.version + 1,
     finality: { release: change.release, identity },
-    ...(voters && { voters, votedSince: config.votedSince ?? config.version + 1 }),
+    ...(firstVoters && { voters: firstVoters, votedSince: config.version + 1 }),
   };
 }
 

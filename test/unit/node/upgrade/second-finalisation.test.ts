@@ -141,6 +141,21 @@ describe.skipIf(!needsFormer())("a cluster that the former release has made fina
     expect(valueOf(await cluster.run(n4.get("key")))).toBe("value");
   });
 
+  test("is changed by a majority if n3 dies just as the next upgrade is finalised", async () => {
+    const cluster = await finalFormerly();
+    for (const node of cluster.nodes) await restart(cluster, node, Node);
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const begun = cluster.time.now();
+    const finalising = n1.change(FINALISE);
+    n3.kill();
+    expect((await cluster.run(finalising)).finality?.release).toBe(FORMAT_RELEASE);
+    // n3 might be only partitioned, so its configuration lease must expire first.
+    expect(cluster.time.now() - begun).toBeGreaterThan(8_000);
+    const name = parseBucketName("carts");
+    await cluster.run(n2.change({ kind: "put", name, given: {}, expect: "absent" }));
+    expect(n1.clusterConfig.buckets.has(name)).toBe(true);
+  });
+
   test("keeps its identity when it is final again, and is closed to that release from then on", async () => {
     const cluster = await finalFormerly();
     const identity = cluster.node(1).clusterConfig.finality?.identity;
