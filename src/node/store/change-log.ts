@@ -1,10 +1,4 @@
-import {
-  changeKey,
-  changesEnd,
-  changeValue,
-  expiryKey,
-  parseChangeKey,
-} from "../../core/changes/log-key.ts";
+import { changeKey, changeValue, expiryKey } from "../../core/changes/log-key.ts";
 import { LogMarks } from "../../core/changes/log-marks.ts";
 import type { LogMark } from "../../core/changes/log-marks.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
@@ -28,8 +22,11 @@ import type { KeyCommit } from "./key-commit.ts";
 import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "./meta.ts";
 
 const STATE_KEY = metaKey("changes");
-/** How many entry numbers are reserved by one write of the state. */
-const LEASE = 1_000_000;
+/**
+ * How many entry numbers are reserved by one write of the state. A restart skips the unused ones, and they count
+ * towards the length of the log, so this must be far below the limit on that length.
+ */
+const LEASE = 10_000;
 /** The assumed maximum by which other nodes' clocks are ahead of this one. */
 const CLOCK_SKEW_MS = 60_000;
 
@@ -82,30 +79,29 @@ export class ChangeLog {
   /** Buckets for which every record written from now on gets a log entry. */
   readonly #ready: Set<BucketName>;
   #skipped: HlcTimestamp;
-  /** The entry number from which this run started. */
-  readonly #begun: number;
   #lease: number;
+  /** The lease on disk. It is behind `#lease` until a batch with the new state has succeeded. */
+  #storedLease: number;
+  /** The lease in the current batch; undefined if that batch does not write the state. */
+  #announcedLease: number | undefined;
   /** The last number assigned. Its entry may not be stored yet. */
   #last: number;
   #end: number;
   #lastBucket: BucketName | undefined;
   /** Returns the timestamp up to which all other replicas store the same. */
   #watermarkOfOthers: () => HlcTimestamp = () => NO_TIMESTAMP;
-  /** The last entry found at startup. Any later entries of the previous run were lost in a power failure. */
-  readonly #found: number;
 
-  private constructor(modules: ChangeLogModules, state: State, found: number) {
+  private constructor(modules: ChangeLogModules, state: State) {
     this.#modules = modules;
     this.#logged = new Map(Object.entries(state.buckets) as [BucketName, Logged][]);
     this.#copied = new Map(Object.entries(state.copied).map(([at, to]) => [Number(at), to]));
     this.#marks = new LogMarks(state.marks, this.#latest());
     this.#ready = new Set(this.#logged.keys());
     this.#skipped = state.skipped;
-    this.#found = found;
-    this.#begun = state.lease;
+    this.#storedLease = state.lease;
     this.#lease = state.lease;
     this.#last = state.lease;
-    this.#end = found;
+    this.#end = state.lease;
   }
 
   /** @throws KvError `directory-damaged` */
@@ -116,14 +112,10 @@ export class ChangeLog {
     const lease = modules.clock.wallMs();
     const nothing = { lease, buckets: {}, skipped: NO_TIMESTAMP, copied: {}, marks: [] };
     const state = bytes === undefined ? nothing : parseState(bytes);
-    let found = 0;
-    for (const bucket of Object.keys(state.buckets) as BucketName[]) {
-      found = Math.max(found, await lastEntry(modules.storage, bucket, state.lease));
-    }
-    return new ChangeLog(modules, state, found);
+    return new ChangeLog(modules, state);
   }
 
-  /** The number of the last stored entry. */
+  /** No stored entry has a higher number, and every future entry does. It never decreases, even across restarts. */
   get end(): number {
     return this.#end;
   }
@@ -151,10 +143,12 @@ export class ChangeLog {
     this.#watermarkOfOthers = alike;
   }
 
-  /** Whether a subscriber that has read the log up to this entry can resume from it. */
+  /**
+   * Whether a subscriber can resume from this position. No entry need have that number: numbers are never reused, so
+   * every later change is above it.
+   */
   isKnown(logged: Logged, number: number): boolean {
-    const isLost = number > this.#found && number < this.#begun;
-    return number >= logged.from - 1 && number <= this.endOf(logged) && !isLost;
+    return number >= logged.from - 1 && number <= this.endOf(logged);
   }
 
   /** The timestamp up to which records of the partition were copied here without a log entry. */
@@ -227,8 +221,14 @@ export class ChangeLog {
   /**
    * The log entries for a batch of records.
    * @param expired keys with a value that has expired since the last batch
+   * @param metadata the other writes of the batch, which precede the returned ones
    */
-  announce(commits: readonly Change[], expired: readonly RecordKey[]): Announced {
+  announce(
+    commits: readonly Change[],
+    expired: readonly RecordKey[],
+    metadata: readonly Pick<Announced, "writes">[],
+  ): Announced {
+    this.#announcedLease = undefined;
     if (this.#logged.size === 0) return NOTHING;
     const writes: StorageWrite[] = [];
     const now = timestampOfMs(this.#modules.clock.wallMs());
@@ -248,15 +248,20 @@ export class ChangeLog {
       const bucket = this.#bucketOf(key);
       if (this.#logged.has(bucket)) writes.push(this.#entry(bucket, key, now));
     }
-    const isOver = this.#last > this.#lease;
-    if (!isOver && skipped <= this.#skipped) return { writes, sync: false };
+    const isOver = this.#last > this.#storedLease;
+    // A state that waited in the queue may have an older lease, so the current state must overwrite it.
+    const hasState = metadata.some((put) => put.writes.some(({ key }) => key === STATE_KEY));
+    if (!isOver && !hasState && skipped <= this.#skipped) return { writes, sync: false };
     this.#skipped = Math.max(this.#skipped, skipped) as HlcTimestamp;
-    return { writes: [...writes, this.#stateWrite()], sync: true };
+    writes.push(this.#stateWrite());
+    this.#announcedLease = this.#lease;
+    return { writes, sync: true };
   }
 
   /** Call this when the batch with the entries from {@link announce} has been stored. */
   stored(): void {
     this.#end = this.#last;
+    this.#storedLease = this.#announcedLease ?? this.#storedLease;
   }
 
   /** Caches the last bucket, because consecutive writes usually go to the same one. */
@@ -301,25 +306,6 @@ function expiriesOf(key: RecordKey, record: KvRecord): readonly StorageWrite[] {
       ? []
       : [{ key: expiryKey(expiresAt, key), value: NO_VALUE, replacedBytes: 0 }],
   );
-}
-
-/** The number of the bucket's last entry, or 0. */
-async function lastEntry(
-  storage: Pick<Storage, "scanKeys">,
-  bucket: BucketName,
-  lease: number,
-): Promise<number> {
-  let [last, beyond] = [0, lease + 1];
-  // Binary search: each iteration halves the interval.
-  while (last + 1 < beyond) {
-    const middle = Math.floor((last + beyond) / 2);
-    const range = { after: changeKey(bucket, middle - 1), before: changesEnd(bucket) };
-    const { keys } = await storage.scanKeys(range, 1);
-    const found = keys[0] && parseChangeKey(keys[0])?.number;
-    if (found === undefined) beyond = middle;
-    else last = found;
-  }
-  return last;
 }
 
 /** Whether every record of the bucket in this data directory has one of the `known` keys. */

@@ -293,7 +293,7 @@ export class CommitQueue {
     const commits = await this.#merge(KeyCommit.group(writers, this.#modules.leases));
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
     const copied = flatten(puts.map((put) => put.copied));
-    const announced = changeLog.announce(copied.length > 0 ? copied : commits, expired);
+    const announced = changeLog.announce(copied.length > 0 ? copied : commits, expired, puts);
     const content = { writers, commits, metadata: puts, changeLog: announced };
     const { durability, writes } = planBatch(content, this.#buffered);
     if (durability === "tracked") writes.push(journal.positionWrite());

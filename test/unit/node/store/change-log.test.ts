@@ -1,0 +1,41 @@
+import { expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { parseKey } from "../../../../src/core/ids.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { recordKey } from "../../../../src/core/record-key.ts";
+import { ChangeLog } from "../../../../src/node/store/change-log.ts";
+import type { StorageWrite } from "../../../../src/ports/storage.ts";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+
+const KEY = recordKey(DEFAULT_BUCKET, parseKey(Uint8Array.of(97)));
+/** More entries than one write of the state reserves numbers for. */
+const MANY = Array.from({ length: 10_001 }, () => KEY);
+const CONFIG = {
+  buckets: new Map([[DEFAULT_BUCKET, { changesSince: 1 }]]),
+} as unknown as ClusterConfig;
+
+test.each(["failed on a full disk", "was followed by an older state"])(
+  "a restart reuses no entry number if the batch that reserved it %s",
+  async (fault) => {
+    const storage = await new MemoryDisk().open();
+    const modules = { clock: { wallMs: () => Date.UTC(2026, 0) }, storage };
+    const log = await ChangeLog.open(modules);
+    const commit = async (keys: typeof MANY, state?: StorageWrite): Promise<void> => {
+      const writes = state === undefined ? [] : [state];
+      await storage.batch([...writes, ...log.announce([], keys, [{ writes }]).writes], {
+        sync: true,
+      });
+      log.stored();
+    };
+    await commit([], log.onConfig(CONFIG));
+    if (fault === "failed on a full disk") {
+      log.announce([], MANY, []);
+      await commit([KEY]);
+    } else {
+      const older = log.update(DEFAULT_BUCKET, {});
+      await commit(MANY);
+      await commit([], older);
+    }
+    expect((await ChangeLog.open(modules)).end).toBeGreaterThanOrEqual(log.end);
+  },
+);
