@@ -21,7 +21,7 @@ import { snapshotStart, canSnapshot, snapshotPage } from "./snapshot.ts";
 import { ChangeValues } from "./change-values.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 import { planOf } from "./plan.ts";
-import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
+import type { ChangesModules, ChangesPage, ChangesPlan, PageAttempt } from "./plan.ts";
 import { readLogs } from "./read-logs.ts";
 import { SharedResponses } from "./shared-responses.ts";
 import { LogTailers } from "./log-tailers.ts";
@@ -145,7 +145,7 @@ export class ChangeFeed {
     if (since === undefined || isNow) {
       const cursor = await snapshotStart({ plan, hasCopy: false, isNow }, this.#modules);
       if (isNow) return { changes: [], cursor, isCurrent: true };
-      return { ...(await this.#resume(cursor, plan)), start: cursor };
+      return { ...(await this.#firstPage(cursor, plan)), start: cursor };
     }
     const cursor = parseCursor(plan, since);
     if (cursor.since !== plan.since)
@@ -154,25 +154,16 @@ export class ChangeFeed {
   }
 
   async #resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
-    const { snapshot } = cursor;
-    if (snapshot !== undefined) {
-      if (snapshot.hasCopy) this.#checkAge(cursor, plan);
-      if (canSnapshot(cursor, plan))
-        return snapshotPage({ ...cursor, snapshot }, plan, this.#modules);
-      // Partitions have moved away from the members in the cursor, so the snapshot must restart.
-      return this.#restartSnapshot(
-        snapshot.hasCopy ? cursor : { ...cursor, fence: snapshot.fence },
-        plan,
-      );
-    }
-    const page = await readLogs(cursor, plan, this.#modules);
-    const silent = "partitions" in page ? page.silent : [];
-    const isBack = this.#mayBeRestarting(silent, plan.members);
-    if (!("partitions" in page)) return page;
-    if (isBack) {
-      const detail = `too few members can serve the change feed (${silent.join(", ")} cannot be reached)`;
-      throw new KvError("read-unavailable", detail);
-    }
+    const { snapshot, members } = cursor;
+    if (snapshot?.hasCopy === true) this.#checkAge(cursor, plan);
+    // Partitions have moved away from the members in the cursor, so the snapshot must restart.
+    if (snapshot !== undefined && !canSnapshot(cursor, plan))
+      return this.#restartSnapshot(cursor, plan);
+    const { page, silent } = await this.#attempt(cursor, plan);
+    if (page !== undefined) return page;
+    // A snapshot that already uses every member would gain nothing from a restart.
+    const canRestart = snapshot === undefined || plan.members.some((node) => !members.has(node));
+    if (!canRestart || this.#mayBeRestarting(silent)) throw unavailable(silent);
     return this.#restartSnapshot(cursor, plan);
   }
 
@@ -180,15 +171,34 @@ export class ChangeFeed {
    * Restarts with a snapshot. The cursor keeps its old fence until that ends, because tombstone GC continues meanwhile.
    */
   async #restartSnapshot(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
-    this.#checkAge(cursor, plan);
+    const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
+    this.#checkAge({ fence }, plan);
     const again = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
-    return this.#resume({ ...again, fence: cursor.fence }, plan);
+    this.#checkAge({ fence }, plan);
+    return this.#firstPage({ ...again, fence }, plan);
+  }
+
+  async #firstPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+    const { page, silent } = await this.#attempt(cursor, plan);
+    if (page === undefined) throw unavailable(silent);
+    return page;
+  }
+
+  async #attempt(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
+    const { snapshot } = cursor;
+    const attempt = await (snapshot === undefined
+      ? readLogs(cursor, plan, this.#modules)
+      : snapshotPage({ ...cursor, snapshot }, plan, this.#modules));
+    // A page that succeeds without a member must not restart the wait of the subscribers that need it.
+    for (const node of attempt.queried) {
+      if (!attempt.silent.includes(node)) this.#silentSince.delete(node);
+    }
+    return attempt;
   }
 
   /** Whether any unresponsive member has been down so briefly that it may just be restarting. */
-  #mayBeRestarting(silent: readonly NodeId[], members: readonly NodeId[]): boolean {
+  #mayBeRestarting(silent: readonly NodeId[]): boolean {
     const now = this.#modules.clock.now();
-    for (const node of members) if (!silent.includes(node)) this.#silentSince.delete(node);
     for (const node of silent) {
       if (!this.#silentSince.has(node)) this.#silentSince.set(node, now);
     }
@@ -200,11 +210,16 @@ export class ChangeFeed {
    *
    * @throws KvError `cursor-too-old` if some may have been garbage-collected
    */
-  #checkAge({ fence }: ChangeCursor, { deletesKeptMs }: ChangesPlan): void {
+  #checkAge({ fence }: Pick<ChangeCursor, "fence">, { deletesKeptMs }: ChangesPlan): void {
     const { clock, clusterWatermark } = this.#modules;
     const kept = timestampOfMs(clock.wallMs() + GC_MARGIN_MS - deletesKeptMs);
     const collectedUpTo = Math.min(clusterWatermark(), kept);
     if (fence < collectedUpTo)
       throw cursorTooOld("tombstones newer than the cursor may have been garbage-collected");
   }
+}
+
+function unavailable(silent: readonly NodeId[]): KvError {
+  const detail = `too few members can serve the change feed (${silent.join(", ")} cannot be reached)`;
+  return new KvError("read-unavailable", detail);
 }

@@ -1,7 +1,7 @@
 import type { CursorScope } from "../../core/changes/change-cursor.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { KvError } from "../../core/errors.ts";
-import type { BucketName } from "../../core/ids.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
@@ -42,6 +42,15 @@ export interface ChangesPage {
   readonly start?: ChangeCursor | undefined;
   /** The page includes every change made before it was started. */
   readonly isCurrent: boolean;
+}
+
+/** The result of an attempt to continue from a cursor. */
+export interface PageAttempt {
+  /** undefined if too few members can continue from the cursor. */
+  readonly page: ChangesPage | undefined;
+  /** The members that were queried, and those of them that did not respond. */
+  readonly queried: readonly NodeId[];
+  readonly silent: readonly NodeId[];
 }
 
 type Places = Pick<ChangesPlan, "replicasOf" | "members">;

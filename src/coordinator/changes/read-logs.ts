@@ -15,15 +15,8 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { queryMembers, isLogStarting } from "./query-members.ts";
 import { lookUp } from "./look-up.ts";
-import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
+import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
 import { resolveChanges } from "./resolve-changes.ts";
-
-/** The partitions whose changes too few members can report. */
-export interface Missed {
-  readonly partitions: readonly number[];
-  /** Members that did not respond. */
-  readonly silent: readonly NodeId[];
-}
 
 /**
  * Builds a page from the members' log entries after the cursor's positions.
@@ -34,14 +27,14 @@ export async function readLogs(
   cursor: ChangeCursor,
   plan: ChangesPlan,
   modules: ChangesModules,
-): Promise<ChangesPage | Missed> {
+): Promise<PageAttempt> {
   // Everything below the watermark is already on all replicas, and therefore in their logs.
   const clusterWatermark = modules.clusterWatermark();
   const responses = await requestLogs(cursor, plan, modules);
-  const partitions = partitionsMissed(plan.replicasOf, countsIn(responses));
-  if (partitions.length > 0) {
-    return { partitions, silent: plan.members.filter((node) => !responses.has(node)) };
-  }
+  const queried = plan.members;
+  const silent = queried.filter((node) => !responses.has(node));
+  if (partitionsMissed(plan.replicasOf, countsIn(responses)).length > 0)
+    return { page: undefined, queried, silent };
   const shares = sharesOf(responses, plan.limit);
   const { replicaVersions, clock } = await collectVersions(shares, {
     answers: responses,
@@ -63,7 +56,7 @@ export async function readLogs(
   const open = new Set([...unread, ...excess].map((key) => latin1Text(key)));
   const done = new Map([...shares].map(([node, share]) => [node, without(share, open)]));
   const isCurrent = [...done.values()].every(({ ended }) => ended);
-  return {
+  const page = {
     changes,
     cursor: {
       since: plan.since,
@@ -72,6 +65,7 @@ export async function readLogs(
     },
     isCurrent,
   };
+  return { page, queried, silent };
 }
 
 export function countsIn(responses: ReadonlyMap<NodeId, LogResponse>): Counts {

@@ -17,7 +17,7 @@ import { recordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { isLive } from "../../core/version/view.ts";
 import { queryMembers, isLogStarting } from "./query-members.ts";
-import type { ChangesModules, ChangesPage, ChangesPlan } from "./plan.ts";
+import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
 import { countsIn } from "./read-logs.ts";
 import { resolveChanges } from "./resolve-changes.ts";
 
@@ -73,13 +73,13 @@ export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPl
  * The next page of an initial snapshot. Each key is requested from all of its replicas in the cursor; a member that
  * fails is dropped from the cursor.
  *
- * @throws KvError `read-unavailable`, or the error of a key that could not be read
+ * @throws KvError the error of a key that could not be read
  */
 export async function snapshotPage(
   cursor: ChangeCursor & { readonly snapshot: SnapshotProgress },
   plan: ChangesPlan,
   modules: ChangesModules,
-): Promise<ChangesPage> {
+): Promise<PageAttempt> {
   const { snapshot, since } = cursor;
   const { bucket } = plan.followed;
   const { replicasOf, limit } = plan;
@@ -90,6 +90,8 @@ export async function snapshotPage(
     groups.map((group) => queryGroup(group, { snapshot, plan }, modules)),
   );
   const failed = new Set(pages.flatMap((page) => page.failed));
+  const attempt = { queried: [...cursor.members.keys()], silent: [...failed] };
+  if (!pages.every(({ hasQuorum }) => hasQuorum)) return { ...attempt, page: undefined };
   const members = new Map([...cursor.members].filter(([node]) => !failed.has(node)));
   const { entries, through } = mergePages(pages);
   const some = entries.slice(0, limit);
@@ -115,21 +117,22 @@ export async function snapshotPage(
   const lastListed = some.length < entries.length ? some.at(-1)?.key : through;
   const after = changes.length < all.length ? changes.at(-1)?.key : lastListed;
   const isOver = after === undefined;
-  return {
+  const page = {
     changes,
     cursor: isOver
       ? { since, fence: snapshot.fence, members }
       : { ...cursor, members, snapshot: { ...snapshot, after } },
     isCurrent: false,
   };
+  return { ...attempt, page };
 }
 
 interface GroupPage extends OrderedPage<readonly (KvRecord | undefined)[]> {
   readonly clock: HlcTimestamp;
+  readonly hasQuorum: boolean;
   readonly failed: readonly NodeId[];
 }
 
-/** @throws KvError `read-unavailable` */
 async function queryGroup(
   { replicas: nodes, partitions }: ReplicaGroup,
   { snapshot, plan }: { readonly snapshot: SnapshotProgress; readonly plan: ChangesPlan },
@@ -151,7 +154,6 @@ async function queryGroup(
     },
     modules,
   );
-  if (responses.size < needed) throw tooFew(partitions.length);
   const { entries, through } = mergePages([...responses.values()]);
   return {
     entries: entries.map(({ key, values }) => ({
@@ -164,6 +166,7 @@ async function queryGroup(
     ended: through === undefined,
     through,
     clock: Math.max(...[...responses.values()].map(({ clock }) => clock)) as HlcTimestamp,
+    hasQuorum: responses.size >= needed,
     failed: nodes.filter((node) => !responses.has(node)),
   };
 }

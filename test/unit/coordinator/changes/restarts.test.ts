@@ -1,0 +1,114 @@
+import { describe, expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { parseBucketName } from "../../../../src/core/ids.ts";
+import type { BucketName } from "../../../../src/core/ids.ts";
+import { Copy } from "../../../support/virtual/copy.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+
+const KEYS = ["a", "b", "c"];
+const OTHER = parseBucketName("other");
+
+/** The keys are older than the feed, so only a snapshot can replace a lost log position. */
+async function open(): Promise<{ cluster: VirtualCluster; copy: Copy }> {
+  const cluster = await VirtualCluster.open();
+  for (const key of KEYS) await cluster.run(cluster.node(1).put(key, "v", { w: 3 }));
+  await setChanges(cluster, DEFAULT_BUCKET, "on");
+  return { cluster, copy: new Copy(cluster) };
+}
+
+async function setChanges(
+  cluster: VirtualCluster,
+  name: BucketName,
+  changes: "on" | "off",
+): Promise<void> {
+  await cluster.run(
+    cluster.node(1).change({ kind: "put", name, given: { changes }, expect: "any" }),
+  );
+}
+
+async function startN2(cluster: VirtualCluster): Promise<void> {
+  await cluster.run(cluster.node(2).start());
+  await cluster.connected();
+  await cluster.whole();
+}
+
+async function restartN2(cluster: VirtualCluster): Promise<void> {
+  await cluster.run(cluster.node(2).stop());
+  await startN2(cluster);
+}
+
+describe("a restarted member resumes at its log position, so another may stop (N=3 R=W=2)", () => {
+  async function expectOnlyNewChange(cluster: VirtualCluster, copy: Copy): Promise<void> {
+    const { length } = copy.told;
+    cluster.node(3).kill();
+    await cluster.run(cluster.node(1).put("new", "v"));
+    await copy.follow([cluster.node(1)]);
+    expect(copy.told.slice(length)).toEqual(["new"]);
+  }
+
+  test("if its log is empty", async () => {
+    const { cluster, copy } = await open();
+    await copy.follow([cluster.node(1)]);
+    await restartN2(cluster);
+    await expectOnlyNewChange(cluster, copy);
+  });
+
+  test("if its last entry belonged to a feed that has been turned off", async () => {
+    const { cluster, copy } = await open();
+    await setChanges(cluster, OTHER, "on");
+    for (const bucket of [DEFAULT_BUCKET, OTHER])
+      await cluster.run(cluster.node(1).put("a", "v", { bucket, w: 3 }));
+    await copy.follow([cluster.node(1)]);
+    await setChanges(cluster, OTHER, "off");
+    await restartN2(cluster);
+    await expectOnlyNewChange(cluster, copy);
+  });
+
+  test("if it lost its last entry in a power failure", async () => {
+    const { cluster, copy } = await open();
+    for (const durability of ["sync", "async"] as const)
+      await cluster.run(cluster.node(1).put("new", durability, { durability, w: 3 }));
+    await copy.follow([cluster.node(1)]);
+    cluster.node(2).losePower();
+    await startN2(cluster);
+    await expectOnlyNewChange(cluster, copy);
+  });
+
+  test("if it restarted 6 times while the subscriber was away", async () => {
+    const { cluster, copy } = await open();
+    await copy.follow([cluster.node(1)]);
+    for (let restarts = 0; restarts < 6; restarts++) {
+      await cluster.run(cluster.node(1).put("new", "v", { w: 3 }));
+      await restartN2(cluster);
+    }
+    await cluster.time.advance(1_500);
+    await expectOnlyNewChange(cluster, copy);
+  });
+});
+
+test.each([
+  { phase: "its snapshot", limit: 1, fault: "dead" },
+  { phase: "the logs", limit: 10, fault: "hanging" },
+])(
+  "a subscriber that reads $phase without n2 waits only 60 s for a $fault n3, while another is served",
+  async ({ limit, fault }) => {
+    const { cluster, copy } = await open();
+    const n1 = cluster.node(1);
+    await cluster.run(cluster.node(2).stop());
+    copy.take(await cluster.run(n1.changes({ limit, withValues: true })));
+    await startN2(cluster);
+    if (fault === "dead") cluster.node(3).kill();
+    else cluster.silence([cluster.node(3)]);
+    await cluster.run(n1.delete("a"));
+    const other = new Copy(cluster);
+    for (let polls = 0; polls < 2; polls++) {
+      expect((await cluster.errorOf(n1.changes({ since: copy.cursor }))).code).toBe(
+        "read-unavailable",
+      );
+      await cluster.time.advance(30_000);
+      await other.follow([n1]);
+    }
+    await copy.follow([n1]);
+    expect([...copy.values.keys()]).toEqual(["b", "c"]);
+  },
+);
