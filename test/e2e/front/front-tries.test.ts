@@ -237,6 +237,26 @@ describeFronts("dead and hung nodes", (program) => {
     expect(new Set(written.map(({ headers }) => headers["kv-write-id"])).size).toBe(200);
   });
 
+  test.each([KEY, `${KEY}?timeout=5000`, "/v1/batch"])(
+    "POST %s stays a first attempt after a refused connection",
+    async (target) => {
+      const { port, nodes, deliveries } = await frontStubs(program, () => DONE);
+      await nodes[1].close();
+      expect(new Set(await sendMany(48, { port, method: "POST", target }))).toEqual(new Set([204]));
+      expect(deliveries.map(({ headers }) => headers["kv-attempt"]).join("")).toBe("1".repeat(48));
+    },
+  );
+
+  test("an increment that is lost on a reused connection is never resent as a first attempt", async () => {
+    const { port, deliveries } = await frontStubs(program, ({ method }, nth) =>
+      method === "POST" && nth === 1 ? "reset" : DONE,
+    );
+    await sendMany(48, { port, method: "PUT", target: KEY, body: "v" });
+    for (let i = 0; i < 6; i++) await send({ port, method: "POST", target: KEY });
+    const attempts = deliveries.slice(48).map(({ headers }) => headers["kv-attempt"]);
+    expect(attempts.join("")).toBe("12".repeat(6));
+  });
+
   test("nodes that break one after another cost no request, though those before may still count as out", async () => {
     let broken: string | undefined;
     const { port, nodes } = await frontStubs(program, ({ node }) =>
