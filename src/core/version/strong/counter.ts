@@ -57,7 +57,9 @@ export function lookUp(
   // Any earlier attempt was applied after the version that the client had already seen.
   const isCovered = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
   if (!isCovered) return { kind: "evicted" };
-  return { kind: attempt === "retry" && !window.acceptsRetries ? "retries-full" : "new" };
+  // A caller that marks every call as a retry sends no `after`, and so cannot use up the room for real retries.
+  const hasRoom = after === undefined ? window.acceptsRetries : window.hasRetryReserve;
+  return { kind: attempt === "retry" && !hasRoom ? "retries-full" : "new" };
 }
 
 export type Sum =

@@ -8,8 +8,9 @@ import type { WriteIdentity } from "../write-identity.ts";
 export const INCREMENT_WINDOW_MAX = 1_024;
 
 const VARINT_BYTES_MAX = 8;
-const ENTRY_BYTES_MAX = 1 + 8 + 2 + 2 * VARINT_BYTES_MAX;
-/** The latest increments, and as many older ones that retries applied. */
+const ENTRY_FIXED_BYTES = 1 + 8 + 2;
+const ENTRY_BYTES_MAX = ENTRY_FIXED_BYTES + 2 * VARINT_BYTES_MAX;
+/** The latest increments, and as many bytes again for older ones that retries applied. */
 export const INCREMENT_WINDOW_BYTES_MAX = 8 + 2 * INCREMENT_WINDOW_MAX * ENTRY_BYTES_MAX;
 
 const FLAG_RETRY = 1;
@@ -35,7 +36,7 @@ interface Entry extends Counted {
 }
 
 export interface WindowLimits {
-  /** The number of latest increments to keep, and also the limit on entries that retries applied. */
+  /** The number of latest increments to keep, and also the limit on entries that retries applied, reserve aside. */
   readonly entriesMax: number;
   /** No attempt of an increment with this timestamp or an earlier one is expected any more. */
   readonly agedUpTo: HlcTimestamp;
@@ -55,6 +56,9 @@ export class IncrementWindow {
   /** Every increment with a later timestamp is listed. */
   #evictedUpTo = NO_TIMESTAMP;
   #retries = 0;
+  /** An upper bound on the encoded size of the entries that retries applied. */
+  #retryBytes = 0;
+  #lastRetryStamp = NO_TIMESTAMP;
 
   /** @throws DecodeError */
   constructor(bytes: Uint8Array, limits: WindowLimits) {
@@ -91,6 +95,11 @@ export class IncrementWindow {
     return this.#retries < this.#limits.entriesMax;
   }
 
+  /** Entries are smaller than the size limit assumes, which leaves room for more retries than `acceptsRetries` allows. */
+  get hasRetryReserve(): boolean {
+    return this.#retryBytes + ENTRY_BYTES_MAX <= this.#limits.entriesMax * ENTRY_BYTES_MAX;
+  }
+
   /** The timestamp must be above those of all entries. */
   add({ idHash, contentHash }: WriteIdentity, added: Counted & Pick<Entry, "isRetry">): void {
     const { idHigh, idLow } = halvesOf(idHash);
@@ -116,7 +125,11 @@ export class IncrementWindow {
 
   #append(entry: Entry): void {
     this.#entries.push(entry);
-    if (entry.isRetry) this.#retries += 1;
+    if (!entry.isRetry) return;
+    this.#retries += 1;
+    const gap = entry.stamp - this.#lastRetryStamp;
+    this.#retryBytes += ENTRY_FIXED_BYTES + varintBytes(gap) + varintBytes(Math.abs(entry.value));
+    this.#lastRetryStamp = entry.stamp;
   }
 
   #evict({ stamp }: Entry): void {
@@ -130,6 +143,12 @@ export function withoutAged(
   limits: () => WindowLimits,
 ): Uint8Array | undefined {
   return window && new IncrementWindow(window, limits()).encode();
+}
+
+function varintBytes(value: number): number {
+  let bytes = 1;
+  for (let limit = 0x80; value >= limit; limit *= 0x80) bytes += 1;
+  return bytes;
 }
 
 function halvesOf(idHash: string): Pick<Entry, "idHigh" | "idLow"> {

@@ -123,6 +123,37 @@ describe("the write-id window", () => {
     expect([...seen].toSorted()).toEqual(["evicted", "known", "new", "retries-full"]);
   });
 
+  test.each([
+    [2 ** 20, 1, 700],
+    [2 ** 41, -MAX, 80],
+  ])(
+    "keeps a reserve for retries with KV-After within its size limit (gap %i, from %i)",
+    (gap, from, reserveMin) => {
+      const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
+      let id = 0;
+      const add = (isRetry: boolean): void => {
+        window.add(identityOf(id), {
+          stamp: ((id + 1) * gap) as HlcTimestamp,
+          value: from + 2 * id,
+          isRetry,
+        });
+        id += 1;
+      };
+      const accepts = (after?: HlcTimestamp): boolean => {
+        const increment: Increment = { ...ADD_ONE, attempt: "retry", after };
+        return (
+          lookUp(window, { identity: identityOf(id), increment, unknownSince: undefined }).kind ===
+          "new"
+        );
+      };
+      while (accepts()) add(true);
+      expect(id).toBe(INCREMENT_WINDOW_MAX);
+      while (accepts(NO_TIMESTAMP)) add(true);
+      expect(id).toBeGreaterThanOrEqual(INCREMENT_WINDOW_MAX + reserveMin);
+      expect(window.encode().length - 8).toBeLessThanOrEqual(INCREMENT_WINDOW_BYTES_MAX / 2);
+    },
+  );
+
   test("stays within its size limit, which fits the length field of a register", () => {
     const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
     for (let id = 1; id <= 3 * INCREMENT_WINDOW_MAX; id++) {
