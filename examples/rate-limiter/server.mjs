@@ -14,8 +14,9 @@ const app = express();
 // A fixed window for each client address, shared by all servers. If the cluster cannot count a
 // request, `increment` throws and express responds with 500: the limiter fails closed.
 app.use(async (request, response, next) => {
+  const key = `address/${request.ip}`;
   // The first increment creates the counter, and its TTL is the window. Later ones keep that expiry.
-  const counter = await kv.increment(`address/${request.ip}`, {
+  const counter = await kv.increment(key, {
     bucket,
     max: LIMIT,
     ttlSeconds: WINDOW_SECONDS,
@@ -26,7 +27,13 @@ app.use(async (request, response, next) => {
     "X-RateLimit-Remaining": LIMIT - counter.value,
     "X-RateLimit-Reset": Math.ceil(resetMs / 1000),
   });
-  if (counter.kind === "counted") return next();
+  if (counter.kind === "counted") {
+    // Server errors do not count. A refund does nothing if the counter has expired meanwhile.
+    response.once("finish", () => {
+      if (response.statusCode >= 500) kv.refund(key, { bucket }).catch(console.error);
+    });
+    return next();
+  }
   response.set("Retry-After", String(Math.max(1, Math.ceil((resetMs - Date.now()) / 1000))));
   response.status(429).type("text").send("too many requests\n");
 });

@@ -25,8 +25,8 @@ import { contentOf } from "./calls/content.ts";
 import type { Value } from "./calls/content.ts";
 import type { Reading } from "./responses/reading.ts";
 import type { Counted, Limited, Touched, Written } from "./responses/results.ts";
-import type { CounterVersions } from "./calls/counter-versions.ts";
-import { limitedOf, mayRepeat } from "./calls/increment-call.ts";
+import type { BeginIncrement } from "./calls/increment-history.ts";
+import { limitedOf } from "./calls/increment-call.ts";
 import { touchTtlOf } from "./calls/touch-call.ts";
 import { unsupported } from "./responses/update-refusal.ts";
 import { keyBytes } from "./calls/target.ts";
@@ -112,7 +112,7 @@ interface BatchBodies {
 
 interface BatchModules {
   readonly mintWriteId: () => string;
-  readonly counters: Pick<CounterVersions, "get">;
+  readonly beginIncrement: BeginIncrement;
 }
 
 type ReceivedWrite =
@@ -137,7 +137,8 @@ export function batchBodies(operations: readonly Operation[], modules: BatchModu
   }
   if (operations.length > BATCH_ITEMS_MAX) throw tooLarge(`${BATCH_ITEMS_MAX} operations`);
   const items = operations.map((operation) => {
-    return { item: itemOf(operation, modules), earlier: isRepeat(operation) ? 1 : 0 };
+    const item = itemOf(operation, modules);
+    return { item, earlier: item.attempt === 2 || isRepeat(operation) ? 1 : 0 };
   });
   const bodyOf = (attempt: number): Uint8Array => {
     for (const { item, earlier } of items) if ("writeId" in item) item.attempt = earlier + attempt;
@@ -146,11 +147,10 @@ export function batchBodies(operations: readonly Operation[], modules: BatchModu
     return body;
   };
   const bytes = items.reduce((sum, { item }) => sum + (item.value64?.length ?? 0), 0);
-  return { bodyOf, bytes, repeats: operations.some(isRepeat) };
+  return { bodyOf, bytes, repeats: items.some(({ earlier }) => earlier > 0) };
 }
 
 function isRepeat(operation: Operation): boolean {
-  if (operation.op === "increment") return mayRepeat(operation);
   return operation.op !== "get" && operation.repeats === true;
 }
 
@@ -184,7 +184,7 @@ function checkOperation(operation: Operation): void {
 }
 
 /** Object literals without spreads, because this runs for every row of an import. */
-function itemOf(operation: Operation, { mintWriteId, counters }: BatchModules): Item {
+function itemOf(operation: Operation, { mintWriteId, beginIncrement }: BatchModules): Item {
   checkOperation(operation);
   const { op } = operation;
   const bytes = parseKey(keyBytes(operation.key));
@@ -198,10 +198,11 @@ function itemOf(operation: Operation, { mintWriteId, counters }: BatchModules): 
     return { op, bucket, key, key64, writeId, ifMatch, ttl: touchTtlOf(operation) };
   if (op === "increment") {
     const ttl = operation.ttlSeconds;
-    const after = mayRepeat(operation) ? undefined : counters.get(operation);
+    const { after, repeats } = beginIncrement(operation, writeId);
+    const attempt = repeats ? 2 : 1;
     // JSON would turn NaN and Infinity into null, which hides them from the error message.
     const [by, min, max] = [operation.by, operation.min, operation.max].map((n) => n?.toString());
-    return { op, bucket, key, key64, writeId, ifMatch, by, min, max, ttl, after };
+    return { op, bucket, key, key64, writeId, ifMatch, by, min, max, ttl, after, attempt };
   }
   const { w, durability, context } = operation;
   if (op === "delete") return { op, bucket, key, key64, w, durability, writeId, context, ifMatch };

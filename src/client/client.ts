@@ -28,6 +28,7 @@ import type {
   Merge,
   Merged,
   PutOptions,
+  RefundOptions,
   RepairOptions,
   TouchOptions,
   UpdateOptions,
@@ -106,8 +107,8 @@ import { update } from "./updating/update.ts";
 import { RETURNED_MS, ShownVersions, WATCH_MIN_MS, WATCH_MS, watchCall } from "./updating/watch.ts";
 import { deleteCall, putCall } from "./calls/write-call.ts";
 import type { Identity, WriteCall } from "./calls/write-call.ts";
-import { CounterVersions } from "./calls/counter-versions.ts";
-import { incrementCall } from "./calls/increment-call.ts";
+import { IncrementHistory } from "./calls/increment-history.ts";
+import { incrementCall, refundIncrement } from "./calls/increment-call.ts";
 import { touchCall } from "./calls/touch-call.ts";
 import { interpretUsage, SHOW_USAGE } from "./calls/usage-call.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
@@ -127,7 +128,7 @@ export type {
   UpdateOptions,
   WatchOptions,
 };
-export type { Counted, IncrementOptions, IncrementResult, Limited };
+export type { Counted, IncrementOptions, IncrementResult, Limited, RefundOptions };
 export type { Touched, TouchOptions, TouchResult };
 export type { Merge, Merged, Value };
 export type { Absent, Conflict, Found, Reading, Sibling, SiblingContent };
@@ -166,7 +167,7 @@ export class KvClient implements AsyncDisposable {
   readonly #runner: CallRunner;
   readonly #updates: KeyUpdates;
   readonly #leases: Leases;
-  readonly #counters = new CounterVersions();
+  readonly #increments = new IncrementHistory();
   /** Aborted by `close`, which ends watches and the waits for locks. */
   readonly #closing = new AbortController();
   readonly #adapterOperations = new Set<Promise<unknown>>();
@@ -302,13 +303,22 @@ export class KvClient implements AsyncDisposable {
     options: IncrementOptions = {},
   ): Promise<IncrementResult> {
     checkOptions(options, PUT_ONLY);
-    const counter = { key, bucket: options.bucket };
-    const after = this.#counters.get(counter);
-    const call = incrementCall(key, this.#writing(options), after);
-    const { value, attempts } = await this.#runner.performOnKey(call);
-    if (value.kind === "limited") return value;
-    this.#counters.set(counter, value.etag);
-    return { ...value, writeId: call.writeId, attempts };
+    const writing = this.#writing(options);
+    const { writeId } = writing;
+    const increment = { key, bucket: options.bucket, repeats: options.repeats };
+    const { value, attempts } = await this.#increments.track(
+      (begin) => this.#runner.performOnKey(incrementCall(key, writing, begin(increment, writeId))),
+      (sent) => [sent.value],
+    );
+    return value.kind === "limited" ? value : { ...value, writeId, attempts };
+  }
+
+  /**
+   * Subtracts `by` from a counter, such as that of a rate limit. Unlike a negative increment, it never creates the
+   * counter: if that has expired or is below `by`, nothing changes and the `kind` is `limited`.
+   */
+  async refund(key: string | Uint8Array, options: RefundOptions = {}): Promise<IncrementResult> {
+    return this.increment(key, refundIncrement(options));
   }
 
   /**
@@ -431,24 +441,24 @@ export class KvClient implements AsyncDisposable {
   ): Promise<readonly (BatchResult | BatchUpdateResult)[]> {
     checkOptions(options);
     const { mintWriteId } = this.#modules;
-    const counters = this.#counters;
-    const { bodyOf, bytes, repeats } = batchBodies(operations, { mintWriteId, counters });
-    const writes = operations.some(({ op }) => op !== "get");
-    const { value, attempts } = await this.#runner.perform({
-      method: "POST",
-      target: "/v1/batch",
-      headers: { "content-type": "application/json" },
-      ...(writes ? { body: undefined, batchBody: bodyOf, bytes } : { body: bodyOf(1) }),
-      writeId: undefined,
-      repeats,
-      timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
-      signal: options.signal,
-      interpret: (response) => interpretBatch(response, operations),
-    });
-    for (const [at, operation] of operations.entries()) {
-      const result = value[at];
-      if (result?.kind === "counted") counters.set(operation, result.etag);
-    }
+    const { value, attempts } = await this.#increments.track(
+      (beginIncrement) => {
+        const { bodyOf, bytes, repeats } = batchBodies(operations, { mintWriteId, beginIncrement });
+        const writes = operations.some(({ op }) => op !== "get");
+        return this.#runner.perform({
+          method: "POST",
+          target: "/v1/batch",
+          headers: { "content-type": "application/json" },
+          ...(writes ? { body: undefined, batchBody: bodyOf, bytes } : { body: bodyOf(1) }),
+          writeId: undefined,
+          repeats,
+          timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
+          signal: options.signal,
+          interpret: (response) => interpretBatch(response, operations),
+        });
+      },
+      (sent) => sent.value.filter((_, at) => operations[at]?.op === "increment"),
+    );
     return value.map((result) =>
       isWritten(result) ? Object.assign(result, { attempts }) : result,
     );

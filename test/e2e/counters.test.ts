@@ -48,6 +48,36 @@ describe("on three nodes", () => {
     expect((await client.get("calls", { bucket })).text()).toBe("4");
   });
 
+  test("1,100 increments with the caller's ids all count, and a retry of an evicted one does not", async () => {
+    const order = (i: number) => client.increment("orders", { bucket, writeId: `order-${i}` });
+    await order(0);
+    await Promise.all(Array.from({ length: 1_099 }, (_, i) => order(i + 1)));
+    await expect(order(0)).rejects.toMatchObject({ code: "increment-unknown" });
+    expect(await run("incr", "orders", "--write-id", "order-0")).toEqual([
+      6,
+      expect.stringContaining("--new-write-id"),
+    ]);
+    const first = ["incr", "orders", "--new-write-id", "mine"];
+    expect(await run(...first)).toEqual([0, "1101\n"]);
+    expect(await run(...first, "--write-id", "mine")).toEqual([0, "1101\n"]);
+    expect(await run(...first, "--write-id", "other")).toEqual([
+      2,
+      expect.stringContaining("different ids"),
+    ]);
+  });
+
+  test("a refund keeps the counter's expiry, and does not recreate an expired counter", async () => {
+    const { expiresAt } = await client.increment("quota", { bucket, by: 3, ttlSeconds: 600 });
+    expect(await client.refund("quota", { bucket, by: 2 })).toMatchObject({ value: 1, expiresAt });
+    await client.touch("quota", { bucket, ttlSeconds: 1 });
+    const isAbsent = async () => (await client.get("quota", { bucket })).kind === "absent";
+    await waitFor("the counter to expire", async () => (await isAbsent()) || undefined);
+    expect(await client.refund("quota", { bucket })).toMatchObject({ kind: "limited", value: 0 });
+    expect(await isAbsent()).toBe(true);
+    for (const by of [0, -1])
+      await expect(client.refund("quota", { bucket, by })).rejects.toThrow("positive integer");
+  });
+
   test("a batch has one result for each touch, increment and delete", async () => {
     for (const key of ["renewed", "kept", "deleted"]) {
       await client.put(key, "text", { bucket, ttlSeconds: 600 });

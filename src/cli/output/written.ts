@@ -5,10 +5,10 @@ import type { Output } from "./output.ts";
 
 /** Chooses the write id before the write is sent, so that a user who interrupts it can be shown how to retry it. */
 export async function withWriteId<T>(
-  { writeId: given }: { readonly writeId?: string },
+  { writeId: given, newWriteId }: { readonly writeId?: string; readonly newWriteId?: string },
   write: (identity: { writeId: string; repeats: boolean }) => Promise<T>,
 ): Promise<T> {
-  const writeId = given ?? crypto.randomUUID();
+  const writeId = given ?? newWriteId ?? crypto.randomUUID();
   try {
     return await write({ writeId, repeats: given !== undefined });
   } catch (error) {

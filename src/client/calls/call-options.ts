@@ -124,7 +124,7 @@ export interface TouchOptions extends StrongWriteOptions {
 }
 
 export interface IncrementOptions extends StrongWriteOptions {
-  /** The integer to add, which may be negative. Default 1. */
+  /** The integer to add, which may be negative. Default 1. To subtract from a counter that expires, use `refund`. */
   readonly by?: number | undefined;
   /** The lowest result to allow. */
   readonly min?: number | undefined;
@@ -133,10 +133,16 @@ export interface IncrementOptions extends StrongWriteOptions {
   /** Time to live in seconds, if this increment creates the counter. Defaults to the bucket's. */
   readonly ttlSeconds?: number | undefined;
   /**
-   * Whether an earlier call with this `writeId` may have reached a node. With your own `writeId` the default is true,
-   * which is always safe but can fail with `increment-unknown` on a hot key. Pass false with an id that is certainly new.
+   * Whether an earlier call with this `writeId` may have reached a node. The default is true if this client has recently
+   * sent the id. Pass true if another client or process may have: an increment that is too old to be recognised then
+   * fails with `increment-unknown` instead of counting twice.
    */
   readonly repeats?: boolean | undefined;
+}
+
+export interface RefundOptions extends Omit<IncrementOptions, "min" | "max" | "ttlSeconds"> {
+  /** The positive integer to subtract. Default 1. */
+  readonly by?: number | undefined;
 }
 
 /**

@@ -5,21 +5,21 @@ import { quorumOf } from "../responses/response.ts";
 import type { HttpResponse, Refusal } from "../responses/response.ts";
 import type { Counted, Limited } from "../responses/results.ts";
 import { updateRefusalOf } from "../responses/update-refusal.ts";
-import type { IncrementOptions } from "./call-options.ts";
+import { checkOptions } from "../arguments.ts";
+import type { IncrementOptions, RefundOptions } from "./call-options.ts";
+import type { EarlierAttempts } from "./increment-history.ts";
 import { writeCall } from "./write-call.ts";
 import type { Identity } from "./write-call.ts";
 
 type Received = Omit<Counted, "writeId" | "attempts"> | Limited;
 
-/** @param after the ETag of a version of the key that the client saw before this call */
 export function incrementCall(
   key: string | Uint8Array,
   { options, ...identity }: Identity & { readonly options: IncrementOptions },
-  after: string | undefined,
+  { repeats, after }: EarlierAttempts,
 ): Call<Received> & Identity {
   const { by = 1, min, max, ttlSeconds: ttl } = options;
   const call = writeCall(key, { options, ...identity }, { increment: by, min, max, ttl });
-  const repeats = mayRepeat(options);
   return {
     ...call,
     method: "POST",
@@ -27,19 +27,23 @@ export function incrementCall(
     headers: {
       ...call.headers,
       "kv-attempt": "1",
-      ...(after !== undefined && !repeats && { "kv-after": after }),
+      ...(after !== undefined && { "kv-after": after }),
     },
     repeats,
     interpret: interpretIncrement,
   };
 }
 
-/** Whether an earlier call may have sent this increment. Only the caller knows that of its own write id. */
-export function mayRepeat({
-  writeId,
-  repeats,
-}: Pick<IncrementOptions, "writeId" | "repeats">): boolean {
-  return repeats ?? (writeId ?? undefined) !== undefined;
+/**
+ * The increment that makes a refund. An absent key counts as 0, so the bound keeps it from creating a counter.
+ * @throws TypeError
+ */
+export function refundIncrement(options: RefundOptions): IncrementOptions {
+  checkOptions(options, ["min"]);
+  const { by = 1 } = options;
+  if (!(by > 0)) throw new TypeError(`a refund's option by takes a positive integer, not ${by}`);
+  // The options may be shared with the increment, whose `max` must not reject a refund.
+  return { ...options, by: -by, min: 0, max: undefined };
 }
 
 /** @returns undefined unless the error says that the increment would cross its bound */

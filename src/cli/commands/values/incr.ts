@@ -16,6 +16,7 @@ interface IncrFlags extends WriteFlags {
   readonly min?: number;
   readonly max?: number;
   readonly ttl?: number;
+  readonly newWriteId?: string;
 }
 
 export function addIncr(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -33,17 +34,26 @@ export function addIncr(program: KvCommand, shell: Shell, wrapAction: ActionWrap
       .argument("[N]", "the integer to add, which may be negative", integer, 1)
       .option("--min <N>", "the lowest result to allow", integer)
       .option("--max <N>", "the highest result to allow", integer)
-      .option("--ttl <SECONDS>", "the TTL, if this increment creates the counter", ttlSeconds),
+      .option("--ttl <SECONDS>", "the TTL, if this increment creates the counter", ttlSeconds)
+      .option(
+        "--new-write-id <ID>",
+        "your own idempotency key for a first attempt; retry with --write-id",
+      ),
   ).examples(
     "kv incr visits -b counters",
     "kv incr stock -3 -b counters --min 0   # only if at least 3 are left",
     "kv incr calls/ada -b counters --max 100 --ttl 60 && echo allowed   # at most 100 a minute",
+    "kv incr calls/ada -1 -b counters --min 0   # a refund: never creates the counter",
   );
   command.action(
     wrapAction(async (output, text: string, by: number, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<IncrFlags>();
       const key = keyOf(text, flags.keyEncoding);
       const { bucket, ifMatch, min, max, ttl, timeout: timeoutMs } = flags;
+      const { newWriteId, writeId = newWriteId } = flags;
+      if (newWriteId !== undefined && writeId !== newWriteId) {
+        throw new CliError(EXIT.usage, "--write-id and --new-write-id name different ids");
+      }
       await using client = await openClient(flags);
       const options = { bucket, ifMatch, by, min, max, timeoutMs, signal: shell.signal };
       const written = await withWriteId(flags, async (identity) => {

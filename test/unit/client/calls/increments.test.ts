@@ -1,4 +1,8 @@
 import { describe, expect, test } from "vitest";
+import {
+  ACKNOWLEDGED_MAX,
+  IncrementHistory,
+} from "../../../../src/client/calls/increment-history.ts";
 import { KvClient } from "../../../../src/client/client.ts";
 import { FakeNode, found, problem } from "../../../support/fakes/fake-node.ts";
 import type { Behaviour, SeenRequest } from "../../../support/fakes/fake-node.ts";
@@ -31,21 +35,60 @@ describe("an increment", () => {
     ]);
   });
 
-  test("under the caller's write id is a retry without an ETag, unless the caller says otherwise", async () => {
-    await using node = await FakeNode.open(counted(1));
+  test("under the caller's write id is a retry only if the client has sent the id or the caller says so", async () => {
+    await using node = await FakeNode.open(counted(1), counted(2));
     await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
     await client.increment("k");
     await client.increment("k", { writeId: "a" });
-    await client.increment("k", { writeId: "b", repeats: false });
+    await client.increment("k", { writeId: "a", bucket: "default" });
+    await client.increment("k", { writeId: "b", repeats: true });
+    await client.increment("other", { writeId: "a" });
     expect(node.requests.slice(1).map(attemptOf)).toEqual([
-      ["2", undefined],
       ["1", '"e1"'],
+      ["2", '"e1"'],
+      ["2", undefined],
+      ["1", undefined],
     ]);
-    const increment = { op: "increment", key: "k" } as const;
-    await errorOf(client.batch([increment, { ...increment, writeId: "c" }]));
-    const { operations } = JSON.parse(String(node.requests.at(-1)?.body));
-    expect(operations).toMatchObject([{ attempt: 1, after: '"e1"' }, { attempt: 2 }]);
-    expect(operations[1]).not.toHaveProperty("after");
+    await errorOf(
+      client.batch(
+        ["a", "c", "c"].map((writeId) => ({ op: "increment" as const, key: "k", writeId })),
+      ),
+    );
+    expect(JSON.parse(String(node.requests[5]?.body)).operations).toMatchObject([
+      { attempt: 2, after: '"e1"' },
+      { attempt: 1, after: '"e2"' },
+      { attempt: 2, after: '"e2"' },
+    ]);
+  });
+
+  test.each([
+    ["write-unknown", ["1", "2", "2"]],
+    ["write-unavailable", ["1", "1", "1"]],
+  ] as const)("that is called again after %s is sent as attempts %j", async (code, attempts) => {
+    await using node = await FakeNode.open(
+      () => problem(code),
+      () => problem("write-unavailable"),
+    );
+    await using client = new KvClient({ endpoints: [node.url], attemptsMax: 1 }, instant().modules);
+    const { writeId } = (await errorOf(client.increment("k"))).data;
+    for (let i = 0; i < 2; i++) await errorOf(client.increment("k", { writeId }));
+    expect(node.requests.map(({ headers }) => headers["kv-attempt"])).toEqual(attempts);
+  });
+
+  test("with an unknown outcome is remembered longer than an acknowledged one", async () => {
+    const history = new IncrementHistory();
+    const isRetry = (writeId: string, kind = "counted"): Promise<boolean> =>
+      history.track(
+        async (begin) => begin({ key: "k" }, writeId).repeats,
+        () => [{ kind }],
+      );
+    await isRetry("lost", "failed");
+    for (let i = 0; i <= ACKNOWLEDGED_MAX; i++) await isRetry(`w${i}`);
+    expect([await isRetry("w1"), await isRetry("w0"), await isRetry("lost")]).toEqual([
+      true,
+      false,
+      true,
+    ]);
   });
 
   test("that can no longer be recognised is not sent again", async () => {
