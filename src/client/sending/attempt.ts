@@ -1,3 +1,4 @@
+import type { Pool } from "undici";
 import { ERRORS, KvError } from "../../core/errors.ts";
 import type { ErrorCode } from "../../core/errors.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
@@ -67,7 +68,7 @@ interface AttemptPlan<T> {
 
 /** Makes one attempt, and updates the endpoint's health before releasing its capacity to the next call. */
 export async function attemptAt<T>(
-  { endpoint, pool, begin, end }: Reservation,
+  { endpoint, begin, end }: Reservation,
   call: Call<T>,
   { timeoutMs, nth, errorsIn }: AttemptPlan<T>,
   { endpoints }: CallContext,
@@ -79,6 +80,7 @@ export async function attemptAt<T>(
     signal?.throwIfAborted();
     const request = requestOf(call, { timeoutMs, attempt: nth });
     const { headers } = endpoint;
+    const pool = poolFor(call, endpoint);
     const exchanged = await exchange({ pool, headers }, request, {
       timeoutMs,
       signal: attemptSignal(call),
@@ -104,6 +106,14 @@ export async function attemptAt<T>(
   } finally {
     end({ from, end: ended });
   }
+}
+
+/** Dispatch in the same tick, or another request may take the idle connection. */
+function poolFor<T>(call: Call<T>, { pool, watchPool, waiterPool, priorityPool }: Endpoint): Pool {
+  if (call.isLongPoll !== true) return pool;
+  if (call.hasPriority !== true) return isWrite(call) ? waiterPool : watchPool;
+  // Any idle connection is better than a new one, which waits in the node's accept queue behind those of new watches.
+  return [priorityPool, waiterPool, pool].find(({ stats }) => stats.free > 0) ?? priorityPool;
 }
 
 function requestOf<T>(

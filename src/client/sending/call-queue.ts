@@ -1,7 +1,6 @@
 // Imported, because the fake timers of an application's tests replace the globals and would hold calls back.
 import { nextTick } from "node:process";
 import { setImmediate as afterIo } from "node:timers";
-import type { Pool } from "undici";
 import type { Refusal } from "../responses/response.ts";
 import type { Call } from "./call.ts";
 import { CallGroups } from "./call-groups.ts";
@@ -41,7 +40,6 @@ export interface AttemptEnd {
 export interface Reservation {
   readonly kind: "single";
   readonly endpoint: Endpoint;
-  readonly pool: Pool;
   /**
    * Call it when the request is sent.
    * @returns the current time
@@ -248,7 +246,6 @@ export class CallQueue {
     const reservation: Reservation = {
       kind: "single",
       endpoint,
-      pool: endpoint.pool,
       begin: () => this.#begin(),
       end: (ended) => {
         this.#groups.release(followers);

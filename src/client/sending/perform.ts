@@ -98,9 +98,7 @@ function reserve<T>(
   call.signal?.throwIfAborted();
   if (call.isLongPoll !== true) return queue.take(call, request);
   const endpoint = endpoints.pick(request.tried);
-  const longPollPool = isWrite(call) ? endpoint.waiterPool : endpoint.watchPool;
-  const pool = call.hasPriority === true ? endpoint.priorityPool : longPollPool;
-  return { kind: "single", endpoint, pool, begin: modules.now, end: () => undefined };
+  return { kind: "single", endpoint, begin: modules.now, end: () => undefined };
 }
 
 /** The error of a call that was never sent. */

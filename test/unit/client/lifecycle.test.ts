@@ -52,6 +52,19 @@ test("a repeated write that the key queue or close() rejects has an unknown outc
   expect(await repeat()).toMatchObject({ code: "unreachable", outcome: "unknown" });
 });
 
+test("a lease reuses the idle connection on which it was acquired", async () => {
+  const clock = await manualClock();
+  await using node = await FakeNode.open(() => ({
+    ...WRITTEN,
+    headers: { ...WRITTEN.headers, etag: '"a-1"' },
+  }));
+  await using client = new KvClient({ endpoints: node.url });
+  const lease = await client.lock("job");
+  await clock.advance(1);
+  await lease.release();
+  expect([node.requests.length, node.connections]).toEqual([2, 1]);
+});
+
 test("long polls on all their connections block no lock, renewal, health check or ordered write", async () => {
   const clock = await manualClock();
   await using node = await FakeNode.open(({ method, query }) => {
