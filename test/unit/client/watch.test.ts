@@ -79,9 +79,10 @@ test.each([
   ["its own", { timeoutMs: 50 }, {}],
   ["that of an attempt", {}, { attemptTimeoutMs: 50 }],
 ])("watch gives a node time to wait, however short %s is", async (_, call, options) => {
+  await manualClock();
   await using node = await FakeNode.open(
     () => found("a"),
-    () => found("b"),
+    () => found("b", { etag: '"e2"' }),
   );
   await using client = new KvClient({ endpoints: [node.url], ...options });
   const watching = client.watch("k", call);
