@@ -2633,6 +2633,14 @@ components:
         node:
           description: The node that responded.
           type: string
+        user:
+          description: The user who sent the request. Absent if the node has no users.
+          type: object
+          required: [name, role]
+          additionalProperties: false
+          properties:
+            name: { type: string }
+            role: { enum: [reader, writer, operator] }
         nodes:
           description: All members, and the coordinator-only nodes that are connected to this node.
           type: array

@@ -60,7 +60,13 @@ export interface WriteRequest extends Traced {
    * Only for a put with `If-None-Match: *` in a strong bucket: while the key has a value, wait in its queue until the
    * timeout. A client that has left by its turn is skipped.
    */
-  readonly wait?: { readonly hasLeft: () => boolean } | undefined;
+  readonly wait?:
+    | {
+        readonly hasLeft: () => boolean;
+        /** Called after each wait. @throws KvError if the client may no longer write the key */
+        readonly checkAccess?: () => void;
+      }
+    | undefined;
   /** Only with a condition: the TTL is an exclusive lease (docs/design/012-leases.md). `wait` implies it. */
   readonly lease?: boolean | undefined;
   /** 2 or more: an earlier attempt of this write may have reached a node. */

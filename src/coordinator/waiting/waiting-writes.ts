@@ -108,6 +108,7 @@ export class WaitingWrites {
       const detail = "this node ended the wait; send the same write id to another node";
       throw new KvError("starting-or-draining", detail, { reason: "draining", writeId });
     }
+    wait?.checkAccess?.();
     if (wait?.hasLeft() !== true) return;
     const detail = "the client closed its connection during the wait; nothing was written";
     throw new KvError("write-unavailable", detail, { writeId });

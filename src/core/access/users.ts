@@ -3,7 +3,7 @@ import { KvError, excerpt } from "../errors.ts";
 import { parseFileJson, withoutExcerpt } from "../encoding/file-json.ts";
 import { Mac } from "../encoding/hash.ts";
 import { isBucketName } from "../ids.ts";
-import type { BucketName } from "../ids.ts";
+import type { BucketName, Key } from "../ids.ts";
 
 /** What a user may do. Each role includes those before it. */
 export const ROLES = ["reader", "writer", "operator"] as const;
@@ -23,6 +23,14 @@ export interface User {
 }
 
 export type Users = ReadonlyMap<User["name"], User>;
+
+/** What a request needs. */
+export interface Permission {
+  readonly role: Role;
+  readonly bucket?: BucketName;
+  /** Only for the audit log: access is granted by bucket. */
+  readonly key?: Key;
+}
 
 /** Stands for every client of a node that has no list of users. */
 export const ANYBODY: User = {
@@ -64,6 +72,14 @@ export function checkAllowed(user: User, role: Role, bucket?: BucketName): void 
 /** Whether the user has access to the bucket. Users do not even see the names of other buckets. */
 export function mayUse({ buckets }: User, bucket: BucketName): boolean {
   return buckets === undefined || buckets.has(bucket);
+}
+
+/**
+ * A reader without buckets exists only to monitor the cluster, and gets all metrics. This is not a role of its own,
+ * because nodes of earlier releases reject a users file with an unknown role.
+ */
+export function isMonitoringUser({ role, buckets }: User): boolean {
+  return role === "reader" && buckets?.size === 0;
 }
 
 /**

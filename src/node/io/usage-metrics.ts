@@ -1,3 +1,4 @@
+import { isMonitoringUser } from "../../core/access/users.ts";
 import type { User } from "../../core/access/users.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { logicalUsage, totalUsage } from "../../core/usage/usage.ts";
@@ -45,9 +46,10 @@ export function showUsageMetrics(
 const NAMES = GAUGES.flatMap(({ bucket, node }) => [METRICS[bucket].name, METRICS[node].name]);
 const USAGE_SERIES = new RegExp(`^(?:${NAMES.join("|")})(?:\\{bucket="(.*)"\\})? .*\\n`, "gm");
 
-/** Removes the usage series that describe buckets to which the user has no access. */
-export function metricsVisibleTo({ buckets }: User, exposition: string): string {
-  if (buckets === undefined) return exposition;
+/** Removes the usage series that describe buckets to which the user has no access, except for a monitoring user. */
+export function metricsVisibleTo(user: User, exposition: string): string {
+  const { buckets } = user;
+  if (buckets === undefined || isMonitoringUser(user)) return exposition;
   return exposition.replaceAll(USAGE_SERIES, (line, bucket: string | undefined) =>
     buckets.has(bucket as BucketName) ? line : "",
   );

@@ -4,11 +4,11 @@ import { latin1Text } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
 import type { Outcome } from "../../../core/errors.ts";
 import { inDoubt } from "../../../core/in-doubt.ts";
-import { ANYBODY } from "../../../core/access/users.ts";
-import type { User } from "../../../core/access/users.ts";
 import { parseTraceparent, traceFields } from "../../../core/trace-context.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { Span, Tracer } from "../../../ports/tracing.ts";
+import { OPEN_ACCESS } from "./access/request-access.ts";
+import type { RequestAccess } from "./access/request-access.ts";
 import { UNCOUNTED_BYTES_MAX } from "./request/client-bytes.ts";
 import type { ClientBytes } from "./request/client-bytes.ts";
 import type { HttpResponder } from "./response/response.ts";
@@ -40,8 +40,8 @@ export class Exchange {
   /** Set if the request is sampled. It ends when the response starts. */
   span: Span | undefined;
   readonly timing = new Timing();
-  /** The user who sent the request; {@link ANYBODY} until it is known. */
-  user: User = ANYBODY;
+  /** Replaced when the request is authenticated. */
+  access: RequestAccess = OPEN_ACCESS;
   /** The security headers for a response with a body. */
   securityHeaders = VALUE_SECURITY_HEADERS;
   /** The request is no longer waiting for earlier requests on its connection. */
@@ -254,6 +254,8 @@ export class Exchange {
   respond(status: number, headers: string[], body?: Uint8Array | string): void {
     // The request was already rejected as malformed or too slow, without the handler's knowledge.
     if (this.#refused) return;
+    // Any read may have waited. A write has taken effect by now, so its client must get the result.
+    if (status < 400 && this.#isRead) this.access.recheck();
     const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
     if (counts && this.#needsBudget && this.request.method === "GET") this.checkCapacity();
     if (!this.#isRequestComplete) this.#discardBody();

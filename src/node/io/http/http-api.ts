@@ -13,6 +13,8 @@ import { certificateRejection } from "../certificates.ts";
 import type { Certificates } from "../certificates.ts";
 import { listen } from "../listen.ts";
 import type { SystemTelemetry } from "../telemetry.ts";
+import { AuditLog } from "./access/audit-log.ts";
+import { UserAccess } from "./access/request-access.ts";
 import { ClientBytes } from "./request/client-bytes.ts";
 import { Cors } from "./response/cors.ts";
 import type { Console } from "./console/console.ts";
@@ -69,7 +71,7 @@ interface HttpApiModules {
   /** Undefined: HTTP without TLS. */
   readonly certificates?: Certificates | undefined;
   /** Undefined if authentication is off. */
-  readonly users?: Pick<KnownUsers, "userOf"> | undefined;
+  readonly users?: Pick<KnownUsers, "isCurrent" | "userOf"> | undefined;
 }
 
 /** The client port: serves API v1 over HTTP or HTTPS, or over both with --tls-optional. */
@@ -80,6 +82,7 @@ export class HttpApi {
   /** Undefined without TLS. */
   readonly #handshakes: Handshakes | undefined;
   readonly #clientBytes: ClientBytes;
+  readonly #audit: AuditLog;
   readonly #cors: Cors;
   readonly #originGuard: OriginGuard;
   readonly #unparsed = new Unparsed({ headerBytesMax: HEADER_BYTES_MAX });
@@ -97,6 +100,7 @@ export class HttpApi {
     const { requestTimeoutMaxMs } = options;
     this.#modules = { ...modules, dates: new HttpDates(), requestTimeoutMaxMs };
     this.#clientBytes = new ClientBytes(options, modules);
+    this.#audit = new AuditLog(modules.telemetry.log);
     this.#cors = new Cors(options);
     const { certificates, users, view } = modules;
     this.#originGuard = new OriginGuard(options, {
@@ -348,12 +352,7 @@ export class HttpApi {
     const { tracer } = this.#modules.telemetry;
     if (tracer?.samples(exchange.traceparent) === true && isTraced(route))
       exchange.trace(tracer, route.path);
-    const rejection = this.#certificateRejections.get(request.socket);
-    if (route.isOpen !== true) {
-      if (rejection !== undefined) throw new KvError("forbidden", rejection);
-      const { users } = this.#modules;
-      if (users !== undefined) exchange.user = users.userOf(request);
-    }
+    if (route.isOpen !== true) this.#authenticate(exchange, route.path);
     if (!route.methods.some((allowed) => allowed === method)) {
       const allow = route.methods.join(", ");
       throw new KvError("method-not-allowed", `this route accepts only ${allow}`, { allow });
@@ -361,6 +360,20 @@ export class HttpApi {
     if (route.isOpen !== true) this.#originGuard.check(request);
     checkBody(request);
     return route.handle(exchange, this.#modules);
+  }
+
+  /** @throws KvError `forbidden` for a rejected certificate, `unauthenticated` */
+  #authenticate(exchange: Exchange, route: string): void {
+    const { request, requestId } = exchange;
+    const rejection = this.#certificateRejections.get(request.socket);
+    if (rejection !== undefined) {
+      const error = new KvError("forbidden", rejection);
+      this.#audit.denied({ request, requestId, route }, error);
+      throw error;
+    }
+    const { users } = this.#modules;
+    if (users === undefined) return;
+    exchange.access = new UserAccess({ request, requestId, route }, { users, audit: this.#audit });
   }
 }
 

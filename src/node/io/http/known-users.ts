@@ -2,11 +2,12 @@ import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { KvError, messageOf } from "../../../core/errors.ts";
+import { userChanges } from "../../../core/access/user-changes.ts";
 import { markOf, parseUsers } from "../../../core/access/users.ts";
 import type { User, Users } from "../../../core/access/users.ts";
 import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
 import type { Clock } from "../../../ports/clock.ts";
-import type { Telemetry } from "../../../ports/telemetry.ts";
+import type { LogFields, Logger, Telemetry } from "../../../ports/telemetry.ts";
 import { certificateNameOf } from "../certificates.ts";
 import { WatchedFiles } from "../files/watched-files.ts";
 import type { RequestHead } from "./request/request-head.ts";
@@ -25,6 +26,7 @@ export class KnownUsers {
   readonly #watched: WatchedFiles<string>;
   readonly #certified = new WeakMap<Socket, string>();
   readonly #secret: ClusterSecret;
+  readonly #log: Logger;
   #byName: Users = new Map();
   /** One fingerprint of the users per accepted secret. */
   #marks: readonly string[] = [];
@@ -32,13 +34,19 @@ export class KnownUsers {
 
   private constructor(file: string, text: string, modules: KnownUsersModules) {
     this.#secret = modules.secret;
+    this.#log = modules.telemetry.log;
     const source = {
       what: "users",
       read: () => readFile(file, "utf8"),
       isSame: (a: string, b: string) => a === b,
-      apply: (renewed: string) => this.#apply(renewed),
+      apply: (renewed: string) => this.#reload(renewed),
     };
     this.#apply(text);
+    // The file may have changed while the node was stopped.
+    this.#log.info(
+      { audit: "users-loaded", userNames: [...this.#byName.keys()] },
+      "the users were loaded",
+    );
     this.#watched = new WatchedFiles(source, text, modules);
   }
 
@@ -85,6 +93,11 @@ export class KnownUsers {
     throw new KvError("unauthenticated", why);
   }
 
+  /** False if the file was reloaded after {@link userOf} returned this user. It is cheaper than hashing the token. */
+  isCurrent(user: User): boolean {
+    return this.#byName.get(user.name) === user;
+  }
+
   #ofToken(authorization: string): User {
     const token = BEARER.exec(authorization)?.[1];
     if (token === undefined)
@@ -110,7 +123,15 @@ export class KnownUsers {
     return name;
   }
 
-  #apply(text: string): { readonly users: number } {
+  #reload(text: string): LogFields {
+    const before = this.#byName;
+    this.#apply(text);
+    for (const change of userChanges(before, this.#byName))
+      this.#log.info(change, "the users file changed");
+    return { users: this.#byName.size };
+  }
+
+  #apply(text: string): void {
     this.#byName = parseUsers(text);
     this.#marks = this.#secret.textsOr("").map((secret) => markOf(this.#byName, secret));
     this.#byToken = new Map(
@@ -118,6 +139,5 @@ export class KnownUsers {
         user.tokenSha256 === undefined ? [] : [[user.tokenSha256, user]],
       ),
     );
-    return { users: this.#byName.size };
   }
 }

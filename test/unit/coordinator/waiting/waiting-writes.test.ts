@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { PLACE_KEPT_MS, TURN_MS } from "../../../../src/coordinator/waiting/wait-queue.ts";
 import { WAITERS_MAX } from "../../../../src/coordinator/waiting/wait-queues.ts";
+import { KvError } from "../../../../src/core/errors.ts";
 import type { WriteRequest } from "../../../../src/ports/operations.ts";
 import { openCounters } from "../../../support/virtual/counters.ts";
 import {
@@ -158,6 +159,21 @@ describe("writes that wait for a key to have no value", () => {
     await handOver(n1);
     expect(granted).toEqual(["w0"]);
     expect((await gone).outcome).toBe("not-applied");
+  });
+
+  test("a waiter whose access was revoked is not granted the key, and delays nobody", async () => {
+    const { cluster, n1, n2, n3, granted, acquire, enqueue, handOver } = await heldLock();
+    let isRevoked = false;
+    const checkAccess = (): void => {
+      if (isRevoked) throw new KvError("unauthenticated", "the user was removed");
+    };
+    const revoked = failureOf(acquire(n2, "revoked", { wait: { ...WAITING.wait, checkAccess } }));
+    await cluster.time.advance(5);
+    await enqueue([n3]);
+    isRevoked = true;
+    await handOver(n1);
+    expect(granted).toEqual(["w0"]);
+    expect(await revoked).toMatchObject({ code: "unauthenticated", outcome: "not-applied" });
   });
 
   test("a waiter whose coordinator has crashed delays the next one by one turn", async () => {

@@ -38,6 +38,8 @@ export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<
   // The request was rejected while its body was arriving. Later chunks were discarded, so the body is incomplete.
   if (exchange.response === "sent")
     throw new KvError("request-timeout", "the request was rejected while its body was arriving");
+  // The client decides how long its body takes to arrive.
+  exchange.access.recheck();
   return body;
 }
 

@@ -5,7 +5,6 @@ import { KvError } from "../../../../core/errors.ts";
 import { inDoubt } from "../../../../core/in-doubt.ts";
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { hasMoreJsonParts } from "../../../../core/encoding/json-parts.ts";
-import { checkAllowed } from "../../../../core/access/users.ts";
 import type { BatchItem, BatchResult, Operations } from "../../../../ports/operations.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
 import { BatchItemParser } from "./batch-items.ts";
@@ -74,6 +73,8 @@ export async function handleBatch(
         "internal",
         "an item of the batch has no result, so any of its writes may or may not have been applied",
       );
+    const denial = item instanceof KvError ? undefined : readDenial(item, exchange);
+    if (denial !== undefined) return { kind: "failed", error: denial };
     const isInDoubt = result.kind === "failed" && isRepeated(requested[at], attempt);
     return isInDoubt ? { ...result, error: inDoubt(result.error) } : result;
   });
@@ -120,12 +121,24 @@ function itemOf(
   operation: unknown,
   position: number,
   parser: BatchItemParser,
-  { user }: Exchange,
+  { access }: Exchange,
 ): BatchItem | KvError {
   try {
     const item = parser.parse(operation, position);
-    checkAllowed(user, item.kind === "write" ? "writer" : "reader", item.bucket);
+    const { kind, bucket, key } = item;
+    access.authorize({ role: kind === "write" ? "writer" : "reader", bucket, key });
     return item;
+  } catch (error) {
+    if (error instanceof KvError) return error;
+    throw error;
+  }
+}
+
+/** Withholds the result of a read if its user has lost access while the batch ran. */
+function readDenial({ kind, bucket, key }: BatchItem, { access }: Exchange): KvError | undefined {
+  try {
+    if (kind === "read") access.recheck({ role: "reader", bucket, key });
+    return undefined;
   } catch (error) {
     if (error instanceof KvError) return error;
     throw error;

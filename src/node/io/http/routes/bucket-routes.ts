@@ -5,7 +5,7 @@ import { parseBucketName } from "../../../../core/ids.ts";
 import type { BucketName } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { propertiesJson } from "../../../../core/layout/config-json.ts";
-import { checkAllowed, mayUse } from "../../../../core/access/users.ts";
+import { mayUse } from "../../../../core/access/users.ts";
 import type { User } from "../../../../core/access/users.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
@@ -22,7 +22,7 @@ export async function handleBuckets(
 ): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
   await operations.caughtUp("not-applied", timeoutMs);
-  respondJson(exchange, allJson(view.clusterConfig, exchange.user));
+  respondJson(exchange, allJson(view.clusterConfig, exchange.access.user));
 }
 
 /** `GET | PUT | DELETE /v1/buckets/{bucket}` */
@@ -42,7 +42,7 @@ export async function handleBucket(exchange: Exchange, modules: ConfigRouteModul
     const changed = await changeConfig(exchange, modules, { requested, timeoutMs });
     return respondJson(exchange, oneJson(changed, name));
   }
-  checkAllowed(exchange.user, "reader", name);
+  exchange.access.authorize({ role: "reader", bucket: name });
   await modules.operations.caughtUp("not-applied", timeoutMs);
   respondJson(exchange, oneJson(modules.view.clusterConfig, name));
 }

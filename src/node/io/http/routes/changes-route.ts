@@ -1,5 +1,4 @@
 import { EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
-import { checkAllowed } from "../../../../core/access/users.ts";
 import { LIST_LIMIT_MAX } from "../../../../ports/operations.ts";
 import type { ChangesRequest } from "../../../../ports/operations.ts";
 import { changeJson } from "../response/change-json.ts";
@@ -27,7 +26,7 @@ export async function handleChanges(
 ): Promise<void> {
   const { request, requestId, traceparent, span } = exchange;
   const { bucket, query } = parseChangesTarget(request.url ?? "");
-  checkAllowed(exchange.user, "reader", bucket);
+  exchange.access.authorize({ role: "reader", bucket });
   checkKvHeaders(request);
   checkConditionals(request, "read");
   const isStream = request.headers.accept?.toLowerCase().includes(STREAM_TYPE) === true;

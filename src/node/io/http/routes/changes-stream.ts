@@ -1,5 +1,4 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
-import { checkAllowed } from "../../../../core/access/users.ts";
 import { RecentlyDelivered } from "../../../../core/limits/recently-delivered.ts";
 import { latin1Text } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
@@ -7,7 +6,6 @@ import type { ChangesRequest, ChangesResult, Operations } from "../../../../port
 import { changeJson } from "../response/change-json.ts";
 import { problemJson } from "../response/problem.ts";
 import type { Exchange } from "../exchange.ts";
-import type { KnownUsers } from "../known-users.ts";
 
 export const STREAM_TYPE = "text/event-stream";
 
@@ -30,8 +28,6 @@ type StreamRequest = Omit<ChangesRequest, "waitMs" | "timeoutMs">;
 
 export interface StreamModules {
   readonly operations: Pick<Operations, "changes">;
-  /** Undefined if authentication is off. */
-  readonly users?: Pick<KnownUsers, "userOf"> | undefined;
 }
 
 /** Streams one server-sent event per change (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
@@ -86,16 +82,14 @@ function isTransient(error: unknown): boolean {
 async function nextPage(
   exchange: Exchange,
   requested: Omit<ChangesRequest, "timeoutMs">,
-  { operations, users }: StreamModules,
+  { operations }: StreamModules,
 ): Promise<ChangesResult> {
-  const { request } = exchange;
   const begun = performance.now();
   for (;;) {
     try {
       if (requested.withValues) exchange.checkCapacity();
       const page = await operations.changes({ ...requested, timeoutMs: undefined });
-      // Check again: the user's access may have been revoked during the wait.
-      if (users !== undefined) checkAllowed(users.userOf(request), "reader", requested.bucket);
+      exchange.access.recheck();
       return page;
     } catch (error) {
       const isLate = performance.now() - begun + RETRY_INTERVAL_MS > RETRY_MS_MAX;

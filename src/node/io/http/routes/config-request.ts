@@ -5,7 +5,6 @@ import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { changeJson } from "../../../../core/layout/config-change.ts";
 import type { ConfigChange } from "../../../../core/layout/config-change.ts";
 import type { PlanChange } from "../../../../core/layout/plan.ts";
-import { checkAllowed } from "../../../../core/access/users.ts";
 import { traceFields } from "../../../../core/trace-context.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { Operations } from "../../../../ports/operations.ts";
@@ -30,7 +29,7 @@ export interface ConfigRouteModules {
 
 /** Changes the cluster configuration, and logs which user requested it. */
 export async function changeConfig(
-  { requestId, traceparent, span, user }: Exchange,
+  { requestId, traceparent, span, access }: Exchange,
   { change, telemetry, view }: ConfigRouteModules,
   {
     requested,
@@ -40,7 +39,8 @@ export async function changeConfig(
   if (requested.kind === "plan") checkDead(requested, view);
   const clusterConfig = await change(requested, timeoutMs);
   const made = {
-    user: user.name,
+    audit: "config-changed",
+    user: access.user.name,
     requestId,
     traceparent,
     ...traceFields(span, traceparent),
@@ -77,11 +77,11 @@ export function checkDead(
  * @throws KvError `forbidden`, `parameter-invalid`, `header-invalid`
  */
 export function parseConfigRequest(
-  { request, user }: Exchange,
+  { request, access }: Exchange,
   kind: "document" | "removal" = "document",
 ): Pick<Parameters, "acceptDataLoss" | "dead" | "timeoutMs"> & { readonly path: string } {
   const { method } = request;
-  if (method === "PUT" || method === "DELETE") checkAllowed(user, "operator");
+  if (method === "PUT" || method === "DELETE") access.authorize({ role: "operator" });
   const { path, query } = splitTarget(request.url ?? "");
   const { acceptDataLoss, dead, timeoutMs } = parseQuery(query, kind);
   checkKvHeaders(request);

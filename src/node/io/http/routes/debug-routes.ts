@@ -1,6 +1,5 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { checkAllowed } from "../../../../core/access/users.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { ACTIVITY_SECONDS, PROFILE_SECONDS } from "../../../../ports/debug.ts";
 import type { Activity, DebugState, ProfileKind } from "../../../../ports/debug.ts";
@@ -33,7 +32,10 @@ export function profileHandler(
     const seconds = requestedSeconds(exchange) ?? PROFILE_SECONDS;
     const profile = await diagnostics.profiler.record(kind, () => {
       // The profiler slows the node, so the log must be able to explain that.
-      telemetry.log.info({ kind, seconds, user: exchange.user.name }, "a profile was started");
+      telemetry.log.info(
+        { kind, seconds, user: exchange.access.user.name },
+        "a profile was started",
+      );
       return measurementEnd(exchange, seconds, view);
     });
     respond(exchange, profile);
@@ -81,14 +83,14 @@ export async function showActivity(
 
 /** `GET /v1/debug/state`: the options without secrets, facts about the process, and recent log lines. */
 export function showDebugState(exchange: Exchange, { diagnostics, view }: DebugRouteModules): void {
-  checkAllowed(exchange.user, "operator");
+  exchange.access.authorize({ role: "operator" });
   checkPlain(exchange);
   respond(exchange, { node: view.id, ...diagnostics.state } satisfies DebugState);
 }
 
 /** @throws KvError `forbidden`, `parameter-invalid`, `header-invalid` */
-function requestedSeconds({ request, user }: Exchange): number | undefined {
-  checkAllowed(user, "operator");
+function requestedSeconds({ request, access }: Exchange): number | undefined {
+  access.authorize({ role: "operator" });
   checkKvHeaders(request);
   return parseQuery(splitTarget(request.url ?? "").query, "measurement").seconds;
 }

@@ -1,4 +1,3 @@
-import { checkAllowed } from "../../../../core/access/users.ts";
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { DEV_ACTIONS } from "../../../../ports/dev-nodes.ts";
@@ -17,8 +16,8 @@ export interface DevRouteModules {
 
 /** `POST /v1/dev/{node}`: kills, pauses, resumes or starts a node that `kv dev` runs. */
 export async function handleDev(exchange: Exchange, { dev }: DevRouteModules): Promise<void> {
-  const { request, user } = exchange;
-  checkAllowed(user, "operator");
+  const { request, access } = exchange;
+  access.authorize({ role: "operator" });
   const { path, query } = splitTarget(request.url ?? "");
   parseQuery(query, "plain");
   checkKvHeaders(request);

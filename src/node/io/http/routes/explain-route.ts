@@ -6,7 +6,6 @@ import { msOfTimestamp, TIMESTAMPS_PER_MS } from "../../../../core/hlc.ts";
 import type { HlcTimestamp } from "../../../../core/hlc.ts";
 import { epochHashText } from "../../../../core/layout/layout.ts";
 import type { Member } from "../../../../core/layout/layout.ts";
-import { checkAllowed } from "../../../../core/access/users.ts";
 import { dotText } from "../../../../core/version/dot.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { ExplainResult, Operations, Placement } from "../../../../ports/operations.ts";
@@ -35,7 +34,7 @@ export async function explainKey(
   { bucket, key, query }: KeyTarget,
   { operations, view }: ExplainModules,
 ): Promise<void> {
-  checkAllowed(exchange.user, "operator");
+  exchange.access.authorize({ role: "operator" });
   checkKvHeaders(exchange.request);
   checkConditionals(exchange.request, "read");
   const { explain, timeoutMs } = parseQuery(query, "explain");

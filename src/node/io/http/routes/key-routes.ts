@@ -1,6 +1,5 @@
 import { KvError } from "../../../../core/errors.ts";
 import { msOfTimestamp } from "../../../../core/hlc.ts";
-import { checkAllowed } from "../../../../core/access/users.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type {
@@ -60,8 +59,9 @@ export function handleKey(exchange: Exchange, modules: KeyRouteModules): Promise
   const { method, url = "" } = exchange.request;
   const target = parseKeyTarget(url);
   const isWrite = method !== "GET" && method !== "HEAD";
-  checkAllowed(exchange.user, isWrite ? "writer" : "reader", target.bucket);
-  modules.diagnostics.hotKeys.count(target.bucket, target.key, isWrite ? "writes" : "reads");
+  const { bucket, key } = target;
+  exchange.access.authorize({ role: isWrite ? "writer" : "reader", bucket, key });
+  modules.diagnostics.hotKeys.count(bucket, key, isWrite ? "writes" : "reads");
   if (method === "PUT") return putKey(exchange, target, modules);
   if (method === "DELETE") return deleteKey(exchange, target, modules);
   if (method === "PATCH") return touchKey(exchange, target, modules);
@@ -105,6 +105,8 @@ async function getKey(
         (found) => exchange.hasClientClosed || hasChanged(request, found),
       )
     : await operations.read(requested);
+  // A 404 also reveals something: that the key was deleted during the wait.
+  exchange.access.recheck();
   if (dot !== undefined) {
     // The client was shown one sibling and has not seen the others, so it gets no context.
     const version = siblingOf(result, dot);
@@ -273,7 +275,9 @@ function writeRequestOf(
     context: contextOf(request),
     condition: conditionOf(request),
     lease,
-    wait: wait ? { hasLeft: () => exchange.hasClientClosed } : undefined,
+    wait: wait
+      ? { hasLeft: () => exchange.hasClientClosed, checkAccess: () => exchange.access.recheck() }
+      : undefined,
     session: sessionOf(request),
   };
 }

@@ -3,7 +3,6 @@ import { KvError } from "../../../../core/errors.ts";
 import type { Key } from "../../../../core/ids.ts";
 import { beginsWith } from "../../../../core/listing/key-range.ts";
 import type { ListedMetadata } from "../../../../core/listing/listed-metadata.ts";
-import { checkAllowed } from "../../../../core/access/users.ts";
 import { LIST_LIMIT_MAX } from "../../../../ports/operations.ts";
 import type { Operations, ReadResult } from "../../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
@@ -27,7 +26,7 @@ export async function handleList(
 ): Promise<void> {
   const { request, requestId, traceparent, span } = exchange;
   const { bucket, query } = parseListTarget(request.url ?? "");
-  checkAllowed(exchange.user, "reader", bucket);
+  exchange.access.authorize({ role: "reader", bucket });
   checkKvHeaders(request);
   checkConditionals(request, "read");
   const { prefix = EMPTY_BYTES, from, cursor, ...parameters } = parseQuery(query, "list");

@@ -41,7 +41,11 @@ export async function metrics(exchange: Exchange, { telemetry }: NodeRouteModule
   checkPlain(exchange);
   exchange.respondOverBudget();
   const { body, contentType } = await telemetry.scrape();
-  exchange.respond(200, ["Content-Type", contentType], metricsVisibleTo(exchange.user, body));
+  exchange.respond(
+    200,
+    ["Content-Type", contentType],
+    metricsVisibleTo(exchange.access.user, body),
+  );
 }
 
 export function showCluster(exchange: Exchange, { view }: NodeRouteModules): void {
@@ -49,7 +53,7 @@ export function showCluster(exchange: Exchange, { view }: NodeRouteModules): voi
   exchange.respondOverBudget();
   respondJson(exchange, {
     ...clusterJson(view),
-    ...bucketsJson(view.clusterConfig, exchange.user),
+    ...bucketsJson(view.clusterConfig, exchange.access.user),
   });
 }
 

@@ -1,3 +1,4 @@
+import { ANYBODY } from "../../../../core/access/users.ts";
 import { utf8 } from "../../../../core/encoding/bytes.ts";
 import type { DevNodes } from "../../../../ports/dev-nodes.ts";
 import type { NodeView, ProcessView } from "../../../../ports/node-view.ts";
@@ -25,12 +26,14 @@ export async function showNodes(
   const reports = await view.reports();
   const own = nodeReport(view, traffic.recent, process());
   // Only this node lists the buckets: the other lists would be identical, and there may be thousands.
-  const status = { ...own.status, ...bucketsJson(view.clusterConfig, exchange.user) };
+  const status = { ...own.status, ...bucketsJson(view.clusterConfig, exchange.access.user) };
   const ids = view.clusterConfig.layout.members.map(({ id }) => id);
   const nodes = [{ ...own, status }, ...reports.map(peerReport)].toSorted(
     (a, b) => placeOf(a.node, ids) - placeOf(b.node, ids),
   );
-  const text = utf8(`${JSON.stringify({ node: view.id, nodes, dev: dev.all ?? null })}\n`);
+  const caller = exchange.access.user;
+  const user = caller === ANYBODY ? undefined : { name: caller.name, role: caller.role };
+  const text = utf8(`${JSON.stringify({ node: view.id, user, nodes, dev: dev.all ?? null })}\n`);
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   // Open consoles poll this route, and the response compresses well.
   const coding = codingFor(exchange.request);

@@ -1,4 +1,3 @@
-import { checkAllowed } from "../../../../core/access/users.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../core/layout/config-change.ts";
 import { ownershipOf } from "../../../../core/plans/ownership.ts";
@@ -14,7 +13,8 @@ import { respondJson } from "./node-routes.ts";
 /** `GET | POST | DELETE /v1/plan`: responds once the rebalance has started; it continues in the background. */
 export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
   const { method } = exchange.request;
-  checkAllowed(exchange.user, "operator");
+  // `parseConfigRequest` authorizes a DELETE.
+  if (method !== "DELETE") exchange.access.authorize({ role: "operator" });
   const { timeoutMs } = parseConfigRequest(exchange);
   if (method === "DELETE" || method === "POST") checkConditionals(exchange.request, "write");
   if (method === "DELETE") {

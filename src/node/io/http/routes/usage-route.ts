@@ -11,7 +11,7 @@ export async function showUsage(exchange: Exchange, { view }: NodeRouteModules):
   exchange.respondOverBudget();
   const responses = await view.usage(timeoutMs);
   const names = [...view.clusterConfig.buckets.keys()].filter((name) =>
-    mayUse(exchange.user, name),
+    mayUse(exchange.access.user, name),
   );
   respondJson(exchange, clusterUsage(names.toSorted(), responses));
 }

@@ -1,0 +1,71 @@
+import { ANYBODY, checkAllowed } from "../../../../core/access/users.ts";
+import type { Permission, User } from "../../../../core/access/users.ts";
+import { KvError } from "../../../../core/errors.ts";
+import type { KnownUsers } from "../known-users.ts";
+import type { AuditedRequest, AuditLog } from "./audit-log.ts";
+
+/**
+ * Decides what one request may do, by the users file as it is at the time of each call. Both methods throw KvError
+ * `unauthenticated` or `forbidden`.
+ */
+export interface RequestAccess {
+  /** The user at the latest check. */
+  readonly user: User;
+  authorize(permission: Permission): void;
+  /**
+   * Repeats a check after a wait, during which the user may have been removed or restricted.
+   * @param permission by default, the one that was authorized last
+   */
+  recheck(permission?: Permission): void;
+}
+
+/** For a node without users, and for the routes that need none. */
+export const OPEN_ACCESS: RequestAccess = { user: ANYBODY, authorize: () => {}, recheck: () => {} };
+
+interface UserAccessModules {
+  readonly users: Pick<KnownUsers, "isCurrent" | "userOf">;
+  readonly audit: AuditLog;
+}
+
+/** The access of an authenticated user. It writes its decisions to the audit log. */
+export class UserAccess implements RequestAccess {
+  readonly #audited: AuditedRequest;
+  readonly #modules: UserAccessModules;
+  #user: User;
+  #permission: Permission | undefined;
+
+  /** @throws KvError `unauthenticated` */
+  constructor(audited: AuditedRequest, modules: UserAccessModules) {
+    this.#audited = audited;
+    this.#modules = modules;
+    this.#user = this.#check(undefined, undefined);
+  }
+
+  get user(): User {
+    return this.#user;
+  }
+
+  authorize(permission: Permission): void {
+    this.recheck(permission);
+    this.#permission = permission;
+    if (this.#user.role === "operator")
+      this.#modules.audit.allowed(this.#audited, this.#user, permission);
+  }
+
+  recheck(permission: Permission | undefined = this.#permission): void {
+    this.#user = this.#check(this.#user, permission);
+  }
+
+  #check(known: User | undefined, permission: Permission | undefined): User {
+    const { audit, users } = this.#modules;
+    let user = known;
+    try {
+      if (user === undefined || !users.isCurrent(user)) user = users.userOf(this.#audited.request);
+      if (permission !== undefined) checkAllowed(user, permission.role, permission.bucket);
+      return user;
+    } catch (error) {
+      if (error instanceof KvError) audit.denied(this.#audited, error, user, permission);
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,189 @@
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { request } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { ClusterSecret } from "../../../../src/core/access/cluster-secret.ts";
+import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
+import { KvError } from "../../../../src/core/errors.ts";
+import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
+import { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
+import { systemClock } from "../../../../src/node/io/system-clock.ts";
+import type { Clock } from "../../../../src/ports/clock.ts";
+import type { Operations } from "../../../../src/ports/operations.ts";
+import type { LogFields } from "../../../../src/ports/telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { waitFor } from "../../../support/processes/real-kv.ts";
+import { changes, fetchFrom, openApi } from "./api.ts";
+
+const TOKEN = "token-of-ada";
+const AUTHORIZED = { authorization: `Bearer ${TOKEN}` };
+const ADA = { role: "operator", tokenSha256: createHash("sha256").update(TOKEN).digest("hex") };
+const SIZES = 'kv_bucket_keys{bucket="app"} 1\nkv_stored_keys 1\n';
+/** How the operations end that access control has let through. */
+const EXECUTED = new KvError("condition-unmet", "the operation was executed");
+
+let file: string;
+let telemetry: RecordingTelemetry;
+let users: KnownUsers;
+let api: HttpApi;
+let duringWait: () => Promise<void>;
+
+const operations: Partial<Operations> = {
+  caughtUp: () => duringWait(),
+  watch: async () => {
+    await duringWait();
+    const quorum = { needed: 2, acked: 2, epoch: 1 };
+    return { version: undefined, expired: false, siblings: [], context: undefined, quorum };
+  },
+  changes: async () => {
+    await duringWait();
+    return { changes: [], cursor: "c", isCurrent: true };
+  },
+  write: async ({ wait }) => {
+    await duringWait();
+    wait?.checkAccess?.();
+    throw EXECUTED;
+  },
+  batch: async ({ items }) => {
+    await duringWait();
+    return items.map(() => ({ kind: "failed", error: EXECUTED }));
+  },
+};
+
+beforeEach(async () => {
+  file = join(await mkdtemp(join(tmpdir(), "quorate-access-")), "users.json");
+  await writeFile(file, JSON.stringify({ users: { ada: ADA } }));
+  telemetry = new RecordingTelemetry();
+  const clock: Clock = { ...systemClock, after: (_ms, poll) => systemClock.after(10, poll) };
+  users = await KnownUsers.open(file, { clock, telemetry, secret: new ClusterSecret("s3cret") });
+  users.watch();
+  duringWait = async () => {};
+  const scrape = async () => ({ body: SIZES, contentType: "text/plain" });
+  const view = { bucket: () => ({ ...defaultBucketProperties(3), mode: "strong" as const }) };
+  api = await openApi({ view, telemetry, users, operations, scrape, change: changes() });
+});
+afterEach(async () => {
+  users.close();
+  await api.drain();
+  await rm(join(file, ".."), { recursive: true });
+});
+
+async function setUsers(all: object): Promise<void> {
+  const { mark } = users;
+  await writeFile(file, JSON.stringify({ users: all }));
+  await waitFor("the file is reloaded", () => users.mark !== mark || undefined);
+}
+
+function send(line: string, init: RequestInit = {}): Promise<Response> {
+  const [method = "", path = ""] = line.split(" ");
+  return fetchFrom(api, path, { method, headers: AUTHORIZED, ...init });
+}
+
+function audited(event: string): readonly LogFields[] {
+  return telemetry.lines.map(({ fields }) => fields).filter(({ audit }) => audit === event);
+}
+
+describe.each([
+  ["is removed", {}, 401],
+  ["gets another token", { ada: { ...ADA, tokenSha256: "0".repeat(64) } }, 401],
+  ["loses the bucket", { ada: { ...ADA, role: "writer", buckets: ["other"] } }, 403],
+])("if the user %s", (_, changed, status) => {
+  test.each([
+    "GET /v1/kv/app/k?wait",
+    "GET /v1/changes/app?wait",
+    "PUT /v1/kv/app/k?wait",
+    "GET /v1/plan",
+  ])("while %s waits, it is denied and logged", async (line) => {
+    duringWait = () => setUsers(changed);
+    expect((await send(line)).status).toBe(status);
+    expect(audited("denied")).toMatchObject([{ user: "ada" }]);
+  });
+
+  test.each(["/v1/kv/app/k", "/v1/buckets/app"])(
+    "before the body of PUT %s arrives, it is denied",
+    async (path) => {
+      const headers = { ...AUTHORIZED, expect: "100-continue" };
+      const upload = request({ ...api.address, method: "PUT", path, headers, agent: false });
+      await once(upload, "continue");
+      await setUsers(changed);
+      const [response] = await once(upload.end("{}"), "response");
+      expect(response.resume().statusCode).toBe(status);
+    },
+  );
+
+  test("while a batch runs, its reads are denied and its writes keep their results", async () => {
+    duringWait = () => setUsers(changed);
+    const body = JSON.stringify({ operations: ["get", "delete"].map((op) => ({ op, key: op })) });
+    expect(await (await send("POST /v1/batch", { body })).json()).toMatchObject({
+      results: [{ status }, { status: EXECUTED.status }],
+    });
+  });
+});
+
+test.each([
+  ["PUT /v1/kv/app/k?wait", 403],
+  ["GET /v1/changes/app?wait", 200],
+])("if the user becomes a reader while %s waits, the status is %i", async (line, status) => {
+  duringWait = () => setUsers({ ada: { ...ADA, role: "reader" } });
+  expect((await send(line)).status).toBe(status);
+});
+
+test.each([
+  ["reader", [], SIZES],
+  ["reader", ["other"], ""],
+  ["writer", [], ""],
+])("a %s of the buckets %j gets the size metrics %j, and no key", async (role, buckets, sizes) => {
+  await setUsers({ ada: { ...ADA, role, buckets } });
+  expect(await (await send("GET /metrics")).text()).toBe(sizes);
+  expect((await send("GET /v1/kv/app/k")).status).toBe(403);
+});
+
+test("GET /v1/nodes names the user and the role, and nothing else of the user", async () => {
+  expect(await (await send("GET /v1/nodes")).json()).toHaveProperty("user", {
+    name: "ada",
+    role: "operator",
+  });
+});
+
+describe("the audit log", () => {
+  test("has an operator's requests without key or token, and no status polls", async () => {
+    for (const line of [
+      "GET /v1/nodes",
+      "GET /v1/debug/state",
+      "DELETE /v1/kv/app/private-key",
+      "DELETE /v1/plan",
+    ])
+      await send(line);
+    expect(audited("allowed")).toMatchObject([
+      { user: "ada", address: "127.0.0.1", route: "/v1/debug/state" },
+      { method: "DELETE", bucket: "app", keyHash: expect.any(String) },
+      { route: "/v1/plan" },
+    ]);
+    expect(JSON.stringify(telemetry.lines)).not.toMatch(/private-key|token-of-ada/);
+  });
+
+  test("names the users that were added, changed and removed, and no others", async () => {
+    await setUsers({ ada: ADA, bob: { role: "writer" } });
+    await setUsers({ bob: { role: "reader", buckets: ["app"] } });
+    expect(audited("users-loaded")).toMatchObject([{ userNames: ["ada"] }]);
+    expect(audited("user-added")).toMatchObject([{ user: "bob", role: "writer", buckets: ["*"] }]);
+    expect(audited("user-changed")).toMatchObject([{ user: "bob", changed: ["role", "buckets"] }]);
+    expect(audited("user-removed")).toMatchObject([{ user: "ada" }]);
+    expect(JSON.stringify(telemetry.lines)).not.toContain(ADA.tokenSha256);
+  });
+
+  test("omits repeated denials, but no change of the cluster and no denial of another user", async () => {
+    for (let count = 0; count < 30; count += 1) {
+      await send(`PUT /v1/buckets/b${count}`, { headers: {} });
+      await send(`PUT /v1/buckets/b${count}`);
+    }
+    expect(audited("denied").length).toBeLessThan(30);
+    expect(audited("allowed")).toHaveLength(30);
+    await setUsers({ ada: { ...ADA, role: "writer" } });
+    await send("PUT /v1/buckets/app");
+    expect(audited("denied").at(-1)).toMatchObject({ user: "ada", code: "forbidden" });
+  });
+});
