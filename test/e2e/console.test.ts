@@ -120,23 +120,36 @@ describe.skipIf(!needs("openssl"))(
       ]);
     });
 
-    test.skipIf(!needs("chromium"))("a reader logs in, and sees his own buckets", async () => {
-      const browser = await openBrowser();
-      try {
-        const page = await browser.newPage({ ignoreHTTPSErrors: true });
-        page.setDefaultTimeout(60_000);
-        await page.goto(`${cluster.node("n1").url}/#/cluster/buckets`);
-        await page.getByLabel("Token").fill("wrong");
-        await page.getByRole("button", { name: "Log in" }).click();
-        await page.getByText("Invalid token").waitFor();
-        await page.getByLabel("Token").fill(reader);
-        await page.getByRole("button", { name: "Log in" }).click();
-        await page.getByText("carts").first().waitFor();
-        expect(await page.getByText("default", { exact: true }).count()).toBe(0);
-      } finally {
-        await browser.close();
-      }
-    });
+    test.skipIf(!needs("chromium"))(
+      "a reader logs in, and sees the user name, the permitted buckets and no write buttons",
+      async () => {
+        const browser = await openBrowser();
+        try {
+          const page = await browser.newPage({ ignoreHTTPSErrors: true });
+          page.setDefaultTimeout(60_000);
+          await page.goto(`${cluster.node("n1").url}/#/cluster/buckets`);
+          await page.getByText("kv user add").waitFor();
+          await page.getByLabel("Token").fill("wrong");
+          await page.getByRole("button", { name: "Log in" }).click();
+          await page.getByText("Invalid token").waitFor();
+          await page.getByLabel("Token").fill(reader);
+          await page.getByRole("button", { name: "Log in" }).click();
+          await page.getByText("carts").first().waitFor();
+          expect(await page.getByText("default", { exact: true }).count()).toBe(0);
+          await page.getByTitle("Logged in as shop (reader)").waitFor();
+          const { url } = cluster.node("n1");
+          const headers = { authorization: `Bearer ${operator}` };
+          await fetch(`${url}/v1/kv/carts/k`, { method: "PUT", body: "v", headers });
+          await page.goto(`${url}/#/keys/carts/k`);
+          await page.getByRole("button", { name: "Download" }).waitFor();
+          expect(
+            await page.getByText(/^(New key|Edit|Replace|Change expiry|Delete)$/).count(),
+          ).toBe(0);
+        } finally {
+          await browser.close();
+        }
+      },
+    );
 
     test.skipIf(!needs("chromium"))(
       "a browser takes the page, and the page may read and write",

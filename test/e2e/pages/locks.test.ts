@@ -44,3 +44,32 @@ test.skipIf(!needs("chromium"))(
     expect(await holder()).toBeUndefined();
   },
 );
+
+test.skipIf(!needs("chromium"))(
+  "the console lists a renewed key as live, and warns before it releases a key that may be no lock",
+  async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 60_000 });
+    await client.putBucket(bucket, { mode: "strong" });
+    for (const key of ["ended", "renewed"]) await client.put(key, "1", { bucket, ttlSeconds: 600 });
+    await using browser = await openBrowser();
+    const page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    const row = (key: string) => page.getByRole("listitem").filter({ hasText: key });
+    await page.goto(`${cluster.urls[0]}/#/keys/locks/renewed?pane=lock`);
+    await row("renewed").getByText("TTL").waitFor();
+
+    await client.put("renewed", "1", { bucket, ttlSeconds: 7_200 });
+    await client.delete("ended", { bucket });
+    await page.clock.setFixedTime(Date.now() + 601_000);
+    await row("ended").getByText("expired").waitFor();
+    await row("renewed")
+      .getByText(/TTL \d/)
+      .waitFor();
+
+    await page.getByRole("button", { name: "Force release" }).click();
+    expect(await page.getByRole("dialog").innerText()).toMatch(
+      /may not be a lock.*deletes the key/s,
+    );
+  },
+);

@@ -1,7 +1,7 @@
 import "./cluster.css";
 import { useEffect } from "preact/hooks";
-import { token } from "../../parts/request.ts";
 import { linkTo, place } from "../frame/place.ts";
+import { isOperator } from "../node/user.ts";
 import { Buckets } from "./buckets/buckets.tsx";
 import { newest } from "./known.ts";
 import { MembersTab } from "./members-tab.tsx";
@@ -16,7 +16,7 @@ export function Cluster() {
     const abort = new AbortController();
     void refreshPlan(abort.signal);
     return () => abort.abort();
-  }, [version, token.value]);
+  }, [version, isOperator.value]);
   return (
     <>
       <h1 class="unseen">Cluster</h1>

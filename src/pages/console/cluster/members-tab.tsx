@@ -1,10 +1,10 @@
 import { Empty } from "../../parts/notice.tsx";
+import { isOperator } from "../node/user.ts";
 import { newest } from "./known.ts";
 import { Members } from "./members/members.tsx";
 import { drafted } from "./plan/drafted.ts";
 import { PlanEditor } from "./plan/editor.tsx";
 import { InProgress } from "./plan/in-progress.tsx";
-import { isOperator } from "./plan/current.ts";
 import { RingCard } from "./ring/ring-card.tsx";
 
 /** The Members tab: the partition map, the member table and the rebalance editor. */
@@ -19,7 +19,7 @@ export function MembersTab() {
       </div>
       <RingCard />
       <div class="stack side">
-        {drafted.value !== undefined && <PlanEditor />}
+        {isOperator.value && drafted.value !== undefined && <PlanEditor />}
         <Members aside={<PlanButton />} />
       </div>
     </div>
@@ -27,7 +27,7 @@ export function MembersTab() {
 }
 
 function PlanButton() {
-  if (drafted.value !== undefined || isOperator.value === undefined) return null;
+  if (drafted.value !== undefined) return null;
   if (!isOperator.value) return <span class="small soft">Only operators can change members</span>;
   return (
     <button type="button" onClick={() => (drafted.value = [])}>

@@ -8,7 +8,7 @@ import { Mark } from "../health/verdict/mark.tsx";
 import type { Verdict } from "../health/verdict/verdict.ts";
 import type { Nodes } from "../node/nodes-response.ts";
 import { nodes, nodesError } from "../node/nodes.ts";
-import { LogIn, LogOut } from "./log-in.tsx";
+import { CurrentUser, LogIn, LogOut } from "./log-in.tsx";
 import { linkTo, place } from "./place.ts";
 import { ServingNodeDown } from "./serving-node-down.tsx";
 import { hasUnsaved } from "./unsaved.ts";
@@ -66,6 +66,7 @@ export function Frame({ views }: { views: readonly [View, ...View[]] }) {
                 {found.text}
               </a>
             )}
+            <CurrentUser />
             <LogOut />
           </div>
         </div>

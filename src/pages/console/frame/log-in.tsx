@@ -3,6 +3,7 @@ import { logIn, token } from "../../parts/request.ts";
 import { Card } from "../../parts/card.tsx";
 import { Notice } from "../../parts/notice.tsx";
 import { refreshNodes } from "../node/nodes.ts";
+import { user } from "../node/user.ts";
 import { confirmLeave } from "./unsaved.ts";
 
 /** The login form, which replaces the page while the node responds with 401. */
@@ -34,7 +35,7 @@ export function LogIn() {
           </label>
           <p class="small soft">
             This cluster requires an access token. An operator can create one with{" "}
-            <code>kv user create</code>. The token is kept until you close this tab.
+            <code>kv user add</code>. The token is kept until you close this tab.
           </p>
           <button class="primary" type="submit">
             Log in
@@ -42,6 +43,17 @@ export function LogIn() {
         </form>
       </Card>
     </main>
+  );
+}
+
+/** The user's name and role, whether a token or a client certificate identifies the user. */
+export function CurrentUser() {
+  if (user.value === undefined) return null;
+  const { name, role } = user.value;
+  return (
+    <span class="user" title={`Logged in as ${name} (${role})`}>
+      <strong>{name}</strong> <span class="soft">{role}</span>
+    </span>
   );
 }
 

@@ -1,4 +1,5 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
+import type { User } from "../../../core/access/users.ts";
 import type { ProcessView } from "../../../ports/node-view.ts";
 
 /** A node's requests in one interval. */
@@ -47,6 +48,8 @@ export interface DevNode {
 export interface Nodes {
   /** The node that served the request. */
   readonly node: string;
+  /** Absent if the node has no users. */
+  readonly user?: Pick<User, "name" | "role">;
   readonly nodes: readonly NodeReport[];
   /** Null unless `kv dev` runs these nodes. */
   readonly dev: readonly DevNode[] | null;

@@ -5,8 +5,8 @@ import { Empty, ErrorNotice } from "../../../parts/notice.tsx";
 import { token } from "../../../parts/request.ts";
 import { bucketSizeText, useUsage } from "../../node/use-usage.ts";
 import { newest } from "../known.ts";
-import { isOperator } from "../plan/current.ts";
 import { InProgress } from "../plan/in-progress.tsx";
+import { isOperator } from "../../node/user.ts";
 import { BucketForm } from "./form.tsx";
 import { found, SHOWN_MAX } from "./found.ts";
 import { BucketItem } from "./item.tsx";
@@ -76,7 +76,6 @@ function titleOf(count: number): string {
 }
 
 function Create({ onClick }: { readonly onClick: () => void }) {
-  if (isOperator.value === undefined) return null;
   if (!isOperator.value) return <span class="small soft">Only operators can edit buckets</span>;
   return (
     <button type="button" class="primary" onClick={onClick}>

@@ -4,7 +4,7 @@ import { hasProperty, PROPERTIES } from "../../../../core/buckets/bucket-propert
 import type { PropertyName } from "../../../../core/buckets/bucket-properties.ts";
 import { go, linkTo } from "../../frame/place.ts";
 import { newest } from "../known.ts";
-import { isOperator } from "../plan/current.ts";
+import { isOperator } from "../../node/user.ts";
 import { BucketForm } from "./form.tsx";
 import { guaranteesOf } from "./guarantees.ts";
 import { RemoveBucket } from "./remove.tsx";
@@ -57,7 +57,7 @@ function Details({ bucket }: { readonly bucket: Bucket }) {
       </ul>
       <div class="row">
         <a href={linkTo("keys", bucket.name)}>Browse keys</a>
-        {isOperator.value === true && (
+        {isOperator.value && (
           <>
             <button type="button" class="end" onClick={() => setDialog("change")}>
               Edit…

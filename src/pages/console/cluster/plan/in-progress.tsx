@@ -5,7 +5,8 @@ import { Card } from "../../../parts/card.tsx";
 import { Dialog } from "../../../parts/dialog.tsx";
 import { Notice } from "../../../parts/notice.tsx";
 import { layout, newest, statuses } from "../known.ts";
-import { ended, isOperator, planStatus } from "./current.ts";
+import { isOperator } from "../../node/user.ts";
+import { ended, planStatus } from "./current.ts";
 import { cancelPlan } from "./plan-requests.ts";
 import { copiedShare } from "./copied.ts";
 import { Ownership } from "./ownership.tsx";
@@ -25,7 +26,7 @@ export function InProgress() {
       title="Rebalance in progress"
       class="plan"
       aside={
-        isOperator.value === true && (
+        isOperator.value && (
           <button type="button" onClick={() => setConfirming(true)}>
             Cancel rebalance…
           </button>

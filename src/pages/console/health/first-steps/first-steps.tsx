@@ -2,6 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import { Card } from "../../../parts/card.tsx";
 import { linkTo } from "../../frame/place.ts";
 import { nodes } from "../../node/nodes.ts";
+import { canWrite } from "../../node/user.ts";
 import { FirstKey } from "./first-key.tsx";
 import { ReadAgain } from "./read-again.tsx";
 import { BUCKET, hasNoKeys, pathOf } from "./store.ts";
@@ -11,7 +12,10 @@ import type { Stored } from "./store.ts";
 export function FirstSteps() {
   const [isEmpty, setEmpty] = useState(false);
   const [stored, setStored] = useState<Stored>();
-  const isNew = nodes.value?.nodes.some(({ status }) => status?.buckets.length === 1) === true;
+  const isNew =
+    nodes.value?.nodes.some(
+      ({ status }) => status?.buckets.length === 1 && status.buckets[0]?.name === BUCKET,
+    ) === true;
   useEffect(() => {
     // If the listing fails, do not show the invitation.
     if (isNew) void hasNoKeys().then(setEmpty, () => undefined);
@@ -23,7 +27,7 @@ export function FirstSteps() {
       </Card>
     );
   }
-  if (!isEmpty) return null;
+  if (!isEmpty || !canWrite.value) return null;
   return (
     <Card title="Store your first key">
       <FirstKey onStored={setStored} />

@@ -2,6 +2,7 @@ import { nodeStateOf } from "../../node/node-state.ts";
 import type { DevNode, NodeReport, Traffic } from "../../node/nodes-response.ts";
 import { rateText } from "../../../../health/traffic/figures.ts";
 import { total } from "../../../../health/traffic/histogram.ts";
+import { isOperator } from "../../node/user.ts";
 import { DevButtons } from "./dev-buttons.tsx";
 
 interface NodeCardProps {
@@ -46,7 +47,7 @@ export function NodeCard({ report, dev, facts, isServing }: NodeCardProps) {
           </span>
         </div>
       )}
-      {dev !== undefined && <DevButtons dev={dev} />}
+      {dev !== undefined && isOperator.value && <DevButtons dev={dev} />}
     </li>
   );
 }

@@ -2,6 +2,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { SearchField } from "../../../parts/search-field.tsx";
 import { linkTo } from "../../frame/place.ts";
+import { hasUnsaved } from "../../frame/unsaved.ts";
 import { AboutBucket } from "../buckets/about-bucket.tsx";
 import { buckets } from "../buckets/buckets.ts";
 import { Changes } from "../changes/changes.tsx";
@@ -11,6 +12,7 @@ import { linkToFolder } from "../names/place.ts";
 import type { KeysPlace } from "../names/place.ts";
 import { KeyView } from "../value/key-view.tsx";
 import { NewKey } from "../write/new-key.tsx";
+import { canWrite } from "../../node/user.ts";
 import { folderFor } from "./folder-for.ts";
 import { Folder } from "./folder.tsx";
 import { Found } from "./found.tsx";
@@ -45,9 +47,11 @@ export function Browser({ bucket, place }: BrowserProps) {
           onValue={setWanted}
         />
         <div class="row actions">
-          <a class="button" href={linkToFolder(bucket.name, folder, "new")}>
-            New key
-          </a>
+          {canWrite.value && (
+            <a class="button" href={linkToFolder(bucket.name, folder, "new")}>
+              New key
+            </a>
+          )}
           <a class="button" href={linkToFolder(bucket.name, folder, "changes")}>
             Change feed
           </a>
@@ -110,7 +114,9 @@ interface PaneProps {
 /** The detail pane beside the key list. */
 function Pane({ bucket, place: { key, pane }, folder }: PaneProps) {
   if (pane === "changes") return <Changes key={folder} bucket={bucket} prefix={key ?? folder} />;
-  if (pane === "new") return <NewKey key={folder} bucket={bucket} folder={folder} />;
+  // A draft stays open if the user loses the role while typing.
+  if (pane === "new" && (canWrite.value || hasUnsaved()))
+    return <NewKey key={folder} bucket={bucket} folder={folder} />;
   if (key === undefined) return <AboutBucket bucket={bucket} />;
   return <KeyView key={key} bucket={bucket} keyName={key} pane={pane} />;
 }

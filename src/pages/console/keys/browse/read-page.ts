@@ -12,12 +12,12 @@ interface ListResponse {
 }
 
 /** Returns a function that reads pages of the keys with this prefix. */
-export function pagesOf(bucket: string, prefix: ByteText): ReadPage {
+export function pagesOf(bucket: string, prefix: ByteText, limit: number = PAGE_KEYS): ReadPage {
   return async (start, signal) => {
     const query = [
       `prefix=${percentOf(prefix)}`,
       "metadata",
-      `limit=${PAGE_KEYS}`,
+      `limit=${limit}`,
       `timeout=${REQUEST_TIMEOUT_MS}`,
     ];
     if (start !== undefined) {

@@ -1,10 +1,11 @@
 import type { KeyMetadata } from "../../../../client/calls/list-page.ts";
-import { bytesText, ttlText, typeText } from "../../../../health/usage-text.ts";
+import { bytesText, typeText } from "../../../../health/usage-text.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { linkToFolder, linkToKey } from "../names/place.ts";
-import { useNow } from "../use-now.ts";
+import type { KeyAddress } from "../value/read-key.ts";
 import type { FolderRow, Row } from "./folding.ts";
+import { Ttl } from "./ttl.tsx";
 
 interface RowLinkProps {
   readonly bucket: string;
@@ -24,27 +25,29 @@ export function RowLink({ bucket, folder, row, isOpen }: RowLinkProps) {
         <span class="name">{label === "" ? `${labelOf(folder)} (exact key)` : label}</span>
         {row.kind === "folder" && <span class="soft small">{keysText(row)}</span>}
       </a>
-      {row.kind === "key" && row.metadata !== undefined && <Metadata metadata={row.metadata} />}
+      {row.kind === "key" && row.metadata !== undefined && (
+        <Metadata address={{ bucket, key: row.key }} metadata={row.metadata} />
+      )}
     </li>
   );
 }
 
 /** Outside the link, so that the link's accessible name is the key alone. */
-function Metadata({ metadata }: { readonly metadata: KeyMetadata }) {
+function Metadata({
+  address,
+  metadata,
+}: {
+  readonly address: KeyAddress;
+  readonly metadata: KeyMetadata;
+}) {
   const { expiresAt, size } = metadata;
   const facts = [size === undefined ? undefined : bytesText(size), typeText(metadata)];
   return (
     <p class="metadata soft">
       <span>{facts.filter((fact) => fact !== undefined).join(" · ")}</span>
-      {expiresAt !== undefined && <Ttl expiresAt={expiresAt} />}
+      {expiresAt !== undefined && <Ttl key={expiresAt} address={address} listed={metadata} />}
     </p>
   );
-}
-
-function Ttl({ expiresAt }: { readonly expiresAt: string }) {
-  const now = useNow(expiresAt);
-  const left = ttlText(expiresAt, now);
-  return <time dateTime={expiresAt}>{Date.parse(expiresAt) > now ? `TTL ${left}` : left}</time>;
 }
 
 function keysText({ keys, hasMore }: FolderRow): string {

@@ -1,10 +1,11 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { requestJson, Refusal } from "../../../parts/request.ts";
+import { requestJson } from "../../../parts/request.ts";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { refreshBuckets } from "../buckets/buckets.ts";
 import { spanText } from "../value/format.ts";
+import { isOperator } from "../../node/user.ts";
 
 /** Offers to enable the change feed, which is optional because it makes writes more expensive. */
 export function EnableChangeFeed({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucket }) {
@@ -25,7 +26,6 @@ export function EnableChangeFeed({ bucket: { name, deletesKeptSeconds } }: { buc
     }
     setBusy(false);
   };
-  const isForbidden = error instanceof Refusal && error.status === 403;
   return (
     <Card title={`Change feed: ${name}`}>
       <div class="stack">
@@ -37,18 +37,16 @@ export function EnableChangeFeed({ bucket: { name, deletesKeptSeconds } }: { buc
           It makes writes more expensive, because each write also logs its key. Tombstones are kept
           for {spanText(deletesKeptSeconds * 1_000)}. You can disable it again.
         </p>
-        {isForbidden && <Notice tone="bad">Only operators can edit buckets.</Notice>}
-        {error !== undefined && !isForbidden && <ErrorNotice error={error} />}
-        <div>
-          <button
-            type="button"
-            class="primary"
-            disabled={isBusy || isForbidden}
-            onClick={() => void enable()}
-          >
-            Enable change feed
-          </button>
-        </div>
+        {error !== undefined && <ErrorNotice error={error} />}
+        {isOperator.value ? (
+          <div>
+            <button type="button" class="primary" disabled={isBusy} onClick={() => void enable()}>
+              Enable change feed
+            </button>
+          </div>
+        ) : (
+          <Notice tone="quiet">Only operators can edit buckets.</Notice>
+        )}
       </div>
     </Card>
   );

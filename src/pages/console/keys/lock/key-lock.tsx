@@ -11,8 +11,9 @@ import type { Fact } from "../value/facts.tsx";
 import { spanText, whenText } from "../value/format.ts";
 import type { KeyAddress } from "../value/read-key.ts";
 import { useReading } from "../value/use-reading.ts";
+import { canWrite } from "../../node/user.ts";
 import { holderText } from "./holder-text.ts";
-import { ReleaseLock, TakeLock } from "./lock-dialogs.tsx";
+import { ReleaseLock, TakeLock, UnlabelledKeyWarning } from "./lock-dialogs.tsx";
 
 /** The Lock tab: a key of a strong bucket seen as a lock, a leadership or a registration. */
 export function KeyLock({ address }: { readonly address: KeyAddress }) {
@@ -35,6 +36,7 @@ export function KeyLock({ address }: { readonly address: KeyAddress }) {
   return (
     <div class="stack">
       {error !== undefined && <ErrorNotice error={error} />}
+      {isHeld && tokenOf(value) === undefined && <UnlabelledKeyWarning />}
       {isHeld ? (
         <Holder found={value} />
       ) : (
@@ -42,11 +44,17 @@ export function KeyLock({ address }: { readonly address: KeyAddress }) {
           <strong>Nobody holds this lock.</strong> As an election, it has no leader.
         </Notice>
       )}
-      <div>
-        <button type="button" class={isHeld ? "danger" : "primary"} onClick={() => setSeen(value)}>
-          {isHeld ? "Force release" : "Take lock"}
-        </button>
-      </div>
+      {canWrite.value && (
+        <div>
+          <button
+            type="button"
+            class={isHeld ? "danger" : "primary"}
+            onClick={() => setSeen(value)}
+          >
+            {isHeld ? "Force release" : "Take lock"}
+          </button>
+        </div>
+      )}
       {seen?.kind === "value" && <ReleaseLock {...dialog} seen={seen} />}
       {seen?.kind === "absent" && <TakeLock {...dialog} seen={seen} />}
     </div>
@@ -57,12 +65,15 @@ function Holder({ found }: { readonly found: Found }) {
   const { expiresAt } = found;
   const now = useNow(expiresAt);
   const token = tokenOf(found);
-  const facts: Fact[] = [["Holder", <span class="mono">{holderText(found)}</span>]];
-  if (token !== undefined) {
+  const isLease = token !== undefined;
+  const facts: Fact[] = [
+    [isLease ? "Holder" : "Value", <span class="mono">{holderText(found)}</span>],
+  ];
+  if (isLease) {
     facts.push(["Held for", spanText(now - token / TIMESTAMPS_PER_MS)]);
     facts.push(["Fencing token", <code>{token}</code>]);
   }
   const end = expiresAt && `${whenText(expiresAt, now)}, unless it is renewed`;
-  facts.push(["Lease ends", end ?? "never: the key has no TTL, and may not be a lock"]);
+  facts.push([isLease ? "Lease ends" : "Expires", end ?? "never: the key has no TTL"]);
   return <Facts facts={facts} />;
 }

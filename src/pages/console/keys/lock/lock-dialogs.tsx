@@ -1,9 +1,10 @@
 import { useMemo, useState } from "preact/hooks";
-import { labelled } from "../../../../core/version/strong/lease-label.ts";
+import { labelled, tokenOf } from "../../../../core/version/strong/lease-label.ts";
 import { LEASE_SECONDS } from "../../../../client/leases/lease-options.ts";
 import type { Found, Reading } from "../../../../client/responses/reading.ts";
 import { utf8 } from "../../../../core/encoding/bytes.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
+import { Notice } from "../../../parts/notice.tsx";
 import type { KeyAddress } from "../value/read-key.ts";
 import { sendFromDialog, startWrite } from "../write/start-write.ts";
 import { forceRelease } from "./force-release.ts";
@@ -58,13 +59,27 @@ export function ReleaseLock({ address, seen, onDone, onClose }: LockDialogProps<
   const act = (): Promise<void> => forceRelease(seen, remove).then(onDone);
   return (
     <Dialog title="Force a release?" action="Release" isDangerous onAct={act} onClose={onClose}>
+      {tokenOf(seen) === undefined && <UnlabelledKeyWarning />}
       <p>
-        This releases the lock only if <span class="mono">{holderText(seen)}</span> still holds it.
+        This deletes the key and its value, but only if <span class="mono">{holderText(seen)}</span>{" "}
+        still holds it.
       </p>
       <p>
         A running holder notices at its next renewal, so it may overlap with the next one. A holder
         that has died loses the lock without this, when its lease ends.
       </p>
     </Dialog>
+  );
+}
+
+/** Without the client's lease label, a lock that was taken over plain HTTP looks like any other value. */
+export function UnlabelledKeyWarning() {
+  return (
+    <Notice tone="warn">
+      <p>
+        <strong>This key may not be a lock.</strong> It was not written by <code>kv lock</code> or
+        the client’s lock API, so it may be ordinary data, such as a counter.
+      </p>
+    </Notice>
   );
 }

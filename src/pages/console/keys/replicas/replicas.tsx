@@ -3,7 +3,6 @@ import type { KeyExplanation } from "../../../../client/responses/key-explanatio
 import { findings } from "../../../../health/key/findings.ts";
 import { changedReplicas, repairOf } from "../../../../health/key/repair.ts";
 import { VersionLabels } from "../../../../health/key/version-labels.ts";
-import { Refusal } from "../../../parts/request.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { Prose } from "../../../parts/prose.tsx";
 import type { ByteText } from "../names/byte-text.ts";
@@ -23,19 +22,11 @@ export function Replicas({ bucket, keyName: key }: { bucket: string; keyName: By
     (signal) => explainKey({ bucket, key }, signal),
     [bucket, key],
   );
-  const isForbidden = error instanceof Refusal && error.status === 403;
   useEffect(() => {
-    if (!isVisible || isForbidden) return undefined;
+    if (!isVisible) return undefined;
     const timer = setInterval(reload, POLL_INTERVAL_MS);
     return () => clearInterval(timer);
-  }, [isVisible, isForbidden, reload]);
-  if (isForbidden) {
-    return (
-      <Notice tone="quiet">
-        <strong>Only operators can inspect replicas.</strong> Log in with an operator token.
-      </Notice>
-    );
-  }
+  }, [isVisible, reload]);
   if (value === undefined) {
     return error === undefined ? (
       <p class="soft">Querying replicas…</p>

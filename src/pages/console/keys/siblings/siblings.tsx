@@ -9,6 +9,7 @@ import { ttlSecondsOf } from "../write/expiry/expiry.ts";
 import { useWrite } from "../write/use-write.ts";
 import type { Content } from "../write/write.ts";
 import { WriteProblem } from "../write/write-problem.tsx";
+import { canWrite } from "../../node/user.ts";
 import { compared } from "./merge.ts";
 import { MergeValues } from "./merge-values.tsx";
 import { seenOf, shownText } from "./seen-texts.ts";
@@ -31,23 +32,26 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
       <Notice tone="warn">
         <p>
           <strong>This key has {siblings.length} siblings.</strong> Clients wrote them concurrently,
-          without seeing each other’s writes. Keep one or merge them. Either action replaces only
-          the siblings shown here.
+          without seeing each other’s writes.
+          {canWrite.value &&
+            " Keep one or merge them. Either action replaces only the siblings shown here."}
         </p>
       </Notice>
       <WriteProblem writing={writing} />
       {action !== "merge" ? (
         <>
-          <div class="row">
-            {canMerge && (
-              <button type="button" class="primary" onClick={() => onAction("merge")}>
-                Merge
+          {canWrite.value && (
+            <div class="row">
+              {canMerge && (
+                <button type="button" class="primary" onClick={() => onAction("merge")}>
+                  Merge
+                </button>
+              )}
+              <button type="button" class="danger end" onClick={() => onAction("delete")}>
+                Delete
               </button>
-            )}
-            <button type="button" class="danger end" onClick={() => onAction("delete")}>
-              Delete
-            </button>
-          </div>
+            </div>
+          )}
           {action === "delete" && (
             <DeleteKey
               bucket={bucket}
@@ -79,7 +83,9 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
             isNewest={index === 0}
             lines={found[index]?.text === undefined ? undefined : lines[index]}
             isBusy={writing.isBusy}
-            onKeep={action === "merge" ? undefined : () => write(contentOf(sibling))}
+            onKeep={
+              action === "merge" || !canWrite.value ? undefined : () => write(contentOf(sibling))
+            }
           />
         ))}
       </div>

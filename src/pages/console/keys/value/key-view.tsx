@@ -6,6 +6,7 @@ import { labelOf } from "../names/label.ts";
 import { linkToKey } from "../names/place.ts";
 import type { Pane } from "../names/place.ts";
 import { Replicas } from "../replicas/replicas.tsx";
+import { isOperator } from "../../node/user.ts";
 import { KeyValue } from "./key-value.tsx";
 
 const TABS: readonly (readonly [pane: Pane, title: string])[] = [
@@ -20,9 +21,12 @@ interface KeyViewProps {
   readonly pane: Pane;
 }
 
-/** The detail pane of a key, with the Value and Replicas tabs, and the Lock tab in a strong bucket. */
+/** The detail pane of a key, with the Value tab, the Replicas tab for operators, and the Lock tab in a strong bucket. */
 export function KeyView({ bucket, keyName, pane: wanted }: KeyViewProps) {
-  const tabs = TABS.filter(([tab]) => tab !== "lock" || bucket.mode === "strong");
+  const tabs = TABS.filter(
+    ([tab]) =>
+      (tab !== "lock" || bucket.mode === "strong") && (tab !== "replicas" || isOperator.value),
+  );
   const pane = tabs.some(([tab]) => tab === wanted) ? wanted : "value";
   return (
     <section class="card key-view" aria-label={`Key ${labelOf(keyName)}`}>

@@ -2,6 +2,7 @@ import type { Absent } from "../../../../client/responses/reading.ts";
 import { Notice } from "../../../parts/notice.tsx";
 import { listChanged } from "../browse/list-changed.ts";
 import { ReplaceValue } from "../write/replace-value.tsx";
+import { canWrite } from "../../node/user.ts";
 import type { AboutValue } from "./about-value.ts";
 import { absenceText } from "./format.ts";
 
@@ -14,11 +15,13 @@ export function NoValue(props: AboutValue & { readonly absent: Absent }) {
         <strong>This key has no value.</strong> {absenceText(absent)}
       </Notice>
       {action === undefined ? (
-        <div>
-          <button type="button" onClick={() => onAction("replace")}>
-            Set value
-          </button>
-        </div>
+        canWrite.value && (
+          <div>
+            <button type="button" onClick={() => onAction("replace")}>
+              Set value
+            </button>
+          </div>
+        )
       ) : (
         <ReplaceValue
           bucket={bucket}

@@ -9,6 +9,7 @@ import { EditText } from "../write/edit-text.tsx";
 import { ExpiryDialog } from "../write/expiry/expiry-dialog.tsx";
 import { editable } from "../write/line-ends.ts";
 import { ReplaceValue } from "../write/replace-value.tsx";
+import { canWrite } from "../../node/user.ts";
 import type { AboutValue, Action } from "./about-value.ts";
 import { decodeText } from "./content/charset.ts";
 import { Content } from "./content/content.tsx";
@@ -64,6 +65,12 @@ interface ActionsProps {
 }
 
 function Actions({ canEdit, isCounter, onAction, onDownload }: ActionsProps) {
+  const downloadButton = (
+    <button type="button" onClick={onDownload}>
+      Download
+    </button>
+  );
+  if (!canWrite.value) return <div class="row">{downloadButton}</div>;
   return (
     <div class="row">
       {canEdit && (
@@ -82,9 +89,7 @@ function Actions({ canEdit, isCounter, onAction, onDownload }: ActionsProps) {
       <button type="button" onClick={() => onAction("expiry")}>
         Change expiry
       </button>
-      <button type="button" onClick={onDownload}>
-        Download
-      </button>
+      {downloadButton}
       <button type="button" class="danger end" onClick={() => onAction("delete")}>
         Delete
       </button>
