@@ -195,7 +195,10 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
   test("tells nothing more to a user who has lost access", async () => {
     const user = { name: "ada", role: "reader", tokenSha256: undefined } as const;
     let buckets = new Set(["b"]);
-    const users = { userOf: () => ({ ...user, buckets }) } as unknown as KnownUsers;
+    const users = {
+      isCurrent: () => false,
+      userOf: () => ({ ...user, buckets }),
+    } as unknown as KnownUsers;
     const changes = ({ since }: ChangesRequest): Promise<ChangesResult> => {
       if (since !== undefined) buckets = new Set(["other"]);
       return Promise.resolve(page("c1", change(since === undefined ? "before" : "after")));
