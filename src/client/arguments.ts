@@ -46,6 +46,7 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["ifMatch", TEXT],
   ["ifAbsent", FLAG],
   ["wait", FLAG],
+  ["lease", FLAG],
   ["contentType", TEXT_OR_NONE],
   ["contentEncoding", TEXT_OR_NONE],
   ["ttlSeconds", COUNT],
@@ -61,7 +62,7 @@ const NONE: readonly string[] = [];
 /** A write that ignored one of these would do something else than its caller expects. */
 export const INCREMENT_ONLY: readonly string[] = ["by", "min", "max"];
 
-export const PUT_ONLY: readonly string[] = ["ifAbsent", "wait"];
+export const PUT_ONLY: readonly string[] = ["ifAbsent", "wait", "lease"];
 export const UNFIT_FOR_DELETE: readonly string[] = [...PUT_ONLY, ...INCREMENT_ONLY];
 
 /**

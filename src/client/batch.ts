@@ -161,7 +161,7 @@ function tooLarge(limit: string): KvError {
 
 /** The fields of an operation that are not options. */
 const PARTS = ["op", "key", "value"];
-const UNFIT = ["wait", ...INCREMENT_ONLY];
+const UNFIT = ["wait", "lease", ...INCREMENT_ONLY];
 
 /** @throws TypeError for an unknown operation or option */
 function checkOperation(operation: Operation): void {

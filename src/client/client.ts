@@ -341,6 +341,7 @@ export class KvClient implements AsyncDisposable {
       "ifMatch",
       "ifAbsent",
       "wait",
+      "lease",
       ...INCREMENT_ONLY,
     ]);
     const modules = this.#modules;

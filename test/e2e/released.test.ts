@@ -208,6 +208,7 @@ test("counters, leases and tokens of 0.6.0 keep working", async () => {
   );
   expect(await send("leases/counter?increment=1", { method: "POST" })).toBe("200 8");
   expect(await send("leases/lasting")).toBe("200 value");
+  expect(await send("leases/one-time")).toMatch(/^404 /);
 
   const session = { "KV-Session": await token("session") };
   expect(await send("default/text", { headers: session })).toBe("200 hello again");

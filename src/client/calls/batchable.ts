@@ -45,11 +45,11 @@ export function batchableWrite(
   options: PutOptions,
   { method, headers, body, writeId, timeoutMs }: WriteCall,
 ): WriteCall["batchable"] {
-  const { bucket, w, durability, context, ifMatch, ifAbsent, repeats } = options;
+  const { bucket, w, durability, context, ifMatch, ifAbsent, lease, repeats } = options;
   const contentType = headers["content-type"];
   const contentEncoding = headers["content-encoding"];
   const size = body?.length ?? 0;
-  const isPlain = ifMatch === undefined && ifAbsent !== true && repeats !== true;
+  const isPlain = ifMatch === undefined && ifAbsent !== true && lease !== true && repeats !== true;
   if (!isPlain || !isIndependent(options, timeoutMs) || size > VALUE_BYTES_MAX) return undefined;
   if (!isVerbatim(contentType) || !isVerbatim(contentEncoding) || !isVerbatim(context)) {
     return undefined;

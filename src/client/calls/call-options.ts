@@ -106,6 +106,8 @@ export interface PutOptions extends DeleteOptions {
   readonly ifAbsent?: boolean | undefined;
   /** With `ifAbsent`: while the key has a value, wait for up to `timeoutMs`. Waiters are served in order of arrival. */
   readonly wait?: boolean | undefined;
+  /** With a condition and `ttlSeconds` of at most 60: no wall clock ends the TTL early, as a lock needs. `wait` implies it. */
+  readonly lease?: boolean | undefined;
   /**
    * Defaults to `application/json` for an object or array, `text/plain` for a string (unless you set `writeId`), and
    * none for bytes.
@@ -159,7 +161,7 @@ export type Merge<V extends Value = string | Uint8Array> = (
   siblings: readonly SiblingContent[],
 ) => Merged<V> | Promise<Merged<V>>;
 
-type SetByUpdate = "writeId" | "repeats" | "context" | "ifMatch" | "ifAbsent" | "wait";
+type SetByUpdate = "writeId" | "repeats" | "context" | "ifMatch" | "ifAbsent" | "wait" | "lease";
 
 export interface UpdateOptions extends Omit<PutOptions, SetByUpdate> {
   readonly r?: QuorumChoice | undefined;

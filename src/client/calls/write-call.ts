@@ -27,9 +27,10 @@ interface Draft extends Omit<WriteCall, "batchable"> {
 export function putCall(key: Key, value: unknown, writing: Writing<PutOptions>): Draft {
   const { options } = writing;
   const wait = options.wait === true ? "" : undefined;
+  const lease = options.lease === true ? "" : undefined;
   const contentEncoding = options.contentEncoding ?? undefined;
   const { body, contentType } = contentOf(value, options);
-  const call = writeCall(key, writing, { ttl: options.ttlSeconds, wait });
+  const call = writeCall(key, writing, { ttl: options.ttlSeconds, wait, lease });
   call.method = "PUT";
   call.body = body;
   if (contentType !== undefined) call.headers["content-type"] = contentType;

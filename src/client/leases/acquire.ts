@@ -106,9 +106,12 @@ class Acquisition {
   /** Frees what the failed acquisition may hold. If that rejects, the lease expires. */
   async undo(): Promise<void> {
     const etag = this.#granted?.etag;
-    if (this.#unknownSince !== undefined) {
-      await this.#key.revoke(this.#writeId, etag ?? this.#replaces, CLEANUP_MS);
-    } else if (etag !== undefined) await this.#key.remove(etag, CLEANUP_MS);
+    if (this.#unknownSince === undefined) {
+      if (etag !== undefined) await this.#key.remove(etag, CLEANUP_MS);
+    } else if (etag === undefined && this.#replaces !== undefined) {
+      // A delete with the write's condition would remove the other holder's version.
+      await this.#key.removeWrite(this.#writeId, CLEANUP_MS);
+    } else await this.#key.revoke(this.#writeId, etag, CLEANUP_MS);
   }
 
   /** A node that recognises a repeated write does not say when it was applied, so the lease counts from the first. */

@@ -49,6 +49,9 @@ export function instant({ now, wallNow }: LeaseModules): Instant {
  */
 export const LEASE_SHARES = { renew: 1 / 3, signal: 0.8, stopped: 0.9 } as const;
 
+/** A long lease has minutes of grace time, and its `work` may itself be waiting for `close()`. */
+const CLOSE_WAIT_MS_MAX = 10_000;
+
 export interface Grant {
   readonly token: number;
   readonly etag: string;
@@ -137,7 +140,12 @@ export class HeldLease implements Lease {
     const { signal } = this.#releasing;
     this.#freedAt = now() + Math.min(this.graceMs(), closeGraceMsMax);
     this.#lose("the client was closed", undefined);
-    while (!signal.aborted && this.graceMs() > 0) await sleep(this.graceMs(), signal);
+    const until = now() + CLOSE_WAIT_MS_MAX;
+    while (!signal.aborted && this.graceMs() > 0) {
+      // The holder may still be working, so the key is left to expire.
+      if (now() >= until) return (this.#released ??= Promise.resolve(false));
+      await sleep(Math.min(this.graceMs(), until - now()), signal);
+    }
     return this.release();
   }
 

@@ -32,7 +32,9 @@ export function planOver(plan: ForwardPlan, present: Version | undefined): Write
   if (plan.update.kind !== "touch" || present === undefined) {
     throw new KvError("internal", `the proposer cannot run this ${plan.update.kind}`);
   }
-  const leasing = held === "plain" ? plan.leasing : "requested";
+  // A conditional touch is how the HTTP recipe renews a lock, which tells it from a token that 0.6.0 wrote.
+  const renewed = plan.condition === undefined ? held : "requested";
+  const leasing = held === "plain" ? plan.leasing : renewed;
   return { ...plan, content: present.content, bucketTtlSeconds: undefined, leasing };
 }
 

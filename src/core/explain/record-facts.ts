@@ -6,7 +6,7 @@ import type { Dot } from "../version/dot.ts";
 import { RECENT_ENTRY_BYTES } from "../version/recent-writes.ts";
 import { digestOf } from "../version/record.ts";
 import type { KvRecord } from "../version/record.ts";
-import { isExpired } from "../version/version.ts";
+import { isHidden } from "../version/view.ts";
 import type { Content, Version } from "../version/version.ts";
 
 /** The clock against which expiry is checked: the replica's or the coordinator's. */
@@ -66,7 +66,7 @@ function versionFacts(version: Version, clocks: ExpiryClocks): VersionFacts {
     writeId,
     content: content === undefined ? undefined : contentFacts(content),
     expiresAt,
-    expiredBy: owners.filter((owner) => isExpired(version, clocks[owner])),
+    expiredBy: owners.filter((owner) => isHidden(version, clocks[owner])),
   };
 }
 

@@ -70,7 +70,7 @@ function isAlive(version: Version, clock: HlcTimestamp): boolean {
 }
 
 /** No wall clock ends a requested lease: it is live until its tombstone is written. */
-function isHidden(version: Version, clock: HlcTimestamp): boolean {
+export function isHidden(version: Version, clock: HlcTimestamp): boolean {
   return isExpired(version, clock) && kindOfLease(version.lease) !== "requested";
 }
 

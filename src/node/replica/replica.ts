@@ -15,7 +15,7 @@ import type {
 import type { AcceptRequest, PromiseRequest } from "../../core/messages/request.ts";
 import type { Vote } from "../../core/messages/vote.ts";
 import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
-import { partitionOfRecordKey } from "../../core/record-key.ts";
+import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { lastBallotAt, NO_BALLOT } from "../../core/version/strong/ballot.ts";
 import type { Ballot } from "../../core/version/strong/ballot.ts";
@@ -23,7 +23,7 @@ import { findRecent } from "../../core/version/recent-writes.ts";
 import { digestOf } from "../../core/version/record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { accept, asRegister, promise } from "../../core/version/strong/strong.ts";
-import { leasedIn } from "../../core/version/strong/lease.ts";
+import { kindOfLease, leasedIn } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
@@ -234,12 +234,18 @@ export class Replica implements PeerHandler {
   }
 
   list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
-    const { clockReading, isInSync } = this.#modules;
+    const { clockReading, isInSync, leases } = this.#modules;
     const areInSync = (): boolean => request.partitions.every(isInSync);
     if (!areInSync()) return onResponse(RESYNCHRONISING);
     this.#lister.page(request, deadline, (response) => {
       if (!areInSync()) return onResponse(RESYNCHRONISING);
       if (response.kind !== "ok") return onResponse(response);
+      // A lease is listed until it is revoked, and one that 0.6.0 stored or a salvage kept is not in the lease index.
+      for (const { key, value } of response.value.entries) {
+        const version = leasedIn(value);
+        if (version === undefined || kindOfLease(version.lease) !== "requested") continue;
+        leases.restore(recordKey(request.range.bucket, key), version);
+      }
       onResponse({ kind: "ok", value: { ...response.value, clock: clockReading() } });
     });
   }

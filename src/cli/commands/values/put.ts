@@ -26,6 +26,7 @@ interface PutFlags extends WriteFlags {
   readonly contentType?: string;
   readonly ttl?: number;
   readonly ifAbsent?: boolean;
+  readonly lease?: boolean;
 }
 
 export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -56,6 +57,10 @@ export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
       "the value expires after this many seconds, such as 60 or 0.5",
       ttlSeconds,
     )
+    .option(
+      "--lease",
+      "with a condition and --ttl of at most 60: no wall clock ends the TTL early, as a lock needs",
+    )
     .examples(
       "kv put greeting hello",
       "kv put logo @logo.png --content-type image/png",
@@ -64,7 +69,7 @@ export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
       "kv put greeting -- --hello       # -- ends the flags: a value may begin with -",
       "kv put cart '2 apples' -b carts --causal-context AW…   # replaces what that read returned",
       "printf %s @home | kv put handle  # a value that begins with @ comes from stdin",
-      "kv put job-7 $HOSTNAME -b locks --if-absent --ttl 60 && echo it is mine   # a lock, for a minute",
+      "kv put job-7 $HOSTNAME -b locks --if-absent --ttl 60 --lease && echo mine   # a lock, for a minute",
     );
   command.action(
     wrapAction(
@@ -75,7 +80,7 @@ export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
         const { ifMatch, ifAbsent } = flags;
         const value = await valueOf(given, shell);
         await using client = await openClient(flags);
-        const content = { contentType, ttlSeconds: ttl };
+        const content = { contentType, ttlSeconds: ttl, lease: flags.lease };
         const options = { bucket, w, durability, context, ifMatch, ifAbsent, ...content };
         const limits = { timeoutMs: flags.timeout, signal: shell.signal };
         const written = await withWriteId(flags, (identity) =>

@@ -222,6 +222,31 @@ describe("acquiring", () => {
     expect(await failed).toBe("enough");
   });
 
+  test("leaves the earlier registration alone if its replacement is aborted", async () => {
+    const [stage, abort] = [new Stage(), new AbortController()];
+    const failed = stage.leases
+      .register({ service: "api", instance: "a", value: "new" }, { signal: abort.signal })
+      .catch((why: unknown) => why);
+    await nextTurn();
+    await stage.last.fail(new KvError("condition-unmet", "held", { etag: '"a-1"' }));
+    await stage.runUntil(100);
+    await nextTurn(abort.abort("enough"));
+    await stage.last.respond({ kind: "value", writeId: "earlier", etag: '"a-1"' });
+    expect(await failed).toBe("enough");
+    expect(stage.sent.map(({ call }) => call.method)).toEqual(["PUT", "PUT", "GET"]);
+  });
+
+  test("leaves a long lease to expire if its work still runs 10 s after close()", async () => {
+    const stage = new Stage();
+    const failed = errorOf(
+      stage.leases.withLock("job", { ttlSeconds: 3_600 }, () => stage.close()),
+    );
+    await stage.last.respond({ etag: '"a-1"' });
+    await stage.runUntil(10_000);
+    expect((await failed).code).toBe("lease-lost");
+    expect(stage.sent.map(({ call }) => call.method)).toEqual(["PUT"]);
+  });
+
   test.for([100, 3_000])(
     "fails 500 ms after a timeout of %i ms if nodes hang, and close() waits for the cleanup",
     async (timeoutMs) => {
@@ -326,6 +351,13 @@ describe("a registration", () => {
 
 describe("the client", () => {
   const GRANTED: Reply = { ...WRITTEN, headers: { ...WRITTEN.headers, etag: '"a-1"' } };
+
+  test("asks for an exclusive lease if a put has the option", async () => {
+    await using node = await FakeNode.open(() => GRANTED);
+    await using client = new KvClient({ endpoints: node.url });
+    await client.put("job", "me", { ifAbsent: true, ttlSeconds: 5, lease: true });
+    expect(node.requests[0]?.target).toContain("ttl=5&lease");
+  });
 
   test("releases locks and registrations when it closes", async () => {
     await using node = await FakeNode.open(() => GRANTED);

@@ -41,6 +41,28 @@ describe.skipIf(!needsFormer())("in a rolling upgrade from 0.6.0", () => {
     await cluster.run(node.put("lock", "next", TOKEN));
   });
 
+  test("a token stays an ordinary TTL after an unconditional touch", async () => {
+    const cluster = await formerCluster();
+    const node = cluster.node(1);
+    await cluster.run(node.put("token", "secret", TOKEN));
+    await upgrade(cluster, [1, 2, 3]);
+    await cluster.run(node.delete("token", { update: { kind: "touch" }, ttlSeconds: 30 }));
+    for (const each of cluster.nodes) each.wallOffsetMs = 3_600_000;
+    await upgrade(cluster, [1, 2, 3]);
+    expect(valueOf(await cluster.run(node.get("token")))).toBeUndefined();
+  });
+
+  test("a lock leaves listings although its remaining replicas stored it as 0.6.0", async () => {
+    const cluster = await formerCluster();
+    await upgrade(cluster, [1]);
+    await cluster.run(cluster.node(1).put(cluster.keyOf(...cluster.nodes), "holder", RECIPE_LOCK));
+    await upgrade(cluster, [2, 3]);
+    cluster.node(1).kill();
+    expect((await cluster.run(cluster.node(2).list())).keys).toHaveLength(1);
+    await cluster.time.advance(31_000);
+    expect((await cluster.run(cluster.node(2).list())).keys).toEqual([]);
+  });
+
   test.each([
     ["an old coordinator and a new proposer", 1, 2],
     ["a new coordinator and an old proposer", 2, 1],
