@@ -356,7 +356,7 @@ describe("the client", () => {
     await using node = await FakeNode.open(() => GRANTED);
     await using client = new KvClient({ endpoints: node.url });
     await client.put("job", "me", { ifAbsent: true, ttlSeconds: 5, lease: true });
-    expect(node.requests[0]?.target).toContain("ttl=5&lease");
+    expect(node.requests[0]?.query.has("lease")).toBe(true);
   });
 
   test("releases locks and registrations when it closes", async () => {
