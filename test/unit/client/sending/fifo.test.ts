@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Fifo } from "../../../src/client/sending/fifo.ts";
+import { Fifo } from "../../../../src/client/sending/fifo.ts";
 
 test("keeps few of those that gave up, however long the first one waits", () => {
   const fifo = new Fifo<{ isOver: boolean; readonly nth: number }>();

@@ -1,9 +1,9 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { KeyQueue } from "../../../src/client/sending/key-queue.ts";
-import type { KeyRequest } from "../../../src/client/sending/key-queue.ts";
-import { KvError } from "../../../src/core/errors.ts";
-import { errorOf } from "./support.ts";
+import { KeyQueue } from "../../../../src/client/sending/key-queue.ts";
+import type { KeyRequest } from "../../../../src/client/sending/key-queue.ts";
+import { KvError } from "../../../../src/core/errors.ts";
+import { errorOf } from "../support.ts";
 
 const READ: KeyRequest = { access: "read", timeoutMs: 100 };
 const WRITE: KeyRequest = { access: "write", timeoutMs: 100 };
