@@ -357,9 +357,18 @@ export class HttpApi {
       const allow = route.methods.join(", ");
       throw new KvError("method-not-allowed", `this route accepts only ${allow}`, { allow });
     }
-    if (route.isOpen !== true) this.#originGuard.check(request);
+    if (route.isOpen !== true) this.#checkOrigin(exchange, route.path);
     checkBody(request);
     return route.handle(exchange, this.#modules);
+  }
+
+  #checkOrigin({ request, requestId }: Exchange, route: string): void {
+    try {
+      this.#originGuard.check(request);
+    } catch (error) {
+      if (error instanceof KvError) this.#audit.denied({ request, requestId, route }, error);
+      throw error;
+    }
   }
 
   /** @throws KvError `forbidden` for a rejected certificate, `unauthenticated` */

@@ -187,3 +187,9 @@ describe("the audit log", () => {
     expect(audited("denied").at(-1)).toMatchObject({ user: "ada", code: "forbidden" });
   });
 });
+
+test("a write from another origin's page is audited as denied", async () => {
+  const headers = { ...AUTHORIZED, origin: "http://other.example" };
+  expect((await send("PUT /v1/kv/app/k", { headers })).status).toBe(403);
+  expect(audited("denied")).toHaveLength(1);
+});
