@@ -167,7 +167,7 @@ export class KvClient implements AsyncDisposable {
   readonly #runner: CallRunner;
   readonly #updates: KeyUpdates;
   readonly #leases: Leases;
-  readonly #increments = new IncrementHistory();
+  readonly #increments: IncrementHistory;
   /** Aborted by `close`, which ends watches and the waits for locks. */
   readonly #closing = new AbortController();
   readonly #adapterOperations = new Set<Promise<unknown>>();
@@ -181,6 +181,7 @@ export class KvClient implements AsyncDisposable {
     const closing = this.#closing.signal;
     const credentials = { ca, cert, key, token };
     this.#limits = limits;
+    this.#increments = new IncrementHistory(this.#limits);
     this.#modules = allModules;
     this.#runner = new CallRunner({ urls, limits, credentials, closing }, allModules);
     this.#updates = new KeyUpdates(this.#runner.newKeyQueue(), allModules);
@@ -305,7 +306,7 @@ export class KvClient implements AsyncDisposable {
     checkOptions(options, PUT_ONLY);
     const writing = this.#writing(options);
     const { writeId } = writing;
-    const increment = { key, bucket: options.bucket, repeats: options.repeats };
+    const increment = { ...options, key };
     const { value, attempts } = await this.#increments.track(
       (begin) => this.#runner.performOnKey(incrementCall(key, writing, begin(increment, writeId))),
       (sent) => [sent.value],

@@ -45,6 +45,11 @@ export interface ClientOptions {
    */
   readonly ordered?: boolean | undefined;
   /**
+   * Declares that no other client or earlier process has sent the `writeId` of an increment, unless the call says
+   * `repeats: true`. By default any such id may be a retry, of which a counter accepts only 1,024 an hour.
+   */
+  readonly exclusiveWriteIds?: boolean | undefined;
+  /**
    * Maximum concurrent calls per endpoint. Further calls are queued. Default: 64 connections, which carry up to 1,024
    * calls in batches.
    */
@@ -78,11 +83,13 @@ type Unlimited =
   | "attemptTimeoutMs"
   | "autoBatch"
   | "ordered"
+  | "exclusiveWriteIds"
   | keyof ClientCredentials;
 export type ClientLimits = Required<Omit<ClientOptions, Unlimited>> & {
   readonly attemptTimeoutMs: number | undefined;
   readonly autoBatch: boolean;
   readonly ordered: boolean;
+  readonly exclusiveWriteIds: boolean;
   /** Maximum calls in flight per endpoint, alone or in batches. */
   readonly callsMax: number;
 };
@@ -113,6 +120,7 @@ const NAMES = [
   "attemptTimeoutMs",
   "autoBatch",
   "ordered",
+  "exclusiveWriteIds",
   ...Object.keys(LIMITS),
 ];
 
@@ -131,14 +139,16 @@ export function limitsOf(options: ClientSettings): ClientLimits {
   });
   const numbers = Object.fromEntries(limits) as Omit<
     ClientLimits,
-    "autoBatch" | "ordered" | "callsMax"
+    "autoBatch" | "ordered" | "exclusiveWriteIds" | "callsMax"
   >;
   // A response limit that suits single values may be too low for the results of a batch.
   const autoBatch = flagOf("autoBatch", options.autoBatch ?? true) && numbers.answerBytesMax >= MiB;
   // A program that sets `connectionsMax` relies on it to limit its concurrent calls.
   const isLimited = !autoBatch || (options.connectionsMax ?? undefined) !== undefined;
   const callsMax = isLimited ? numbers.connectionsMax : COALESCED_CALLS_MAX;
-  return { ...numbers, autoBatch, ordered: flagOf("ordered", options.ordered ?? false), callsMax };
+  const ordered = flagOf("ordered", options.ordered ?? false);
+  const exclusiveWriteIds = flagOf("exclusiveWriteIds", options.exclusiveWriteIds ?? false);
+  return { ...numbers, autoBatch, ordered, exclusiveWriteIds, callsMax };
 }
 
 function flagOf(name: string, value: unknown): boolean {

@@ -48,11 +48,18 @@ describe("on three nodes", () => {
     expect((await client.get("calls", { bucket })).text()).toBe("4");
   });
 
-  test("1,100 increments with the caller's ids all count, and a retry of an evicted one does not", async () => {
-    const order = (i: number) => client.increment("orders", { bucket, writeId: `order-${i}` });
+  test("1,100 increments with exclusive ids all count, and a retry of an evicted one does not", async () => {
+    await using owner = new KvClient({
+      endpoints: cluster.urls,
+      timeoutMs: TIMEOUT_MS,
+      exclusiveWriteIds: true,
+    });
+    const order = (i: number, sender = owner) =>
+      sender.increment("orders", { bucket, writeId: `order-${i}` });
     await order(0);
     await Promise.all(Array.from({ length: 1_099 }, (_, i) => order(i + 1)));
-    await expect(order(0)).rejects.toMatchObject({ code: "increment-unknown" });
+    for (const sender of [owner, client])
+      await expect(order(0, sender)).rejects.toMatchObject({ code: "increment-unknown" });
     expect(await run("incr", "orders", "--write-id", "order-0")).toEqual([
       6,
       expect.stringContaining("--new-write-id"),

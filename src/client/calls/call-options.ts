@@ -135,9 +135,9 @@ export interface IncrementOptions extends StrongWriteOptions {
   /** Time to live in seconds, if this increment creates the counter. Defaults to the bucket's. */
   readonly ttlSeconds?: number | undefined;
   /**
-   * Whether an earlier call with this `writeId` may have reached a node. The default is true if this client has recently
-   * sent the id. Pass true if another client or process may have: an increment that is too old to be recognised then
-   * fails with `increment-unknown` instead of counting twice.
+   * Whether an earlier call with this `writeId` may have reached a node. With your own `writeId` the default is true,
+   * which is always safe, but fails with `increment-unknown` once the counter has had 1,024 increments within an hour.
+   * Pass false with a new id, or set the client's option `exclusiveWriteIds`.
    */
   readonly repeats?: boolean | undefined;
 }

@@ -11,6 +11,7 @@ export const ACKNOWLEDGED_MAX = 10_000;
 interface Increment {
   readonly key: string | Uint8Array;
   readonly bucket?: string | undefined;
+  readonly writeId?: string | undefined;
   readonly repeats?: boolean | undefined;
 }
 
@@ -41,13 +42,20 @@ interface Result {
 
 /**
  * The write ids of a client's recent increments, and the last ETag of each counter. A node cannot tell a new write id
- * from one that has left the counter's window, so the client marks a call as a retry if it has sent the id before.
+ * from one that has left the counter's window, so the client marks a call as a retry if it has sent the id before,
+ * or if another client may have.
  */
 export class IncrementHistory {
   readonly #etags = new Map<string, string>();
   /** Increments in progress, or with an unknown outcome. */
   readonly #unresolved = new Map<string, Entry>();
   readonly #acknowledged = new Map<string, Entry>();
+
+  readonly #exclusiveWriteIds: boolean;
+
+  constructor({ exclusiveWriteIds }: { readonly exclusiveWriteIds: boolean }) {
+    this.#exclusiveWriteIds = exclusiveWriteIds;
+  }
 
   /**
    * Runs `send`, which calls `begin` for each of its increments, and records their outcomes.
@@ -75,14 +83,16 @@ export class IncrementHistory {
     }
   }
 
-  #begin({ key, bucket, repeats }: Increment, writeId: string): Entry {
-    const counter = targetOf(key, bucket, {});
+  #begin(increment: Increment, writeId: string): Entry {
+    const mayBeShared = typeof increment.writeId === "string" && !this.#exclusiveWriteIds;
+    const repeats = increment.repeats ?? mayBeShared;
+    const counter = targetOf(increment.key, increment.bucket, {});
     const id = `${counter} ${writeId}`;
     const known = this.#unresolved.get(id) ?? this.#acknowledged.get(id);
     // Another client may have made the first attempt before any version that this one has seen.
-    const after = repeats === true ? undefined : this.#etags.get(counter);
+    const after = repeats ? undefined : this.#etags.get(counter);
     const entry = known ?? { counter, id, after, hasSeveralCalls: false };
-    entry.hasSeveralCalls = known !== undefined || repeats === true;
+    entry.hasSeveralCalls = known !== undefined || repeats;
     setNewest(this.#unresolved, [id, entry], UNRESOLVED_MAX);
     return entry;
   }

@@ -6,6 +6,9 @@ import type { WriteIdentity } from "../../core/version/write-identity.ts";
 /** Why a proposer did not apply an increment. */
 export type Rejection = Exclude<Sum | WindowVerdict, { kind: "counted" | "known" | "new" }>;
 
+const NEW_ID_ADVICE =
+  "if the id is new, send it as a first attempt (KV-Attempt: 1; in the client, repeats: false or exclusiveWriteIds)";
+
 /** @param expiresAt when the counter expires */
 export function incrementError(
   rejection: Rejection,
@@ -33,7 +36,7 @@ export function incrementError(
     return new KvError("write-id-reused", detail, { writeId });
   }
   if (rejection.kind === "retries-full") {
-    const detail = "this key has reached its limit on increments that were applied by retries";
+    const detail = `this key has reached its limit on increments that were applied by retries; ${NEW_ID_ADVICE}`;
     return new KvError("increment-unknown", detail, { writeId });
   }
   if (update.attempt === "unmarked") {
@@ -41,6 +44,6 @@ export function incrementError(
       "this counter is too busy to recognise every retry, so KV-Write-Id needs KV-Attempt: send 'KV-Attempt: 1' with a first attempt, and 2 with a retry";
     return new KvError("header-invalid", detail, { writeId, outcome: "unknown" });
   }
-  const detail = `later increments may have evicted '${writeId}' from the key's write-id window`;
+  const detail = `later increments may have evicted '${writeId}' from the key's write-id window; ${NEW_ID_ADVICE}`;
   return new KvError("increment-unknown", detail, { writeId });
 }

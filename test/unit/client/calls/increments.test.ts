@@ -35,9 +35,29 @@ describe("an increment", () => {
     ]);
   });
 
-  test("under the caller's write id is a retry only if the client has sent the id or the caller says so", async () => {
-    await using node = await FakeNode.open(counted(1), counted(2));
+  test("under the caller's write id is a retry without an ETag, unless the caller says otherwise", async () => {
+    await using node = await FakeNode.open(counted(1));
     await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await client.increment("k");
+    await client.increment("k", { writeId: "a" });
+    await client.increment("k", { writeId: "b", repeats: false });
+    expect(node.requests.slice(1).map(attemptOf)).toEqual([
+      ["2", undefined],
+      ["1", '"e1"'],
+    ]);
+    const increment = { op: "increment", key: "k" } as const;
+    await errorOf(client.batch([increment, { ...increment, writeId: "c" }]));
+    const { operations } = JSON.parse(String(node.requests.at(-1)?.body));
+    expect(operations).toMatchObject([{ attempt: 1, after: '"e1"' }, { attempt: 2 }]);
+    expect(operations[1]).not.toHaveProperty("after");
+  });
+
+  test("under an exclusive write id is a retry only if the client has sent the id or the caller says so", async () => {
+    await using node = await FakeNode.open(counted(1), counted(2));
+    await using client = new KvClient(
+      { endpoints: [node.url], exclusiveWriteIds: true },
+      instant().modules,
+    );
     await client.increment("k");
     await client.increment("k", { writeId: "a" });
     await client.increment("k", { writeId: "a", bucket: "default" });
@@ -69,14 +89,17 @@ describe("an increment", () => {
       () => problem(code),
       () => problem("write-unavailable"),
     );
-    await using client = new KvClient({ endpoints: [node.url], attemptsMax: 1 }, instant().modules);
+    await using client = new KvClient(
+      { endpoints: [node.url], attemptsMax: 1, exclusiveWriteIds: true },
+      instant().modules,
+    );
     const { writeId } = (await errorOf(client.increment("k"))).data;
     for (let i = 0; i < 2; i++) await errorOf(client.increment("k", { writeId }));
     expect(node.requests.map(({ headers }) => headers["kv-attempt"])).toEqual(attempts);
   });
 
   test("with an unknown outcome is remembered longer than an acknowledged one", async () => {
-    const history = new IncrementHistory();
+    const history = new IncrementHistory({ exclusiveWriteIds: true });
     const isRetry = (writeId: string, kind = "counted"): Promise<boolean> =>
       history.track(
         async (begin) => begin({ key: "k" }, writeId).repeats,
