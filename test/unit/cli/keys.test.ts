@@ -331,6 +331,7 @@ describe("what goes wrong before or around a request", () => {
     [["get", "k", "-o", "yaml"], "Allowed choices are table, json, jsonl"],
     [["frobnicate"], "unknown command 'frobnicate'"],
     [["put", "k", "v", "--durability", "maybe"], "Allowed choices are sync, async"],
+    [["put", "k", "v", "--lease", "--ttl", "5"], "--lease needs --if-absent"],
     [["put", "k", "v", "--if-absent", "--if-match", "*"], "cannot be used with"],
     [["get", "a=", "--key-encoding", "base64url"], "the key is not unpadded base64url"],
     [["get", "k", "-e", "http://h/path"], "'http://h/path' is not an endpoint"],

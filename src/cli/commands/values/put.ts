@@ -5,6 +5,7 @@ import { Argument, Option } from "commander";
 import type { Command } from "commander";
 import { VALUE_BYTES_MAX } from "../../../core/buckets/bucket.ts";
 import { KvError } from "../../../core/errors.ts";
+import { EXCLUSIVE_MS_MAX } from "../../../core/version/strong/lease.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { fileError } from "../../files/file-error.ts";
 import { openClient } from "../../open-client.ts";
@@ -78,6 +79,7 @@ export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
         const key = keyOf(text, flags.keyEncoding);
         const { bucket, w, durability, causalContext: context, contentType, ttl } = flags;
         const { ifMatch, ifAbsent } = flags;
+        if (flags.lease === true) checkLease(flags);
         const value = await valueOf(given, shell);
         await using client = await openClient(flags);
         const content = { contentType, ttlSeconds: ttl, lease: flags.lease };
@@ -90,6 +92,16 @@ export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
         return EXIT.ok;
       },
     ),
+  );
+}
+
+function checkLease({ ifAbsent, ifMatch, ttl = Infinity }: PutFlags): void {
+  const secondsMax = EXCLUSIVE_MS_MAX / 1_000;
+  if ((ifAbsent === true || ifMatch !== undefined) && ttl <= secondsMax) return;
+  throw new CliError(
+    EXIT.usage,
+    `--lease needs --if-absent or --if-match, and a --ttl of at most ${secondsMax}`,
+    "To hold a lock for longer, use kv lock, which renews it.",
   );
 }
 
