@@ -241,6 +241,7 @@ export class HttpApi {
     }
     await closed;
     this.#server.close(); // stops node:http's timer
+    this.#audit.flush();
   }
 
   /** Destroys all remaining connections. */

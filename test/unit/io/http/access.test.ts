@@ -175,6 +175,14 @@ describe("the audit log", () => {
     expect(JSON.stringify(telemetry.lines)).not.toContain(ADA.tokenSha256);
   });
 
+  test("counts the omitted requests by the time the node has stopped", async () => {
+    for (let count = 0; count < 30; count += 1) await send("DELETE /v1/kv/app/k");
+    await api.drain();
+    expect(audited("allowed").reduce((sum, line) => sum + 1 + Number(line["suppressed"]), 0)).toBe(
+      30,
+    );
+  });
+
   test("omits repeated denials, but no change of the cluster and no denial of another user", async () => {
     for (let count = 0; count < 30; count += 1) {
       await send(`PUT /v1/buckets/b${count}`, { headers: {} });

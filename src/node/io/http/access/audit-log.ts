@@ -7,6 +7,7 @@ import type { RequestHead } from "../request/request-head.ts";
 
 /** Each kind of line has its own limit, so that a flood of one kind cannot hide another. */
 const RATE = { perSecond: 0.1, burst: 20 };
+const FLUSH_MS = 10_000;
 /** Beyond this many kinds, all limits are reset. */
 const KINDS_MAX = 10_000;
 
@@ -17,10 +18,15 @@ export interface AuditedRequest {
   readonly route: string;
 }
 
+type WriteLine = (suppressed: number) => void;
+
 /** Logs operators' requests and denials. docs/operate/security.md describes the lines. */
 export class AuditLog {
   readonly #log: Logger;
   readonly #limiters = new Map<string, LogRateLimiter>();
+  /** The last omitted line of each kind, and how many were omitted including it. */
+  readonly #omitted = new Map<string, { readonly write: WriteLine; readonly count: number }>();
+  #flushTimer: NodeJS.Timeout | undefined;
 
   constructor(log: Logger) {
     this.#log = log;
@@ -31,31 +37,41 @@ export class AuditLog {
     const { method } = audited.request;
     const { role, bucket } = permission;
     const changesCluster = role === "operator" && method !== "GET" && method !== "HEAD";
-    const suppressed = changesCluster
-      ? 0
-      : this.#take(`${method} ${audited.route} ${role} ${bucket} ${user.name}`);
-    if (suppressed === undefined) return;
-    const fields = { audit: "allowed", ...fieldsOf(audited, user, permission), suppressed };
-    this.#log.info(fields, "an operator made a request");
+    const fields = { audit: "allowed", ...fieldsOf(audited, user, permission) };
+    const write: WriteLine = (suppressed) =>
+      this.#log.info({ ...fields, suppressed }, "an operator made a request");
+    if (changesCluster) write(0);
+    else this.#limit(`${method} ${audited.route} ${role} ${bucket} ${user.name}`, write);
   }
 
   denied(audited: AuditedRequest, error: KvError, user?: User, permission?: Permission): void {
     const { code, message: detail } = error;
+    const fields = { audit: "denied", ...fieldsOf(audited, user, permission), code, detail };
     // The kind excludes whatever a client can choose freely, such as the bucket.
-    const suppressed = this.#take(`${code} ${audited.route} ${user?.name ?? ""}`);
-    if (suppressed === undefined) return;
-    const fields = { ...fieldsOf(audited, user, permission), code, detail, suppressed };
-    this.#log.warn({ audit: "denied", ...fields }, "a request was denied");
+    this.#limit(`${code} ${audited.route} ${user?.name ?? ""}`, (suppressed) =>
+      this.#log.warn({ ...fields, suppressed }, "a request was denied"),
+    );
   }
 
-  #take(kind: string): number | undefined {
+  /** Writes the last omitted line of each kind, so that every request is counted even if no other follows. */
+  flush(): void {
+    clearTimeout(this.#flushTimer);
+    this.#flushTimer = undefined;
+    for (const { write, count } of this.#omitted.values()) write(count - 1);
+    this.#omitted.clear();
+  }
+
+  #limit(kind: string, write: WriteLine): void {
     let limiter = this.#limiters.get(kind);
     if (limiter === undefined) {
       if (this.#limiters.size >= KINDS_MAX) this.#limiters.clear();
       limiter = new LogRateLimiter(RATE);
       this.#limiters.set(kind, limiter);
     }
-    return limiter.take(performance.now());
+    const count = this.#omitted.get(kind)?.count ?? 0;
+    if (count === 0 && limiter.take(performance.now()) !== undefined) return write(0);
+    this.#omitted.set(kind, { write, count: count + 1 });
+    this.#flushTimer ??= setTimeout(() => this.flush(), FLUSH_MS).unref();
   }
 }
 
