@@ -11,6 +11,7 @@ import { waitFor } from "../../test/support/processes/real-kv.ts";
 import { KV_FLAGS, NODES } from "../contenders/quorate.ts";
 import { KV_ENV, timedKv } from "./timed-kv.ts";
 import type { Cost } from "./timed-kv.ts";
+import { seededText } from "../load/values.ts";
 
 const BUCKET = "copied";
 const VALUE_BYTES = 100;
@@ -72,7 +73,7 @@ function* lines(of: { rows: number; each: number; version: number }): Generator<
 }
 
 function rowText(at: number, version: number): string {
-  const value = `${at} ${version} `.padEnd(VALUE_BYTES, "x");
+  const value = seededText(`${at} ${version}`, VALUE_BYTES);
   return JSON.stringify({ bucket: BUCKET, key: `key-${at}`, value });
 }
 

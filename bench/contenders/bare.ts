@@ -2,7 +2,7 @@ import { createInterface } from "node:readline";
 import { once } from "node:events";
 import { spawn } from "node:child_process";
 import { join } from "node:path";
-import { KEY_MARK } from "../load/template.ts";
+import { KEY_MARK, VALUE_MARK } from "../load/template.ts";
 import type { Contender } from "./contender.ts";
 import { KV_FLAGS } from "./quorate.ts";
 
@@ -28,7 +28,8 @@ export async function startBareServer(): Promise<Contender> {
         method: "PUT",
         path: `/${valueBytes}/${KEY_MARK}`,
         headers: { "Content-Type": "text/plain" },
-        body: "x".repeat(valueBytes),
+        body: VALUE_MARK,
+        valueChars: valueBytes,
       },
       encodeKey: (key) => key,
     }),

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { KEY_MARK } from "../load/template.ts";
+import { KEY_MARK, VALUE_MARK } from "../load/template.ts";
 import type { HttpTarget } from "../load/template.ts";
 import { isOk, Started } from "../started.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
@@ -94,7 +94,9 @@ function memberArgs(
 
 export function etcdTarget(url: string, { quorum, valueBytes }: Service): HttpTarget | Refusal {
   if (quorum === "all") return { why: "etcd acknowledges by majority: it has no 'all'" };
-  const value = Buffer.from("x".repeat(valueBytes)).toString("base64");
+  // The gateway decodes base64, so etcd stores `valueBytes` random bytes.
+  const valueChars = Math.ceil((valueBytes * 4) / 3);
+  const padding = "=".repeat((4 - (valueChars % 4)) % 4);
   const serializable = quorum === "one" ? ',"serializable":true' : "";
   const headers = { "Content-Type": "application/json" };
   return {
@@ -110,7 +112,8 @@ export function etcdTarget(url: string, { quorum, valueBytes }: Service): HttpTa
       method: "POST",
       path: "/v3/kv/put",
       headers,
-      body: `{"key":"${KEY_MARK}","value":"${value}"}`,
+      body: `{"key":"${KEY_MARK}","value":"${VALUE_MARK}${padding}"}`,
+      valueChars,
     },
     encodeKey: (key) => Buffer.from(key).toString("base64"),
   };

@@ -7,6 +7,7 @@ import type { NatsTarget } from "../load/template.ts";
 import { Started } from "../started.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 import type { Contender, Refusal, Service } from "./contender.ts";
+import { randomText } from "../load/values.ts";
 
 const SERVERS = 3;
 export const BUCKET = "bench";
@@ -86,13 +87,12 @@ function serverArgs(
 
 export function natsTarget(port: number, { quorum, valueBytes }: Service): NatsTarget | Refusal {
   if (quorum !== "quorum") return { why: `NATS acknowledges by majority: it has no '${quorum}'` };
-  const payload = "x".repeat(valueBytes);
   const subjectOf = (key: string): string => `$KV.${BUCKET}.${key}`;
   return {
     kind: "nats",
     port,
     get: (key) => ({ subject: `$JS.API.DIRECT.GET.${STREAM}.${subjectOf(key)}`, payload: "" }),
-    put: (key) => ({ subject: subjectOf(key), payload }),
+    put: (key) => ({ subject: subjectOf(key), payload: randomText(valueBytes) }),
     succeeded: (op, { payload: answer }) =>
       op === "get" ? answer.byteLength > valueBytes : answer.includes('"seq":'),
   };

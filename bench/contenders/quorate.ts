@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { KEY_MARK } from "../load/template.ts";
+import { KEY_MARK, VALUE_MARK } from "../load/template.ts";
 import type { HttpTarget } from "../load/template.ts";
 import { ROOT } from "../root.ts";
 import { isOk, Started } from "../started.ts";
@@ -125,7 +125,8 @@ export function quorateTarget(
       method: "PUT",
       path: path + query("w"),
       headers: { "Content-Type": "text/plain" },
-      body: "x".repeat(valueBytes),
+      body: VALUE_MARK,
+      valueChars: valueBytes,
     },
     encodeKey: (key) => key,
   };

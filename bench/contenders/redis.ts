@@ -7,6 +7,7 @@ import type { RespTarget } from "../load/template.ts";
 import { Started } from "../started.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 import type { Contender, Service } from "./contender.ts";
+import { randomText } from "../load/values.ts";
 
 const REPLICAS = 2;
 const WAIT_MS = "2000";
@@ -60,14 +61,13 @@ function serverArgs(port: number, primary: number, folder: string): readonly str
 }
 
 export function redisTarget(port: number, { quorum, valueBytes }: Service): RespTarget {
-  const value = "x".repeat(valueBytes);
   const replicas = { one: 0, quorum: 1, all: REPLICAS }[quorum];
   const wait = ["WAIT", String(replicas), WAIT_MS];
   return {
     kind: "resp",
     port,
     get: (key) => [["GET", key]],
-    put: (key) => (replicas === 0 ? [["SET", key, value]] : [["SET", key, value], wait]),
+    put: (key) => [["SET", key, randomText(valueBytes)], ...(replicas === 0 ? [] : [wait])],
     succeeded: (op, [first, acknowledged]) => {
       if (first instanceof RespError || first === null) return false;
       return op === "get" || replicas === 0 || Number(acknowledged) >= replicas;

@@ -13,6 +13,7 @@ import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import type { StorageWrite } from "../../src/ports/storage.ts";
 import { keyName } from "../load/keys.ts";
 import type { KeySet } from "../load/keys.ts";
+import { seededText } from "../load/values.ts";
 
 const KEYS_PER_BATCH = 5_000;
 /** A node's own metadata, which must not be copied to other nodes. */
@@ -85,14 +86,14 @@ function addressOf(name: string): RecordKey {
 }
 
 function recordMaker(valueBytes: number): (name: string) => StorageWrite {
-  const value = new Uint8Array(valueBytes).fill(0x76);
-  const content = { value, contentType: undefined, contentEncoding: undefined };
   const writeId = parseWriteId("growth");
   const actor = parseActorId("b".repeat(24));
   const stamp = timestampOfMs(Date.now());
-  const version = { stamp, actor, writeId, content, expiresAt: undefined };
-  const recent = recentOf(stamp, writeIdentity({ writeId, content, ttlSeconds: undefined }));
   return (name) => {
+    const value = utf8(seededText(name, valueBytes));
+    const content = { value, contentType: undefined, contentEncoding: undefined };
+    const version = { stamp, actor, writeId, content, expiresAt: undefined };
+    const recent = recentOf(stamp, writeIdentity({ writeId, content, ttlSeconds: undefined }));
     const key = addressOf(name);
     return { key, value: encodeRecord(key, version, recent).bytes };
   };

@@ -2,7 +2,7 @@ import autocannon from "autocannon";
 import { drawnKeys, keyName } from "./keys.ts";
 import { CONNECTIONS } from "./load.ts";
 import type { Load, LoadResult } from "./load.ts";
-import { KEY_MARK } from "./template.ts";
+import { bodyOf, KEY_MARK } from "./template.ts";
 import type { HttpTarget, Op } from "./template.ts";
 
 /** The same closed loop for machines without wrk. This driver is JavaScript, so it may itself be the limit. */
@@ -14,14 +14,14 @@ export async function driveWithAutocannon(load: Load, target: HttpTarget): Promi
   };
   const setupRequest = (request: autocannon.Request): autocannon.Request => {
     const op: Op = Math.random() < load.getShare ? "get" : "put";
-    const { method, path, headers, body } = target[op];
+    const { method, path, headers } = target[op];
     const key = randomKey();
     return {
       ...request,
       method,
       path: path.replace(KEY_MARK, key),
       headers: { ...headers },
-      body: body?.replace(KEY_MARK, key) ?? "",
+      body: bodyOf(target[op], key) ?? "",
     };
   };
   const result = await autocannon({

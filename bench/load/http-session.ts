@@ -1,6 +1,6 @@
 import { Pool } from "undici";
 import type { Session } from "./session.ts";
-import { KEY_MARK } from "./template.ts";
+import { bodyOf, KEY_MARK } from "./template.ts";
 import type { HttpTarget } from "./template.ts";
 
 export function openHttpSession(target: HttpTarget, connections: number): Session {
@@ -11,7 +11,7 @@ export function openHttpSession(target: HttpTarget, connections: number): Sessio
   let sent = 0;
   return {
     send: (op, key) => {
-      const { method, path, headers, body } = target[op];
+      const { method, path, headers } = target[op];
       const encoded = target.encodeKey(key);
       return new Promise((resolve) => {
         let status = 0;
@@ -21,7 +21,7 @@ export function openHttpSession(target: HttpTarget, connections: number): Sessio
             method,
             path: path.replace(KEY_MARK, encoded),
             headers: { ...headers },
-            body: body?.replace(KEY_MARK, encoded) ?? null,
+            body: bodyOf(target[op], encoded) ?? null,
           },
           {
             onRequestStart: () => {},

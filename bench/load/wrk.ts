@@ -8,9 +8,12 @@ import { CONNECTIONS } from "./load.ts";
 import type { Load, LoadResult } from "./load.ts";
 import { rawAround } from "./template.ts";
 import type { HttpTarget } from "./template.ts";
+import { randomText } from "./values.ts";
 
 /** About 10,000 keys over all connections. */
 const KEYS_OF_A_CONNECTION = 156;
+/** Enough that the values in one LevelDB block rarely overlap. Every thread parses its own copy of the pool. */
+const VALUE_OFFSETS = 2 ** 18;
 
 const PRINTS_RESULT = [
   `done = function(summary, latency)`,
@@ -116,14 +119,23 @@ export function wrkScript({ keys, keySet, getShare }: Load, target: HttpTarget):
     ...eachItsOwn([target.url, ...(target.otherUrls ?? [])]),
     `local keys = {${names.map(luaText).join(",")}}`,
     `local getBefore, getAfter = ${around("get")}`,
-    `local putBefore, putAfter = ${around("put")}`,
+    `local putBefore, putBetween, putAfter = ${around("put")}`,
+    ...valueFunction(target.put.valueChars ?? 0),
     `request = function()`,
     `  local key = keys[math.random(#keys)]`,
     `  if math.random() < ${getShare} then return getBefore .. key .. getAfter end`,
-    `  return putBefore .. key .. putAfter`,
+    `  return putBefore .. key .. putBetween .. value() .. putAfter`,
     `end`,
     ...PRINTS_RESULT,
   ].join("\n");
+}
+
+/** Defines `value()`, the Lua counterpart of {@link randomText}. */
+function valueFunction(chars: number): readonly string[] {
+  return [
+    `local pool = "${randomText(VALUE_OFFSETS + chars)}"`,
+    `local function value() local at = math.random(${VALUE_OFFSETS}); return pool:sub(at, at + ${chars} - 1) end`,
+  ];
 }
 
 /** The first thread targets the first server, and so on. */
@@ -149,11 +161,12 @@ function contextScript(put: { url: string; bucket: string; valueBytes: number })
     `local threads = 0`,
     `function setup(thread) threads = threads + 1; thread:set("id", threads) end`,
     `local contexts, key = {}, nil`,
-    `local head, value = ${luaText(head.join("\r\n"))}, ${luaText("x".repeat(put.valueBytes))}`,
+    `local head = ${luaText(head.join("\r\n"))}`,
+    ...valueFunction(put.valueBytes),
     `request = function()`,
     `  key = id .. "-" .. math.random(${KEYS_OF_A_CONNECTION})`,
     `  local context = contexts[key] and "KV-Context: " .. contexts[key] .. "\\r\\n" or ""`,
-    `  return "PUT /v1/kv/${put.bucket}/" .. key .. " HTTP/1.1\\r\\n" .. head .. context .. "\\r\\n" .. value`,
+    `  return "PUT /v1/kv/${put.bucket}/" .. key .. " HTTP/1.1\\r\\n" .. head .. context .. "\\r\\n" .. value()`,
     `end`,
     `response = function(status, headers) contexts[key] = headers["KV-Context"] end`,
     ...PRINTS_RESULT,

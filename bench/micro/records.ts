@@ -8,6 +8,7 @@ import { recentOf } from "../../src/core/version/recent-writes.ts";
 import type { RecentWrites } from "../../src/core/version/recent-writes.ts";
 import type { Version } from "../../src/core/version/version.ts";
 import { writeIdentity } from "../../src/core/version/write-identity.ts";
+import { randomValue } from "../load/values.ts";
 
 export const VALUE_SIZES = [100, 1_024, 16_384] as const;
 
@@ -25,12 +26,9 @@ export interface Write {
 }
 
 /** A write as a coordinator creates it. Later writes of a key have a greater `at`. */
-export function writeAt(
-  at: number,
-  { valueBytes = 100, actor = 0, value = new Uint8Array(valueBytes).fill(120) } = {},
-): Write {
+export function writeAt(at: number, { valueBytes = 100, actor = 0 } = {}): Write {
   const content = {
-    value,
+    value: randomValue(valueBytes),
     contentType: "text/plain",
     contentEncoding: undefined,
   };

@@ -19,6 +19,7 @@ import type { BatchItem } from "../../src/ports/operations.ts";
 import { CONNECTIONS } from "../load/load.ts";
 import { positive } from "../options.ts";
 import { openThreeNodes, SIBLINGS_BUCKET, STRONG_BUCKET } from "./three-nodes.ts";
+import { randomValue } from "../load/values.ts";
 
 const KEYS = Array.from({ length: 10_000 }, (_, nth) => parseKey(utf8(`key${nth}`)));
 const WARM_UP_SECONDS = 2;
@@ -43,11 +44,11 @@ const storages =
     ? []
     : await Promise.all(["n1", "n2", "n3"].map((id) => LevelStorage.open(join(folder, id))));
 const { operations, close } = await openThreeNodes({ storages });
-const content = {
-  value: new Uint8Array(100).fill(120),
+const nextContent = () => ({
+  value: randomValue(100),
   contentType: undefined,
   contentEncoding: undefined,
-};
+});
 let turn = 0;
 const nextKey = () => {
   turn += 1;
@@ -69,7 +70,7 @@ const write = (bucket: BucketName, key: Key, context: string | undefined) =>
     ttlSeconds: undefined,
     writeId: undefined,
     attempt: 1,
-    content,
+    content: nextContent(),
   });
 const put = (): Promise<unknown> => write(DEFAULT_BUCKET, nextKey(), undefined);
 /** The context that the last write of each key returned. */
@@ -90,7 +91,7 @@ const putItem = (): BatchItem => ({
   kind: "write",
   bucket: DEFAULT_BUCKET,
   key: nextKey(),
-  content,
+  content: nextContent(),
   w: undefined,
   durability: undefined,
   ttlSeconds: undefined,

@@ -1,4 +1,5 @@
 import type { Mode } from "../../src/core/buckets/bucket.ts";
+import { randomText } from "../load/values.ts";
 
 /** The length of the counter at the start of a value, before the padding. */
 const COUNT_CHARS = 12;
@@ -74,7 +75,9 @@ export class CountedKey {
     this.#conditions = undefined;
     return {
       conditions,
-      body: String(this.#sent).padEnd(COUNT_CHARS).padEnd(this.#valueBytes, "x"),
+      body: String(this.#sent)
+        .padEnd(COUNT_CHARS)
+        .padEnd(this.#valueBytes, randomText(this.#valueBytes)),
     };
   }
 

@@ -26,6 +26,7 @@ import {
 import { machineText, thisMachine } from "../machine.ts";
 import { openThreeNodes, STRONG_BUCKET } from "../operations/three-nodes.ts";
 import { atLeastOne } from "../options.ts";
+import { randomValue } from "../load/values.ts";
 
 const WRITERS = 128;
 const ATTEMPTS_MAX = 30;
@@ -38,7 +39,6 @@ const COLLECTING = {
   antiEntropyEveryMs: 1_000,
   antiEntropyKeysPerSecond: 1_000_000,
 };
-const CONTENT = { value: new Uint8Array(100), contentType: undefined, contentEncoding: undefined };
 
 const { values } = parseArgs({ options: { keys: { type: "string", default: "200000" } } });
 const keys = atLeastOne("keys", values.keys);
@@ -87,7 +87,7 @@ async function writeKey(operations: Operations, key: string): Promise<void> {
       await operations.write({
         bucket: STRONG_BUCKET,
         key: parseKey(utf8(key)),
-        content: CONTENT,
+        content: { value: randomValue(100), contentType: undefined, contentEncoding: undefined },
         ttlSeconds: 1,
         timeoutMs: 10_000,
         w: undefined,

@@ -1,4 +1,3 @@
-import { randomFillSync } from "node:crypto";
 import { Level } from "level";
 import type { RecordKey } from "../../src/core/record-key.ts";
 import { encodeRecord } from "../../src/core/version/lww/lww-record.ts";
@@ -33,11 +32,9 @@ export async function openReplica(
   const keys = Array.from({ length: DATA_BYTES / valueBytes }, (_, i) => keyOf(`key${i}`));
   let turn = 0;
   const nextKey = (): RecordKey => keys[(turn++ * STRIDE) % keys.length] ?? keyOf("key0");
-  const value = new Uint8Array(valueBytes);
-  randomFillSync(value);
   const put = ({ commits }: Awaited<ReturnType<typeof openRecords>>): Promise<number> => {
     const key = nextKey();
-    const { version, recent } = writeAt(turn, { value });
+    const { version, recent } = writeAt(turn, { valueBytes });
     const record = encodeRecord(key, version, recent);
     const write = { key, record, durability: "async", purpose: "client" } as const;
     return new Promise((resolve, reject) =>

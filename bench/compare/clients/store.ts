@@ -1,4 +1,5 @@
 import type { Session } from "../../load/session.ts";
+import { seededText } from "../../load/values.ts";
 
 export const VALUE_BYTES = 100;
 
@@ -10,19 +11,23 @@ export interface Store {
 }
 
 /** Each key has its own value, so that a response to another call does not pass as correct. */
-export function valueOf(key: string): string {
-  return key.padEnd(VALUE_BYTES, "x");
+export function valueOf(key: string, bytes = VALUE_BYTES): string {
+  return seededText(key, bytes);
 }
 
 /** A session in which a read fails unless it returns the key's value. */
-export function verifyingSession(store: Store, onFailure: (why: string) => void): Session {
+export function verifyingSession(
+  store: Store,
+  onFailure: (why: string) => void,
+  valueBytes = VALUE_BYTES,
+): Session {
   return {
     async send(op, key) {
       let why: string;
       try {
-        if (op === "put") return void (await store.put(key, valueOf(key)));
+        if (op === "put") return void (await store.put(key, valueOf(key, valueBytes)));
         const value = await store.get(key);
-        if (value === valueOf(key)) return undefined;
+        if (value === valueOf(key, valueBytes)) return undefined;
         why = `returned ${JSON.stringify(value ?? null)} instead of the stored value`;
       } catch (error) {
         why = String(error);

@@ -120,7 +120,7 @@ describe("contenders", () => {
   test("a write to Redis counts only when as many replicas have it as were asked for", () => {
     const target = redisTarget(1, { quorum: "quorum", valueBytes: 1 });
     expect(target.put("k")).toEqual([
-      ["SET", "k", "x"],
+      ["SET", "k", expect.stringMatching(/^.$/)],
       ["WAIT", "1", "2000"],
     ]);
     expect(target.succeeded("put", ["OK", 1])).toBe(true);

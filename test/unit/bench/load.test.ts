@@ -1,7 +1,10 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { once } from "node:events";
+import { text } from "node:stream/consumers";
+import { gzipSync } from "node:zlib";
 import { describe, expect, onTestFinished, test } from "vitest";
+import { etcdTarget } from "../../../bench/contenders/etcd.ts";
 import { drawnKeys, keyName } from "../../../bench/load/keys.ts";
 import { closedLoop, openLoop } from "../../../bench/load/loops.ts";
 import type { Load } from "../../../bench/load/load.ts";
@@ -9,6 +12,7 @@ import { NatsReader } from "../../../bench/load/nats-reader.ts";
 import { RespError, RespReader } from "../../../bench/load/resp-reader.ts";
 import { rawAround } from "../../../bench/load/template.ts";
 import type { HttpTarget, Template } from "../../../bench/load/template.ts";
+import { seededText } from "../../../bench/load/values.ts";
 import { driveWithWrk, hasWrk, parseWrk, wrkScript } from "../../../bench/load/wrk.ts";
 
 const SET = { prefix: "k-", count: 1_000 };
@@ -31,6 +35,33 @@ describe("keys of a load", () => {
       draws.filter((index) => index === 0).length / draws.length;
     expect(shareOfFirst(drawnKeys("zipf", SET))).toBeCloseTo(0.13, 1);
     expect(shareOfFirst(drawnKeys("uniform", SET))).toBeLessThan(0.003);
+  });
+});
+
+describe("values", () => {
+  test("of neighbouring keys do not compress beyond their base64 encoding", () => {
+    const values = Array.from({ length: 300 }, (_, at) => seededText(keyName(SET, at), 100));
+    expect(gzipSync(values.join("")).length).toBeGreaterThan(0.74 * 30_000);
+  });
+
+  test.skipIf(!hasWrk())("from wrk and the open loop differ and have the stated size", async () => {
+    const bodies: Promise<string>[] = [];
+    const server = createServer((request, response) => {
+      // Without further responses the load stops, and the test uses little CPU time.
+      if (bodies.push(text(request)) <= 40) response.end();
+    }).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    onTestFinished(() => void server.close());
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const target = etcdTarget(url, { quorum: "quorum", valueBytes: 100 }) as HttpTarget;
+    const load = { target, keySet: SET, keys: "uniform", getShare: 0 } as const;
+    await openLoop({ ...load, seconds: 0.1 }, 200);
+    await driveWithWrk({ ...load, seconds: 1 }, target);
+    const values = (await Promise.all(bodies)).map((body) =>
+      Buffer.from((JSON.parse(body) as { value: string }).value, "base64"),
+    );
+    expect(new Set(values.map(({ length }) => length))).toEqual(new Set([100]));
+    expect(gzipSync(Buffer.concat(values)).length).toBeGreaterThan(90 * values.length);
   });
 });
 
