@@ -40,6 +40,23 @@ export const COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: "large",
+    summary: "gigabytes per node: YCSB, a join, catching up without hints, upgrade and rollback",
+    options: [
+      "--megabytes 3000",
+      "--etcd-megabytes 1000",
+      "--data DIR",
+      "--only leveldb,etcd,before,current",
+      "--before COMMIT",
+      "--part load|ycsb|join|join-loaded|catch-up|upgrade",
+      "--seconds 30",
+      "--missed 500000",
+      "--wait-seconds 120",
+      OUT,
+    ],
+    nodeFlags: ["--max-semi-space-size=32"],
+  },
+  {
     name: "locks",
     summary: "lock hand-overs under faults, and their time compared with etcdctl lock",
     options: ["--handovers 1000", "--processes 20", "--rounds 2"],

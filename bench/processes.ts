@@ -56,6 +56,11 @@ function usageOfOne(pid: number): Usage {
   };
 }
 
+/** Resident memory without mapped files, which the kernel can evict. */
+export function anonymousBytesOf(pid: number): number {
+  return Number(/^RssAnon:\s+(\d+) kB$/m.exec(textOf(`/proc/${pid}/status`))?.[1] ?? 0) * 1024;
+}
+
 /** Seconds of CPU time that the process's first thread has used, and all its others together. */
 export function threadsOf(pid: number): { readonly main: number; readonly others: number } {
   const main = secondsIn(statOf(pid, `/task/${pid}`));

@@ -1,4 +1,5 @@
-import { mkdtemp, rm } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { KEY_MARK, VALUE_MARK } from "../load/template.ts";
@@ -20,15 +21,18 @@ interface TlsFiles {
 
 /**
  * Three members of etcd through its JSON gateway; the load goes to the leader, which is its best case. With `tls`, this
- * process's `fetch` must trust the CA.
+ * process's `fetch` must trust the CA. The data in `directory` is reused and kept.
  */
-export async function startEtcd(tls?: TlsFiles): Promise<Contender & { readonly url: string }> {
-  const data = await mkdtemp(join(tmpdir(), "quorate-bench-etcd-"));
-  const ports = await freePorts(2 * MEMBERS);
+export async function startEtcd(
+  tls?: TlsFiles,
+  directory?: string,
+): Promise<Contender & { readonly url: string }> {
+  const data = directory ?? (await mkdtemp(join(tmpdir(), "quorate-bench-etcd-")));
+  const ports = await portsOf(data);
   const members: Started[] = [];
   const stop = async (): Promise<void> => {
     await Promise.all(members.map((member) => member.stop()));
-    await rm(data, { recursive: true, force: true });
+    if (directory === undefined) await rm(data, { recursive: true, force: true });
   };
   const scheme = tls === undefined ? "http" : "https";
   const clients = ports.slice(0, MEMBERS).map((port) => `${scheme}://127.0.0.1:${port}`);
@@ -55,6 +59,13 @@ export async function startEtcd(tls?: TlsFiles): Promise<Contender & { readonly 
     await stop();
     throw error;
   }
+}
+
+/** Members store each other's addresses, so they must restart on the same ports. */
+async function portsOf(data: string): Promise<readonly number[]> {
+  const file = join(data, "ports.json");
+  if (!existsSync(file)) await writeFile(file, JSON.stringify(await freePorts(2 * MEMBERS)));
+  return JSON.parse(await readFile(file, "utf8")) as number[];
 }
 
 function memberArgs(

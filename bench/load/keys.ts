@@ -41,7 +41,8 @@ export function drawnKeys(choice: KeyChoice, { count }: KeySet): Uint32Array {
   if (choice === "apart")
     return Uint32Array.from({ length: count }, (_, nth) => indexApart(nth, count));
   const random = seeded(20_251);
-  const draws = new Uint32Array(DRAWS);
+  // With fewer draws, the keys drawn from a large set would all fit in a cache.
+  const draws = new Uint32Array(Math.max(DRAWS, count));
   if (choice === "uniform") return draws.map(() => Math.floor(random() * count));
   const weights = Array.from({ length: count }, (_, rank) => 1 / (rank + 1) ** ZIPF_EXPONENT);
   const cumulative: number[] = [];

@@ -24,6 +24,8 @@ export interface LoadResult {
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly p999Ms: number;
+  /** The slowest request, where it was measured. */
+  readonly maxMs?: number;
   /** Error responses, and requests without a response. */
   readonly errors: number;
   /** CPU time of the process that made the load, where it was measured. */

@@ -15,6 +15,11 @@ export const OPEN_CONNECTIONS = 256;
 const FILL_TRIES_MAX = 8;
 const FILL_PAUSE_MS = 250;
 
+interface SessionLoad extends Omit<Load, "target"> {
+  /** Ends the load before its `seconds` are over. Receives the number of requests so far. */
+  readonly until?: (requests: number) => boolean;
+}
+
 export interface OpenLoadResult extends LoadResult {
   readonly offeredPerSecond: number;
   /** Requests that were not sent, because `BEHIND_MAX` others had no response yet. They count among the errors. */
@@ -39,13 +44,13 @@ export async function fillOver(session: Session, keySet: KeySet): Promise<void> 
     while (next < keySet.count) {
       const key = keyName(keySet, next);
       next += 1;
-      await store(session, key);
+      await putWithRetries(session, key);
     }
   };
   await Promise.all(Array.from({ length: CONNECTIONS }, worker));
 }
 
-async function store(session: Session, key: string): Promise<void> {
+export async function putWithRetries(session: Session, key: string): Promise<void> {
   for (let tries = 1; ; tries += 1) {
     const failure = await session.send("put", key);
     if (failure === undefined) return;
@@ -65,7 +70,7 @@ export async function closedLoop(load: Load): Promise<LoadResult> {
 }
 
 /** Each connection sends its next request as soon as it has a response, as wrk does. */
-export async function saturate(session: Session, load: Omit<Load, "target">): Promise<LoadResult> {
+export async function saturate(session: Session, load: SessionLoad): Promise<LoadResult> {
   const { connections = CONNECTIONS } = load;
   const { histogram, one } = sender(load);
   let requests = 0;
@@ -74,7 +79,7 @@ export async function saturate(session: Session, load: Omit<Load, "target">): Pr
   const began = performance.now();
   const end = began + load.seconds * 1_000;
   const worker = async (): Promise<void> => {
-    for (let now = began; now < end; now = performance.now()) {
+    for (let now = began; now < end && !load.until?.(requests); now = performance.now()) {
       requests += 1;
       if (!(await one(session, now))) errors += 1;
     }
@@ -106,24 +111,25 @@ export async function openLoop(load: Load, offeredPerSecond: number): Promise<Op
  */
 export async function offer(
   session: Session,
-  load: Omit<Load, "target">,
+  load: SessionLoad,
   offeredPerSecond: number,
 ): Promise<OpenLoadResult> {
   const { histogram, one } = sender(load);
   const delay = monitorEventLoopDelay({ resolution: 1 });
   delay.enable();
-  const requests = Math.floor(offeredPerSecond * load.seconds);
+  let requests = 0;
+  const requestsMax = Math.floor(offeredPerSecond * load.seconds);
   let errors = 0;
   let dropped = 0;
   const under = new Set<Promise<void>>();
   const began = performance.now();
-  for (let next = 0; next < requests;) {
-    const due = began + (next * 1_000) / offeredPerSecond;
+  while (requests < requestsMax && !load.until?.(requests)) {
+    const due = began + (requests * 1_000) / offeredPerSecond;
     if (due > performance.now()) {
       await new Promise((resolve) => setTimeout(resolve, 1));
       continue;
     }
-    next += 1;
+    requests += 1;
     if (under.size >= BEHIND_MAX) {
       dropped += 1;
       continue;
@@ -181,6 +187,7 @@ function results(
     p50Ms: ms(50),
     p99Ms: ms(99),
     p999Ms: ms(99.9),
+    maxMs: histogram.max / 1_000,
     errors,
   };
 }

@@ -1,0 +1,50 @@
+/** A data set is loaded once and never opened again: each part runs on a copy. */
+import { existsSync } from "node:fs";
+import { cp, link, mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { machineText, thisMachine } from "../machine.ts";
+import type { Machine } from "../machine.ts";
+import type { Figures } from "./report.ts";
+
+/** Written last, so a directory without it holds an interrupted load. */
+const LOADED = "loaded.json";
+
+/** @returns the figures of the load, which may be those of an earlier run */
+export async function loadOnce(directory: string, load: () => Promise<Figures>): Promise<Figures> {
+  const file = join(directory, LOADED);
+  if (existsSync(file)) {
+    const earlier = JSON.parse(await readFile(file, "utf8")) as {
+      machine: Machine;
+      figures: Figures;
+    };
+    console.log(`reusing ${directory} and its load figures from: ${machineText(earlier.machine)}`);
+    return earlier.figures;
+  }
+  await rm(directory, { recursive: true, force: true });
+  await mkdir(directory, { recursive: true });
+  const machine = thisMachine();
+  const figures = await load();
+  await writeFile(file, JSON.stringify({ machine, figures }));
+  return figures;
+}
+
+export async function withCopy<T>(
+  directory: string,
+  use: (copy: string) => Promise<T>,
+): Promise<T> {
+  const copy = `${directory}.copy`;
+  await rm(copy, { recursive: true, force: true });
+  try {
+    await cp(directory, copy, { recursive: true, filter: linkTable });
+    return await use(copy);
+  } finally {
+    await rm(copy, { recursive: true, force: true });
+  }
+}
+
+/** LevelDB never modifies a table, so a hard link is enough. @returns whether the entry still has to be copied */
+async function linkTable(from: string, to: string): Promise<boolean> {
+  if (!from.endsWith(".ldb")) return true;
+  await link(from, to);
+  return false;
+}

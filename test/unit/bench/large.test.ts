@@ -1,0 +1,50 @@
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { loadOnce, withCopy } from "../../../bench/large/data-set.ts";
+import { parseOptions } from "../../../bench/large/options.ts";
+import { recordSession, recordsOf, verifyAll, writeAll } from "../../../bench/large/records.ts";
+import { drawnKeys } from "../../../bench/load/keys.ts";
+
+test("a load writes each record once, and verification finds a single wrong version", async () => {
+  const stored = new Map<string, string>();
+  const session = recordSession({
+    get: (key) => Promise.resolve(stored.get(key)),
+    put: (key, value) => Promise.resolve(stored.set(key, value)),
+    close: () => Promise.resolve(),
+  });
+  const records = recordsOf(1);
+  expect(await writeAll(session, records)).toMatchObject({ requests: 1_000 });
+  await verifyAll(session, records);
+  await writeAll(session, { prefix: "other:", count: 1 });
+  expect(stored.size).toBe(1_000);
+  await expect(verifyAll(session, records)).rejects.toThrow("1 of 1000 records");
+});
+
+test("a uniform load on 200,000 records reaches most of them", () => {
+  expect(new Set(drawnKeys("uniform", recordsOf(200))).size).toBeGreaterThan(100_000);
+});
+
+test("only a completed load is reused, and a part does not change it", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "large-"));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  await expect(loadOnce(directory, () => Promise.reject(new Error("full")))).rejects.toThrow(
+    "full",
+  );
+  await loadOnce(directory, () => Promise.resolve({ run: 2 }));
+  for (const name of ["1.ldb", "2.log"]) await writeFile(join(directory, name), "loaded");
+  await withCopy(directory, async (copy) => {
+    await rm(join(copy, "1.ldb"));
+    await writeFile(join(copy, "2.log"), "changed");
+  });
+  expect(await loadOnce(directory, () => Promise.resolve({ run: 3 }))).toEqual({ run: 2 });
+  for (const name of ["1.ldb", "2.log"])
+    expect(await readFile(join(directory, name), "utf8")).toBe("loaded");
+});
+
+test("a part selects the systems that it applies to, and is rejected without one", () => {
+  expect(parseOptions(["--part", "join,upgrade"]).systems).toEqual(["before", "current"]);
+  expect(() => parseOptions(["--part", "upgrade", "--only", "etcd"])).toThrow("needs before");
+  expect(() => parseOptions(["--only", "redis"])).toThrow("not 'redis'");
+});
