@@ -9,6 +9,7 @@ import { Quarantine } from "../../src/node/store/quarantine.ts";
 import { ReadQueue } from "../../src/node/replica/read-queue.ts";
 import { RecordCache } from "../../src/node/store/record-cache.ts";
 import { SpaceWatch } from "../../src/node/store/space-watch.ts";
+import { TreeStore } from "../../src/node/store/trees/tree-store.ts";
 import { StoredRecords } from "../../src/node/store/stored-records.ts";
 import type { Storage } from "../../src/ports/storage.ts";
 import { silentTelemetry } from "./silent-telemetry.ts";
@@ -58,7 +59,7 @@ export async function openRecords(
   const changeLog = await ChangeLog.open(common);
   const leases = new LeaseTimers(common);
   const writing = { ...common, changeLog, floor, leases, space, journal, onStorageError };
-  const commits = new CommitQueue(OPTIONS, writing);
+  const commits = new CommitQueue(OPTIONS, { ...writing, trees: new TreeStore() });
   const close = async (): Promise<void> => {
     await space.stop();
     await commits.close();

@@ -22,6 +22,9 @@ import type { AntiEntropyOptions } from "./repair/anti-entropy.ts";
 import { Hints } from "./repair/hints.ts";
 import { DamageRepair } from "./repair/damage-repair.ts";
 import { LeaseRevoker } from "./repair/lease-revoker.ts";
+import { TreeBuilder } from "./repair/tree-builder.ts";
+import { TreeCheck } from "./repair/tree-check.ts";
+import { TreeExchange } from "./repair/tree-exchange.ts";
 import { ValueCheck } from "./repair/value-check.ts";
 import type { Store } from "./store/store.ts";
 import { Stage } from "./transfer/stage.ts";
@@ -61,9 +64,12 @@ export class Maintenance {
   readonly finaliser: Finaliser;
   readonly stage: Stage;
   readonly transfers: Transfers;
+  readonly treeExchange: TreeExchange;
   readonly usage: UsageCounter;
   readonly #hints: Hints;
   readonly #sweeper: Sweeper;
+  readonly #treeBuilder: TreeBuilder;
+  readonly #treeCheck: TreeCheck;
   readonly #valueCheck: ValueCheck;
   readonly #removedNames: RemovedBucketNames;
   readonly #damageRepair: DamageRepair;
@@ -87,6 +93,9 @@ export class Maintenance {
       telemetry,
       tombstoneGc,
     });
+    this.treeExchange = createTreeExchange(options, modules);
+    this.#treeBuilder = createTreeBuilder(modules);
+    this.#treeCheck = new TreeCheck(options, { clock, rng, store, telemetry });
     this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
     this.enrolment = new VoterEnrolment({
       self,
@@ -103,6 +112,7 @@ export class Maintenance {
       clock,
       clusterConfig,
       isServing: () => coordinator.isServing,
+      notifyBehind: (peer) => this.treeExchange.notifyBehind(peer),
       repair,
       replicas,
       telemetry,
@@ -150,6 +160,8 @@ export class Maintenance {
   start(): void {
     this.antiEntropy.start();
     this.#sweeper.start();
+    this.#treeBuilder.start();
+    this.#treeCheck.start();
     this.#valueCheck.start();
     this.#removedNames.start();
     this.finaliser.start();
@@ -163,15 +175,51 @@ export class Maintenance {
     this.#damageRepair.stop();
     this.#leaseRevoker.stop();
     this.antiEntropy.stop();
+    this.treeExchange.stop();
     this.#hints.stop();
     this.enrolment.stop();
     this.finaliser.stop();
     this.#removedNames.stop();
     this.transfers.stop();
     await this.#sweeper.close();
+    await this.#treeBuilder.close();
+    await this.#treeCheck.close();
     await this.#valueCheck.close();
     await this.usage.close();
   }
+}
+
+function createTreeExchange(
+  options: MaintenanceOptions,
+  modules: MaintenanceModules,
+): TreeExchange {
+  const { clock, clusterConfig, coordinator, membership, ownership } = modules;
+  const { replicas, running, store, telemetry } = modules;
+  return new TreeExchange(options, {
+    self: options.id,
+    clock,
+    clusterConfig,
+    isInSync: (partition) => ownership.resync.isInSync(partition),
+    isServing: () => coordinator.isServing,
+    repair: (key, count) => coordinator.repair(key, count),
+    replicas,
+    running,
+    store,
+    telemetry,
+    tombstoneGc: ownership.tombstoneGc,
+    transport: membership.transport,
+  });
+}
+
+function createTreeBuilder({
+  clock,
+  ownership,
+  store,
+  telemetry,
+}: MaintenanceModules): TreeBuilder {
+  const { inboundTransfers, resync } = ownership;
+  const isCopying = (): boolean => !resync.isFullyInSync || !inboundTransfers.isFullyInSync;
+  return new TreeBuilder({ clock, isCopying, store, telemetry });
 }
 
 function createDamageRepair(

@@ -85,6 +85,7 @@ export class Peering {
       highestWatermark: () => tombstoneGc.highestWatermark,
       onConfig: (query, deadline) => configServer.respond(query, deadline),
       onScan: (scan, deadline) => resync.scan(scan, deadline),
+      onTree: (request) => maintenance.treeExchange.respond(request),
       futureTimestamps: new FutureTimestamps(options, { clock, telemetry }),
     });
     configManager.watch(() => {
@@ -157,6 +158,7 @@ export class Peering {
       onConnected: (peer) => {
         membership.connected(peer);
         this.#heartbeats.beat(peer);
+        maintenance.treeExchange.wake();
         maintenance.antiEntropy.returned();
       },
     });

@@ -173,6 +173,18 @@ export const METRICS = {
     help: "Completed anti-entropy passes over the keys that this node is responsible for comparing",
     labels: [],
   },
+  treeExchanges: {
+    kind: "counter",
+    name: "kv_tree_exchanges_total",
+    help: "Merkle-tree exchanges with a peer, by result: verified, incomplete, unreachable, or unsupported (the peer runs an earlier release)",
+    labels: ["result"],
+  },
+  treeMismatches: {
+    kind: "counter",
+    name: "kv_tree_mismatches_total",
+    help: "Times that a partition's Merkle trees did not match its stored records and were rebuilt",
+    labels: [],
+  },
   hints: {
     kind: "gauge",
     name: "kv_hints",

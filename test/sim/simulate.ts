@@ -13,6 +13,7 @@ import { Followers } from "./operators/subscribers.ts";
 import { Scaler } from "./operators/scaler.ts";
 import { Steward } from "./operators/steward.ts";
 import { Upgrade } from "./operators/upgrade.ts";
+import { checkTrees } from "./recovery/trees.ts";
 import { checkCaughtUp } from "./recovery/caught-up.ts";
 import { heal, HEAL_MS_MAX, isHealed, repairRotten } from "./recovery/heal.ts";
 import { rejectPartialWrite, readLast } from "./recovery/liveness.ts";
@@ -87,6 +88,7 @@ export async function simulate(
   if (isStrong(scenario)) await readLast(world, keysOf(scenario));
   const replicas = await readEverywhere(world);
   await followers.end();
+  await checkTrees(world);
   checkBugs(world);
   for (const machine of machines) countStates(machine, world);
   countOutcomes(world.operations, sometimes);

@@ -87,8 +87,9 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   resyncBytesPerSecond:
     "rate limit, in bytes per second, for copying missing data from other replicas",
   antiEntropyKeysPerSecond:
-    "keys per second that anti-entropy compares and repairs in the background; keys known to be stale are repaired up to ten times as fast; 0 disables it",
-  antiEntropyEveryMs: "pause between anti-entropy passes; it ends early when a peer reconnects",
+    "keys per second that the anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three",
+  antiEntropyEveryMs:
+    "pause between anti-entropy passes, and between Merkle-tree exchanges; it ends early when a peer reconnects",
   forgetAfterMs:
     "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; 0: keep them, and the data of removed buckets, forever",
   finaliseAfterMs:

@@ -77,7 +77,12 @@ function crcTable(): Int32Array {
  * over all bits. It decides where a key lives, so it must never change; test vectors make sure of that.
  */
 export function hash32(bytes: Uint8Array, seed = 0, start = 0): number {
-  let h = crc32(bytes, seed, start);
+  return mix32(crc32(bytes, seed, start));
+}
+
+/** MurmurHash3's finaliser. */
+export function mix32(value: number): number {
+  let h = value;
   h ^= h >>> 16;
   h = Math.imul(h, 0x85ebca6b);
   h ^= h >>> 13;

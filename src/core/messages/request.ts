@@ -42,6 +42,8 @@ import { decodePeerReport, encodePeerReport } from "./report.ts";
 import type { PeerReportMessage } from "./report.ts";
 import { decodeScan, encodeScan } from "./scan.ts";
 import type { ScanRequest } from "./scan.ts";
+import { decodeTreeRequest, encodeTreeRequest } from "./tree.ts";
+import type { TreeRequest } from "./tree.ts";
 import { decodeTurnRequest, encodeTurnRequest } from "./turn.ts";
 import type { TurnRequest } from "./turn.ts";
 
@@ -92,6 +94,7 @@ export type PeerRequest =
   | { readonly kind: "missed"; readonly missed: MissedWrites }
   | { readonly kind: "tell"; readonly told: PeerReportMessage }
   | { readonly kind: "scan"; readonly scan: ScanRequest }
+  | { readonly kind: "tree"; readonly tree: TreeRequest }
   | { readonly kind: "document"; readonly question: ConfigRequest };
 
 /** Travels with every request. */
@@ -150,6 +153,7 @@ const REQUEST_PEER_REPORT = 0x2d;
 const REQUEST_TRACED = 0x7e;
 const REQUEST_USAGE = 0x35;
 const REQUEST_TURN = 0x3c;
+const REQUEST_TREE = 0x59;
 const REQUEST_READ_MANY = 0x41;
 const REQUEST_DIGEST_MANY = 0x42;
 const REQUEST_TIMESTAMP_QUERY_MANY = 0x44;
@@ -186,6 +190,8 @@ export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: P
       return encodePeerReport(writer, request.told);
     case "scan":
       return encodeScan(writer, request.scan);
+    case "tree":
+      return encodeTreeRequest(writer, request.tree);
     case "list":
       return encodeList(writer, request.list);
     case "log":
@@ -262,6 +268,8 @@ function kindByte(request: PeerRequest): number {
       return REQUEST_PEER_REPORT;
     case "scan":
       return REQUEST_SCAN;
+    case "tree":
+      return REQUEST_TREE;
     case "list":
       return REQUEST_LISTS[selectionOf(request.list)];
     case "document":
@@ -345,6 +353,11 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       return { kind: "tell", told: decodePeerReport(reader) };
     case REQUEST_SCAN:
       return { kind: "scan", scan: decodeScan(reader) };
+    case REQUEST_TREE: {
+      const tree = decodeTreeRequest(reader);
+      reader.finish();
+      return { kind: "tree", tree };
+    }
     case REQUEST_LISTS.all:
       return { kind: "list", list: decodeList(reader, "all") };
     case REQUEST_LISTS.alive:

@@ -43,6 +43,11 @@ export class MetadataRecord {
     return this.#checksum === undefined;
   }
 
+  /** The checksum of the full record. */
+  get checksum(): Uint8Array {
+    return this.#checksum ?? checksumOf(this.record.bytes);
+  }
+
   /** The digest of the full record. */
   get digest(): Digest {
     return (this.#digest ??= this.#digestNow());

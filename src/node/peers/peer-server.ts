@@ -32,6 +32,8 @@ import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
 import { decodeRequest } from "../../core/messages/request.ts";
 import type { Envelope, PeerRequest } from "../../core/messages/request.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
+import { encodeTreeResponse } from "../../core/messages/tree.ts";
+import type { TreeRequest, TreeResponse } from "../../core/messages/tree.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
@@ -61,6 +63,8 @@ interface PeerServerModules {
   readonly highestWatermark: () => HlcTimestamp;
   /** Never rejects. */
   readonly onScan: (scan: ScanRequest, deadline: Instant) => Promise<ReplicaResponse<ScanPage>>;
+  /** Never rejects. */
+  readonly onTree: (request: TreeRequest) => Promise<ReplicaResponse<TreeResponse>>;
   /** Never rejects. */
   readonly onConfig: (query: ConfigRequest, deadline: Instant) => Promise<ConfigResponse>;
   readonly futureTimestamps: FutureTimestamps;
@@ -226,6 +230,9 @@ export class PeerServer {
         return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
       case "scan":
         void this.#modules.onScan(request.scan, deadline).then(encodedBy(encodeScanResponse, to));
+        return;
+      case "tree":
+        void this.#modules.onTree(request.tree).then(encodedBy(encodeTreeResponse, to));
         return;
       case "document":
         void this.#modules

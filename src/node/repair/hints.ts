@@ -1,13 +1,12 @@
 import { latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
-import { Repairs } from "./repairs.ts";
+import { repairOnLiveReplicas, Repairs } from "./repairs.ts";
 
 /** The hints kept for one peer, about 10 MB. Anti-entropy finds any further missed writes. */
 const HINTS_MAX = 100_000;
@@ -39,6 +38,8 @@ interface HintsModules {
   readonly clusterConfig: () => ClusterConfig;
   /** Whether client requests are in flight on this node. */
   readonly isServing: () => boolean;
+  /** Reports to the peer that it has missed writes. @returns whether it will find them with its Merkle trees */
+  readonly notifyBehind: (peer: NodeId) => Promise<boolean>;
   readonly replicas: Replicas;
   /**
    * Reads the key from this many replicas, which triggers read repair.
@@ -108,6 +109,9 @@ export class Hints {
   async #handOff(peer: NodeId, missed: Missed): Promise<void> {
     const { clock, isServing, replicas } = this.#modules;
     const { keys } = missed;
+    // The hints have overflowed, so the peer needs a tree exchange anyway, which also repairs faster.
+    const isFull = keys.size >= HINTS_MAX && replicas.isPrompt(peer);
+    if (isFull && (await this.#modules.notifyBehind(peer))) keys.clear();
     let failed = 0;
     let left = keys.size;
     let atATime = REPAIRED_AT_A_TIME;
@@ -121,7 +125,7 @@ export class Hints {
       for (const key of some) keys.delete(latin1Text(key));
       const begun = clock.now();
       await this.#repairs.run(some, {
-        repair: (key) => this.#repair(key),
+        repair: (key) => repairOnLiveReplicas(key, this.#modules),
         onFailure: (key) => {
           failed += 1;
           keys.add(latin1Text(key));
@@ -144,17 +148,6 @@ export class Hints {
 
   #isMember(peer: NodeId): boolean {
     return this.#modules.clusterConfig().layout.members.some(({ id }) => id === peer);
-  }
-
-  /** Reads the key from all its replicas that are up, among them the peer that missed a write. */
-  async #repair(key: RecordKey): Promise<number> {
-    const { clusterConfig, repair, replicas } = this.#modules;
-    const { buckets, layout } = clusterConfig();
-    const bucket = buckets.get(bucketOfRecordKey(key));
-    // The bucket was removed meanwhile.
-    if (bucket === undefined) return 0;
-    const list = layout.replicaSet(partitionOfRecordKey(key), bucket).list;
-    return repair(key, list.filter((node) => replicas.isPrompt(node)).length);
   }
 
   #updateGauge(peer: NodeId, { keys }: Missed): void {

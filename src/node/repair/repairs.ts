@@ -1,5 +1,8 @@
 import { KvError } from "../../core/errors.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
+import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
 const AT_ONCE_MAX = 16;
@@ -68,4 +71,22 @@ export class Repairs {
     }
     metrics.antiEntropyRepairs.with(result).add();
   }
+}
+
+/** Reads the key from all its replicas that are up. @returns the size of its record in bytes */
+export async function repairOnLiveReplicas(
+  key: RecordKey,
+  modules: {
+    readonly clusterConfig: () => ClusterConfig;
+    readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
+    readonly replicas: Replicas;
+  },
+): Promise<number> {
+  const { clusterConfig, repair, replicas } = modules;
+  const { buckets, layout } = clusterConfig();
+  const bucket = buckets.get(bucketOfRecordKey(key));
+  // The bucket was removed meanwhile.
+  if (bucket === undefined) return 0;
+  const list = layout.replicaSet(partitionOfRecordKey(key), bucket).list;
+  return repair(key, list.filter((node) => replicas.isPrompt(node)).length);
 }

@@ -2,6 +2,7 @@ import type { ReplicaResponse, Failure, OnResponse, Refusal } from "../../core/r
 import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { compareBytes, concatBytes } from "../../core/encoding/bytes.ts";
+import { NO_HASH } from "../../core/merkle/record-hash.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { traceFields } from "../../core/trace-context.ts";
@@ -31,6 +32,7 @@ import type { RecordCache } from "./record-cache.ts";
 import type { SpaceWatch } from "./space-watch.ts";
 import { KEYS_AT_A_TIME, NEWER } from "./stored-records.ts";
 import type { StoredMetadata, StoredRecords } from "./stored-records.ts";
+import type { RecordChange, TreeStore } from "./trees/tree-store.ts";
 import { sizeOf, WaitingWrites } from "./waiting-writes.ts";
 
 type WaitingPut = MetadataWrite & {
@@ -39,8 +41,7 @@ type WaitingPut = MetadataWrite & {
   readonly onDone: (error: unknown) => void;
 };
 
-interface CopiedRecord {
-  readonly key: RecordKey;
+interface CopiedRecord extends RecordChange {
   readonly merged: KvRecord;
   readonly isCopy: true;
   readonly isNews: true;
@@ -86,6 +87,7 @@ interface CommitQueueModules {
   readonly storage: Storage;
   readonly stored: StoredRecords;
   readonly telemetry: Telemetry;
+  readonly trees: TreeStore;
   /** Keeps the commit position: the number of tracked batches, which is stored in each of them. */
   readonly journal: CommitJournal;
   /** Called when a batch fails for any reason but a full disk. Only a restart shows whether it was written. */
@@ -266,7 +268,7 @@ export class CommitQueue {
       leases.note(key, undefined, record);
       writes.push({ key, value: record.bytes, replacedBytes: 0 });
       if (isInLeaseIndex(record)) writes.push(leaseIndexWrite(key, record));
-      copied.push({ key, merged: record, isCopy: true, isNews: true });
+      copied.push({ key, merged: record, replacedHash: NO_HASH, isCopy: true, isNews: true });
     }
     const onWritten = (error: unknown): void => onDone(error === undefined);
     await this.#commit([], [{ kind: "pledged", writes, copied, onDone: onWritten }]);
@@ -298,6 +300,7 @@ export class CommitQueue {
     const { durability, writes } = planBatch(content, this.#buffered);
     if (durability === "tracked") writes.push(journal.positionWrite());
     writes.push(...announced.writes);
+    this.#updateTrees(commits, copied, writes);
     const sync = durability !== "buffered";
     const startedAt = clock.now();
     cache.beginWrite(copied.length > 0 ? copied : commits);
@@ -313,6 +316,7 @@ export class CommitQueue {
     }
     if (durability === "tracked") journal.advance();
     changeLog.stored();
+    this.#modules.trees.stored();
     if (writes.length > 0) this.#buffered = bufferedAfter(this.#buffered, durability);
     space.spent(sizeOfBatch(writes));
     // A batch of metadata alone would distort the histogram of batch sizes.
@@ -331,6 +335,20 @@ export class CommitQueue {
     cache.endWrite();
     for (const key of expired) for (const listener of this.#listeners) listener(key);
     for (const { onDone } of puts) onDone(undefined);
+  }
+
+  /** A batch that only writes records again also gets a journal entry, which reveals the loss of an earlier batch. */
+  #updateTrees(
+    commits: readonly KeyCommit[],
+    copied: readonly CopiedRecord[],
+    writes: StorageWrite[],
+  ): void {
+    const { trees } = this.#modules;
+    if (copied.length > 0) trees.stage(copied, writes);
+    else if ((commits.length > 0 && writes.length > 0) || trees.hasUnsaved) {
+      const changed = commits.filter((commit) => commit.changes && commit.isConfirmed);
+      trees.stage(changed, writes);
+    }
   }
 
   /** Logs the duration of each phase if the first writer of a commit had to wait too long. */
@@ -416,6 +434,7 @@ export class CommitQueue {
   #fail(error: unknown, writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): void {
     const isFull = storageErrorKind(error) === "no-space";
     this.#modules.leases.reset();
+    this.#modules.trees.suspend();
     if (isFull) this.#modules.space.filled(error);
     else this.#state = "failed";
     for (const { onResponse } of writers) onResponse(OUTCOME_UNKNOWN);

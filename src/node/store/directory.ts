@@ -16,6 +16,7 @@ import type { Rng } from "../../ports/rng.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import { damagedEntry, META_RANGE, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
+import { STALE_TREES } from "./trees/tree-journal.ts";
 
 const FORMAT = 1;
 /** The format after finalisation. Release 0.1.0 rejects it, instead of treating unreadable records as corrupt. */
@@ -54,6 +55,8 @@ interface Identity {
   readonly release?: string;
   /** Since when only this release has used it, in milliseconds since 1970; 0 if no other release ever did. */
   readonly since?: number;
+  /** The release that uses it maintains the Merkle trees. Releases up to 0.6.0 drop this at each start. */
+  readonly keepsTrees?: true;
   /** See {@link Directory.claims}. */
   readonly claims?: boolean | undefined;
 }
@@ -149,6 +152,7 @@ export class Directory {
       clean: false,
       placement,
       claims: before?.claims,
+      keepsTrees: true,
       release: FORMAT_RELEASE,
       // A salvaged data directory has no identity, but has records that another release may have written.
       since: isEmpty ? 0 : sinceOf(found, nowMs),
@@ -156,6 +160,7 @@ export class Directory {
     const staleMetadata = isNew && found !== undefined ? await removals(storage) : [];
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     const writes = [...staleMetadata, identityWrite(identity), ...(isNew ? firstEntries : [])];
+    if (found === undefined ? !isEmpty : found.keepsTrees !== true) writes.push(STALE_TREES);
     await storage.batch(writes, { sync: true });
     return new Directory(modules, { identity, lease, position, isNew });
   }

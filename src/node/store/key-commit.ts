@@ -3,6 +3,7 @@ import type { Durability } from "../../core/buckets/bucket.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
+import { recordHash } from "../../core/merkle/record-hash.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { isCollectable } from "../../core/version/gc-eligibility.ts";
 import { merge } from "../../core/version/merge.ts";
@@ -61,6 +62,8 @@ export class KeyCommit {
   #before: "intact" | "quarantined" = "intact";
   /** The size of the stored record; undefined if it is corrupt. */
   #replacedBytes: number | undefined;
+  /** What the stored record contributes to its Merkle tree; undefined if it is corrupt. */
+  replacedHash: number | undefined;
   /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
   needsValues = false;
   /** The change to the lease index, if `merged` needs one. */
@@ -93,6 +96,10 @@ export class KeyCommit {
     const before = stored.kind === "metadata" ? stored.metadata.record : stored.record;
     this.#before = stored.kind === "quarantined" ? "quarantined" : "intact";
     this.#replacedBytes = sizeOf(stored);
+    this.replacedHash =
+      stored.kind === "quarantined"
+        ? undefined
+        : recordHash(this.key, stored.kind === "metadata" ? stored.metadata : before);
     this.merged = before;
     this.#late = undefined;
     for (const writer of this.writers) {

@@ -22,6 +22,7 @@ import { SpaceWatch } from "./space-watch.ts";
 import type { SpaceWatchOptions } from "./space-watch.ts";
 import { findClusterConfig } from "./stored-config.ts";
 import { StoredRecords } from "./stored-records.ts";
+import { TreeStore } from "./trees/tree-store.ts";
 
 export interface StoreOptions extends CommitQueueOptions, SpaceWatchOptions {
   readonly id: NodeId;
@@ -60,6 +61,7 @@ interface StoreParts {
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
   readonly leases: LeaseTimers;
+  readonly trees: TreeStore;
   /** The cluster configuration was found on disk, so no change that this node acknowledged is missing. */
   readonly hadConfig: boolean;
 }
@@ -82,6 +84,7 @@ export class Store implements StoreParts {
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
   readonly leases: LeaseTimers;
+  readonly trees: TreeStore;
   readonly hadConfig: boolean;
 
   private constructor(parts: StoreParts) {
@@ -95,6 +98,7 @@ export class Store implements StoreParts {
     this.changeLog = parts.changeLog;
     this.commits = parts.commits;
     this.leases = parts.leases;
+    this.trees = parts.trees;
     this.hadConfig = parts.hadConfig;
   }
 
@@ -116,6 +120,8 @@ export class Store implements StoreParts {
     const quarantine = new Quarantine({ cache, telemetry });
     const stored = new StoredRecords({ clock, quarantine, storage, telemetry });
     const leases = new LeaseTimers({ clock, telemetry });
+    const trees = new TreeStore();
+    await trees.load(storage);
     const space = await SpaceWatch.open(options, {
       clock,
       onStorageError,
@@ -126,6 +132,7 @@ export class Store implements StoreParts {
         // The failed batch may be in the storage now, while the cache holds what was there before it.
         cache.clear();
         leases.needsRestore = true;
+        await trees.load(storage);
         await directory.renew();
       },
     });
@@ -144,6 +151,7 @@ export class Store implements StoreParts {
       storage,
       stored,
       telemetry,
+      trees,
     });
     return new Store({
       cache,
@@ -157,6 +165,7 @@ export class Store implements StoreParts {
       space,
       storage,
       stored,
+      trees,
     });
   }
 

@@ -1,5 +1,7 @@
+import { copyTrees, wrongTrees } from "../../support/virtual/stored-trees.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
+import { expectGone, SOON } from "./tombstone-gc.ts";
 
 /** Schedules in which replicas disagree, and a read must repair them before it returns. */
 export const REPAIR: readonly Schedule[] = [
@@ -77,6 +79,46 @@ export const REPAIR: readonly Schedule[] = [
       stage.expect(first.stamp !== undefined, "The first get finds the tombstone.");
       const second = await cluster.run(stage.get(c, key));
       stage.expect(second.stamp === first.stamp, "So does the second, through C.");
+      return stage.end();
+    },
+  },
+];
+
+/** Schedules in which a Merkle tree does not match its records. */
+export const TREES: readonly Schedule[] = [
+  {
+    name: "trees are rebuilt after a power loss that undid a write but kept a later one",
+    catches: ["stale-tree-trusted"],
+    play: async () => {
+      const stage = await Stage.open();
+      const { cluster, a, b, key } = stage;
+      await cluster.run(stage.put(b, key, "lost", { w: 3, durability: "async" }));
+      a.disk.rotateLog();
+      await cluster.run(stage.put(b, key, "kept", { w: 3 }));
+      a.losePower();
+      await cluster.run(a.start());
+      await stage.advance(5_000);
+      stage.expect((await wrongTrees(a.disk)).length === 0, "A's trees match its records.");
+      return stage.end();
+    },
+  },
+  {
+    name: "a replica whose tree wrongly includes a tombstone gets it before it is collected",
+    catches: ["tombstone-collected-on-equal-trees"],
+    play: async () => {
+      const stage = await Stage.open({ options: SOON });
+      const { cluster, a, b, c, key } = stage;
+      await cluster.run(stage.put(b, key, "value", { w: 3 }));
+      a.kill();
+      await cluster.run(stage.delete(b, key));
+      // The restart discards B's hint.
+      b.kill();
+      copyTrees({ from: c.disk, to: a.disk });
+      await cluster.run(Promise.all([a.start(), b.start()]));
+      const isCollected = (): boolean => [b, c].every((node) => node.record(key) === undefined);
+      await stage.until(isCollected, "B and C collect the tombstone.");
+      stage.expect(a.record(key)?.version.content === undefined, "A no longer has the value.");
+      await expectGone(stage);
       return stage.end();
     },
   },

@@ -10,13 +10,14 @@ import { LOST_DIRECTORIES } from "./lost-directories.ts";
 import { DRAINS, PLANS } from "./plans.ts";
 import { REGISTER_GC } from "./register-gc.ts";
 import { REGISTERS } from "./registers.ts";
-import { REPAIR } from "./repair.ts";
+import { REPAIR, TREES } from "./repair.ts";
 import { RETRIES } from "./retries.ts";
 import { SIBLINGS } from "./siblings.ts";
 import type { Schedule } from "./schedule.ts";
 
 export const SCHEDULES: readonly Schedule[] = [
   ...REPAIR,
+  ...TREES,
   ...LATE,
   ...RETRIES,
   ...CRASHES,

@@ -168,6 +168,13 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     file: "src/node/repair/anti-entropy",
     find: "antiEntropyKeysPerSecond > 0",
     replace: "antiEntropyKeysPerSecond < 0",
+    also: [
+      {
+        file: "src/node/repair/tree-exchange",
+        find: "antiEntropyKeysPerSecond !== 0",
+        replace: "antiEntropyKeysPerSecond < 0",
+      },
+    ],
   },
   "session-token-ignored-by-reads": {
     breaks: "a read at R=1 returns an older version than its session has seen",

@@ -10,6 +10,7 @@ import type { Mutant } from "./mutant.ts";
 import { QUORUMS } from "./quorums.ts";
 import { SIBLINGS } from "./siblings.ts";
 import { STRONG } from "./strong.ts";
+import { TREES } from "./trees.ts";
 
 /** All mutants. They are made by editing built files, so production code has no flags for them. */
 export const MUTANTS: ReadonlyMap<string, Mutant> = new Map(
@@ -25,5 +26,6 @@ export const MUTANTS: ReadonlyMap<string, Mutant> = new Map(
     ...COORDINATORS,
     ...COORDINATION,
     ...BATCHES,
+    ...TREES,
   }),
 );

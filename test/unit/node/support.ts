@@ -15,7 +15,7 @@ import {
   parseNodeId,
   parseWriteId,
 } from "../../../src/core/ids.ts";
-import { recordKey } from "../../../src/core/record-key.ts";
+import { partitionOfRecordKey, recordKey } from "../../../src/core/record-key.ts";
 import type { RecordKey } from "../../../src/core/record-key.ts";
 import { recentOf } from "../../../src/core/version/recent-writes.ts";
 import { encodeRecord } from "../../../src/core/version/lww/lww-record.ts";
@@ -298,3 +298,12 @@ export function textOf(record: KvRecord | undefined): string | undefined {
 export const APPLIED = [{ kind: "ok", value: "applied" }];
 export const refused = (reason: string) => [{ kind: "refused", reason }];
 export const unknown = (reason: string) => [{ kind: "unknown", reason }];
+
+/** Keys of the bucket `default` that share one Merkle tree. */
+export function keysOfPartitionZero(count: number): readonly string[] {
+  const keys: string[] = [];
+  for (let i = 0; keys.length < count; i++) {
+    if (partitionOfRecordKey(addressOf(`k${i}`)) === 0) keys.push(`k${i}`);
+  }
+  return keys;
+}

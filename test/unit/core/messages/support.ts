@@ -173,6 +173,18 @@ const missed: fc.Arbitrary<PeerRequest> = fc
   .record({ replica: nodeId, keys: fc.array(recordKeys, { maxLength: 5 }) })
   .map((it) => ({ kind: "missed", missed: it }));
 const report: fc.Arbitrary<PeerRequest> = fc.constantFrom({ kind: "report" }, { kind: "usage" });
+const TREE = { partition: 255, bucket: parseBucketName("a.b-c") };
+const tree: fc.Arbitrary<PeerRequest> = nodeId
+  .chain((from) =>
+    fc.constantFrom(
+      { kind: "behind" },
+      { kind: "partitions", from },
+      { kind: "buckets", partition: 0 },
+      { kind: "leaves", ...TREE },
+      { kind: "keys", ...TREE, segment: { first: 16, end: 4_096 }, after: undefined },
+    ),
+  )
+  .map((it) => ({ kind: "tree", tree: it }));
 const tell: fc.Arbitrary<PeerRequest> = fc
   .record({ from: nodeId, report: fc.uint8Array({ maxLength: 20 }) })
   .map((told) => ({ kind: "tell", told }));
@@ -197,6 +209,7 @@ export const message: fc.Arbitrary<Message> = fc.record({
     tell,
     turn,
     scan,
+    tree,
     list,
     look,
     log,
@@ -221,6 +234,7 @@ export function plain({ envelope: around, request }: Message): unknown {
     case "attend":
     case "report":
     case "usage":
+    case "tree":
       return [around, request];
     case "tell":
       return [around, request.told.from, hex(request.told.report)];

@@ -132,6 +132,7 @@ function bench(replica: Partial<PeerHandler & Sequencer> = {}) {
     },
     replica: noted,
     clusterConfig: () => DOCUMENT,
+    onTree: async () => ({ kind: "ok", value: { kind: "behind" } }),
     onScan: async () => ({ kind: "ok", value: { entries: [], ended: true } }),
     onConfig: (question) => {
       asked.push(["document", question]);
@@ -247,6 +248,7 @@ describe("a request that is whole", () => {
       "write-many": "async",
       heartbeat: undefined,
       scan: undefined,
+      tree: undefined,
       attend: undefined,
       missed: undefined,
       report: undefined,

@@ -186,9 +186,10 @@ describe("what it costs", () => {
     const before = compared();
     cluster.requests.length = 0;
     await cluster.time.advance(EVERY_MS);
-    expect(new Set(cluster.requests.map(({ kind }) => kind))).toEqual(new Set(["list"]));
+    expect(new Set(cluster.requests.map(({ kind }) => kind))).toEqual(new Set(["list", "tree"]));
     // Each node compares its third of the partitions, of which each other one holds a copy.
-    expect(cluster.requests).toHaveLength(6);
+    expect(cluster.requests.filter(({ kind }) => kind === "list")).toHaveLength(6);
+    expect(cluster.requests.filter(({ kind }) => kind === "tree")).toHaveLength(6);
     expect(compared() - before).toBe(keys.length);
   });
 
@@ -202,7 +203,9 @@ describe("what it costs", () => {
     n2.disk.pause = () => sleep(n2.clock, 5);
     cluster.requests.length = 0;
     await cluster.time.advance(EVERY_MS + COMPARISON_MS);
-    const pages = cluster.requests.filter(({ from, to }) => from === n1.id && to === n2.id);
+    const pages = cluster.requests.filter(
+      ({ kind, from, to }) => kind === "list" && from === n1.id && to === n2.id,
+    );
     const gaps = pages.slice(1).map(({ at }, i) => at - (pages[i]?.at ?? 0));
     expect(pages.length).toBeGreaterThan(20);
     // Partitions are read 64 at a time, and each reading is held up twice.

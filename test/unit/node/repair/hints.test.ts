@@ -56,7 +56,7 @@ describe("hints of a peer", () => {
   async function stage(repair: (key: RecordKey) => Promise<number>, isServing = () => false) {
     const cluster = await VirtualCluster.open();
     const telemetry = new RecordingTelemetry();
-    const peer = { isUp: true };
+    const peer = { isUp: true, canPull: false };
     const replicas = {
       self: parseNodeId("n1"),
       isPrompt: (node: string) => node !== PEER || peer.isUp,
@@ -67,6 +67,7 @@ describe("hints of a peer", () => {
         clock: cluster.time.clock(),
         clusterConfig: () => cluster.node(1).clusterConfig,
         isServing,
+        notifyBehind: async () => peer.canPull,
         replicas: replicas as unknown as Replicas,
         repair,
         telemetry,
@@ -87,6 +88,15 @@ describe("hints of a peer", () => {
     await cluster.time.advance(60_000);
     expect(noted()).toBe(0);
     expect(tried).toBe(30 * 64);
+  });
+
+  test("are dropped after an overflow if the peer starts a tree exchange", async () => {
+    let tried = 0;
+    const { cluster, hints, noted, peer } = await stage(async () => ++tried);
+    peer.canPull = true;
+    for (let i = 0; i < 100_000; i++) hints.add(PEER, keyNamed(`${i}`));
+    await cluster.time.advance(2 * LOOK_MS);
+    expect([noted(), tried]).toEqual([0, 0]);
   });
 
   test.for([

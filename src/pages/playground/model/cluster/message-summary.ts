@@ -79,6 +79,7 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
     case "report":
     case "usage":
     case "tell":
+    case "tree":
     case "turn":
       return undefined;
   }
@@ -126,6 +127,7 @@ function responseOf(
     case "usage":
     case "scan":
     case "tell":
+    case "tree":
     case "turn":
       return undefined;
   }

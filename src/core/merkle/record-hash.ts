@@ -1,0 +1,35 @@
+import { CHECKSUM_BYTES } from "../encoding/checksum.ts";
+import { u32At } from "../encoding/codec.ts";
+import { crc32OfText, hash32, mix32 } from "../encoding/hash.ts";
+import type { HlcTimestamp } from "../hlc.ts";
+import type { RecordKey } from "../record-key.ts";
+import type { MetadataRecord } from "../version/metadata-record.ts";
+import type { KvRecord } from "../version/record.ts";
+import { timestampOfBallot } from "../version/strong/ballot.ts";
+
+/** The hash of an absent record, and of no other. */
+export const NO_HASH = 0;
+
+/**
+ * What a record contributes to its Merkle tree, as a signed 32-bit integer. It is stored and compared between nodes, so
+ * it must never change. A register's promise is left out, because replicas with the same value may differ in it.
+ */
+export function recordHash(key: RecordKey, stored: KvRecord | MetadataRecord | undefined): number {
+  if (stored === undefined) return NO_HASH;
+  const record = stored.kind === "metadata" ? stored.record : stored;
+  if (record.mode === "strong") {
+    return record.held === undefined ? NO_HASH : combine(hash32(key), crc32OfText(record.accepted));
+  }
+  const tail = stored.kind === "metadata" ? stored.checksum : stored.bytes;
+  return combine(mix32(u32At(tail, tail.length - CHECKSUM_BYTES)), record.stamp);
+}
+
+/** When the record last changed in a way that its hash reflects. */
+export function changedAt(record: KvRecord): HlcTimestamp {
+  return record.mode === "strong" ? timestampOfBallot(record.accepted) : record.stamp;
+}
+
+/** CRCs are linear: without mixing, the same change to two records could cancel out in an XOR. */
+function combine(a: number, b: number): number {
+  return mix32(a ^ b) | 0 || 1;
+}

@@ -1,0 +1,54 @@
+import { allocateBytes, concatBytes } from "../encoding/bytes.ts";
+import type { BucketName } from "../ids.ts";
+import { parseRecordKey, recordKeyIn, recordKeyPrefix } from "../record-key.ts";
+import type { RecordKey } from "../record-key.ts";
+import type { Segment } from "./merkle-tree.ts";
+
+const KIND_INDEX = 0x69;
+const BUCKET_OFFSET = 3;
+const SLOT_BYTES = 2;
+const RECORD_KIND = recordKeyPrefix(0).subarray(0, 1);
+
+interface Range {
+  readonly after: Uint8Array;
+  readonly before: Uint8Array;
+}
+
+/**
+ * A key's entry in the segment index. It has no value, so only creating or removing a key changes the index:
+ *
+ *     'i' | partition, 2 | bucket | 0x00 | slot, 2 | key
+ */
+export function indexKey(key: RecordKey, slot: number): Uint8Array {
+  const slotAt = key.indexOf(0, BUCKET_OFFSET) + 1;
+  const bytes = allocateBytes(key.length + SLOT_BYTES);
+  bytes.set(key, SLOT_BYTES);
+  bytes[0] = KIND_INDEX;
+  for (let at = 1; at < slotAt; at++) bytes[at] = key[at] ?? 0;
+  bytes[slotAt] = slot >> 8;
+  bytes[slotAt + 1] = slot & 0xff;
+  return bytes;
+}
+
+/** @returns undefined if the entry is corrupt. */
+export function recordKeyOfIndex(entry: Uint8Array): RecordKey | undefined {
+  const slotAt = entry.indexOf(0, BUCKET_OFFSET) + 1;
+  return parseRecordKey(
+    concatBytes([RECORD_KIND, entry.subarray(1, slotAt), entry.subarray(slotAt + SLOT_BYTES)]),
+  );
+}
+
+/** The index entries for the record key range of a partition, or of one bucket in it. */
+export function indexRange({ after, before }: Range): Range {
+  return { after: inIndex(after), before: inIndex(before) };
+}
+
+export function segmentRange(partition: number, bucket: BucketName, segment: Segment): Range {
+  const bound = (slot: number): Uint8Array =>
+    inIndex(recordKeyIn(partition, bucket, Uint8Array.of(slot >> 8, slot & 0xff)));
+  return { after: bound(segment.first), before: bound(segment.end) };
+}
+
+function inIndex(bound: Uint8Array): Uint8Array {
+  return concatBytes([Uint8Array.of(KIND_INDEX), bound.subarray(1)]);
+}

@@ -1,0 +1,181 @@
+import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
+import { assert } from "../../core/assert.ts";
+import { KvError } from "../../core/errors.ts";
+import { copyBytes } from "../../core/encoding/bytes.ts";
+import type { NodeId } from "../../core/ids.ts";
+import { BATCH_ITEMS_MAX, GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batch-limits.ts";
+import { changedAt, NO_HASH, recordHash } from "../../core/merkle/record-hash.ts";
+import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
+import type { TreeEntry, TreeId } from "../../core/messages/tree.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { GroupResponse } from "../../core/response.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Replicas } from "../../ports/replicas.ts";
+import { KEYS_AT_A_TIME } from "../store/stored-records.ts";
+import type { StoredMetadata } from "../store/stored-records.ts";
+import { repairOnLiveReplicas, Repairs } from "./repairs.ts";
+import type { TreeReader, TreeReaderModules } from "./tree-reader.ts";
+
+/** What one response to `readMany` can hold. */
+const GROUP_BYTES_MAX = 1024 * 1024;
+
+export interface RecordPullerModules extends TreeReaderModules {
+  readonly clock: Clock;
+  readonly isEnded: () => boolean;
+  readonly reader: TreeReader;
+  /** Reads the key from this many replicas, which triggers read repair. @throws KvError */
+  readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
+  readonly replicas: Replicas;
+  readonly running: RunningOperations;
+}
+
+/** A peer's record that may have something that the local one lacks. */
+export interface Difference {
+  readonly tree: TreeId;
+  readonly entry: TreeEntry;
+  /** The peer's record changed later than the local one, so this node has certainly missed a write. */
+  readonly isNewer: boolean;
+}
+
+/** How a peer's record relates to the local one. */
+type Relation = "covered" | "different" | "newer";
+
+/** Finds out which of a peer's records this node needs, and merges them into its own. */
+export class RecordPuller {
+  readonly #timeoutMs: number;
+  readonly #modules: RecordPullerModules;
+  readonly #repairs: Repairs;
+
+  constructor(options: { readonly requestTimeoutMaxMs: number }, modules: RecordPullerModules) {
+    // Tombstone garbage collection waits no longer than this for copies in flight.
+    this.#timeoutMs = options.requestTimeoutMaxMs;
+    this.#modules = modules;
+    this.#repairs = new Repairs(modules);
+  }
+
+  /** Compares a peer's entries with the stored records, not with the tree. */
+  async differences(tree: TreeId, entries: readonly TreeEntry[]): Promise<readonly Difference[]> {
+    const { isEnded, store } = this.#modules;
+    const found: Difference[] = [];
+    for (let at = 0; at < entries.length && !isEnded(); at += KEYS_AT_A_TIME) {
+      const some = entries.slice(at, at + KEYS_AT_A_TIME);
+      const stored = await store.stored.getMetadata(some.map(({ key }) => key));
+      for (const [i, entry] of some.entries()) {
+        const relation = relationOf(entry, stored[i]);
+        if (relation !== "covered") found.push({ tree, entry, isNewer: relation === "newer" });
+      }
+    }
+    return found;
+  }
+
+  /** Repairs in groups what it can, and the rest by read repair. @returns the number of keys that failed */
+  async pull(peer: NodeId, differences: readonly Difference[]): Promise<number> {
+    const { isEnded, store } = this.#modules;
+    // The space that is left is for more urgent repairs.
+    if (store.space.readOnly) return differences.length;
+    const singles = differences.filter((it) => !this.#isGroupable(it));
+    for (const group of groupsOf(differences.filter((it) => this.#isGroupable(it)))) {
+      const left = isEnded() ? undefined : await this.#pullGroup(peer, group);
+      if (left === undefined) return differences.length;
+      singles.push(...left);
+    }
+    const entries = new Map(singles.map(({ entry }) => [entry.key, entry]));
+    let failed = 0;
+    await this.#repairs.run([...entries.keys()], {
+      repair: (key) => this.#readRepair(entries.get(key)),
+      onFailure: () => void (failed += 1),
+      isEnded,
+    });
+    return failed;
+  }
+
+  /** @returns the size of the record in bytes @throws KvError */
+  async #readRepair(entry: TreeEntry | undefined): Promise<number> {
+    assert(entry !== undefined, "every key has an entry");
+    const { isEnded, store } = this.#modules;
+    const relation = async (): Promise<Relation> =>
+      relationOf(entry, (await store.stored.getMetadata([entry.key]))[0]);
+    // The write may have been in flight. A needless proposal would compete with the clients of a hot register.
+    if ((await relation()) === "covered") return entry.recordBytes;
+    const bytes = await repairOnLiveReplicas(entry.key, this.#modules);
+    if (isEnded() || (await relation()) !== "newer") return bytes;
+    throw new KvError("read-unconfirmed", "the repair reached only other replicas");
+  }
+
+  /** A register changes only by a proposal, and a quarantined record is not repaired by a merge. */
+  #isGroupable({ tree, entry }: Difference): boolean {
+    const { clusterConfig, store } = this.#modules;
+    if (clusterConfig().buckets.get(tree.bucket)?.mode === "strong") return false;
+    return entry.recordBytes <= GROUPED_VALUE_BYTES_MAX && !store.quarantine.has(entry.key);
+  }
+
+  /** One request and one commit. @returns what was not stored; undefined if the request failed */
+  async #pullGroup(
+    peer: NodeId,
+    group: readonly Difference[],
+  ): Promise<readonly Difference[] | undefined> {
+    const { clock, reader, replicas, running, store, telemetry, tombstoneGc } = this.#modules;
+    const deadline = clock.now() + this.#timeoutMs;
+    // Copied, so that a cached record does not pin the page in which its key arrived.
+    const keys = group.map(({ entry }) => copyBytes(entry.key) as RecordKey);
+    // Handoff cleanup waits for this operation, so nothing is stored in a partition that was already cleaned up.
+    const cohort = running.begin();
+    try {
+      const response = await new Promise<GroupResponse<ReadResponse | DigestResponse>>(
+        (resolve) => {
+          replicas.of(peer).readMany(keys, deadline, resolve);
+        },
+      );
+      const isStillShared = [...new Set(group.map(({ tree }) => tree))].every(
+        (tree) => reader.isShared(peer, tree) && this.#modules.isInSync(tree.partition),
+      );
+      if (response.kind !== "ok" || !isStillShared) return undefined;
+      // The tombstone of an older value may have been collected while the value was in flight.
+      const above = tombstoneGc.highestWatermark;
+      const merge = (key: RecordKey, i: number): Promise<boolean> =>
+        new Promise((resolve) => {
+          const read = response.value[i];
+          const record =
+            read?.kind === "ok" && "record" in read.value ? read.value.record : undefined;
+          if (record === undefined || record.mode === "strong") return resolve(false);
+          const write = { key, record, durability: "sync", purpose: "repair", above } as const;
+          store.commits.write(write, deadline, ({ kind }) => resolve(kind === "ok"));
+        });
+      const isStored = await Promise.all(keys.map(merge));
+      const left = group.filter((_, i) => isStored[i] !== true);
+      telemetry.metrics.antiEntropyRepairs.with("ok").add(group.length - left.length);
+      return left;
+    } finally {
+      running.end(cohort);
+    }
+  }
+}
+
+function relationOf(entry: TreeEntry, stored: StoredMetadata | undefined): Relation {
+  if (stored?.kind !== "full" && stored?.kind !== "metadata") return "different";
+  const record = stored.kind === "full" ? stored.record : stored.metadata.record;
+  const hash = recordHash(entry.key, stored.kind === "full" ? record : stored.metadata);
+  if (hash === entry.hash) return "covered";
+  if (record === undefined || hash === NO_HASH) return entry.isCollectable ? "covered" : "newer";
+  if (entry.changedAt > changedAt(record)) return "newer";
+  // An older `siblings` record may still have a concurrent version.
+  return entry.changedAt < changedAt(record) && record.mode !== "siblings"
+    ? "covered"
+    : "different";
+}
+
+function* groupsOf(differences: readonly Difference[]): Iterable<readonly Difference[]> {
+  let group: Difference[] = [];
+  let bytes = 0;
+  for (const difference of differences) {
+    const { recordBytes } = difference.entry;
+    if (group.length === BATCH_ITEMS_MAX || bytes + recordBytes > GROUP_BYTES_MAX) {
+      yield group;
+      group = [];
+      bytes = 0;
+    }
+    group.push(difference);
+    bytes += recordBytes;
+  }
+  if (group.length > 0) yield group;
+}

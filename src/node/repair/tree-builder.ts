@@ -1,0 +1,152 @@
+import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
+import type { BucketName } from "../../core/ids.ts";
+import { slotOf } from "../../core/merkle/merkle-tree.ts";
+import type { MerkleTree } from "../../core/merkle/merkle-tree.ts";
+import { indexKey, indexRange } from "../../core/merkle/segment-index.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { ScanRange, StorageWrite } from "../../ports/storage.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { Pauses } from "../pauses.ts";
+import { metadataPages } from "../replica/metadata-pages.ts";
+import { rangeOf } from "../resync/scan-server.ts";
+import type { Store } from "../store/store.ts";
+import { scanTrees, TREE_PAGE } from "../store/trees/tree-scan.ts";
+
+const START_AFTER_MS = 100;
+const RETRY_MS = 5_000;
+const PAUSE_MS_MAX = 1_000;
+
+interface TreeBuilderModules {
+  readonly clock: Clock;
+  /** Whether partitions are being copied to this node. Maintaining their index meanwhile would slow the copy down. */
+  readonly isCopying: () => boolean;
+  readonly store: Pick<Store, "commits" | "space" | "storage" | "trees">;
+  readonly telemetry: Telemetry;
+}
+
+/** Rebuilds stale Merkle trees from the records, and gives overfull ones more segments. It works half of the time. */
+export class TreeBuilder {
+  readonly #modules: TreeBuilderModules;
+  readonly #pauses: Pauses;
+  #running: Promise<void> | undefined;
+  #resumedAt: Instant = 0;
+
+  constructor(modules: TreeBuilderModules) {
+    this.#modules = modules;
+    this.#pauses = new Pauses(modules.clock);
+  }
+
+  start(): void {
+    const { trees } = this.#modules.store;
+    const wake = (): void => {
+      this.#running ??= this.#run();
+    };
+    trees.watch(wake);
+    if (trees.unbuilt.length > 0) wake();
+  }
+
+  async close(): Promise<void> {
+    this.#pauses.end();
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    const { store, telemetry } = this.#modules;
+    do {
+      await this.#pauses.pause(START_AFTER_MS);
+      try {
+        if (!(await this.#buildAll())) await this.#pauses.pause(RETRY_MS);
+      } catch (error) {
+        telemetry.log.warn({ err: error }, "could not build a Merkle tree; will retry");
+        await this.#pauses.pause(RETRY_MS);
+      }
+    } while (!this.#pauses.ended && store.trees.unbuilt.length > 0);
+    this.#running = undefined;
+  }
+
+  /** @returns false if some work was postponed. */
+  async #buildAll(): Promise<boolean> {
+    const { clock, isCopying, store } = this.#modules;
+    const { commits, space, trees } = store;
+    let isComplete = true;
+    this.#resumedAt = clock.now();
+    for (const partition of trees.unbuilt) {
+      if (this.#pauses.ended || !space.admits("repair")) return false;
+      if (trees.of(partition) === undefined) await this.#rebuild(partition);
+      const overfull = [...(trees.of(partition) ?? [])].filter(([, tree]) => tree.isOverfull);
+      for (const [bucket, tree] of overfull) {
+        if (isCopying() || space.readOnly) isComplete = false;
+        else await this.#grow(partition, bucket, tree);
+      }
+    }
+    if (trees.hasUnsaved) await commits.put({ kind: "local", writes: [] });
+    return isComplete;
+  }
+
+  /** Gives every bucket a tree of one segment, because its number of keys is not known yet. */
+  async #rebuild(partition: number): Promise<void> {
+    const { store } = this.#modules;
+    const range = rangeOf(partition, undefined);
+    await this.#clearIndex(range);
+    await scanTrees(
+      {
+        partition,
+        range,
+        segmentCountOf: () => 1,
+        isEnded: () => this.#pauses.ended,
+        onPage: () => this.#finishPage([]),
+        onDone: (built) => store.trees.install(partition, built),
+      },
+      store,
+    );
+  }
+
+  async #grow(partition: number, bucket: BucketName, tree: MerkleTree): Promise<void> {
+    const { store } = this.#modules;
+    const { fittingSegmentCount, isIndexed, isOverfull } = tree;
+    if (!isOverfull) return;
+    const range = rangeOf(partition, bucket);
+    // An interrupted attempt may have indexed keys that have been removed since.
+    if (!isIndexed) await this.#clearIndex(range);
+    await scanTrees(
+      {
+        partition,
+        range,
+        indexes: bucket,
+        segmentCountOf: () => fittingSegmentCount,
+        isEnded: () => this.#pauses.ended,
+        onPage: (keys) =>
+          this.#finishPage(
+            isIndexed
+              ? []
+              : keys.map((key) => ({ key: indexKey(key, slotOf(key)), value: EMPTY_BYTES })),
+          ),
+        onDone: (built) => {
+          const current = store.trees.of(partition);
+          if (current === undefined) return;
+          const others = [...current].filter(([name]) => name !== bucket);
+          store.trees.install(partition, new Map([...others, ...built]));
+        },
+      },
+      store,
+    );
+  }
+
+  async #clearIndex(records: ScanRange): Promise<void> {
+    const { storage } = this.#modules.store;
+    for await (const entries of metadataPages(storage, indexRange(records), TREE_PAGE)) {
+      if (this.#pauses.ended || entries.length === 0) return;
+      await this.#finishPage(entries.map(({ key }) => ({ key, value: undefined })));
+    }
+  }
+
+  /** Stores a page's index entries, and pauses for as long as the page took to read. */
+  async #finishPage(writes: readonly StorageWrite[]): Promise<void> {
+    const { clock, store } = this.#modules;
+    await Promise.all([
+      this.#pauses.pause(Math.min(clock.now() - this.#resumedAt, PAUSE_MS_MAX)),
+      writes.length > 0 ? store.commits.put({ kind: "local", writes }) : Promise.resolve(),
+    ]);
+    this.#resumedAt = clock.now();
+  }
+}

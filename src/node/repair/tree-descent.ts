@@ -1,0 +1,150 @@
+import type { NodeId } from "../../core/ids.ts";
+import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
+import { MerkleTree, SLOT_COUNT } from "../../core/merkle/merkle-tree.ts";
+import type { Segment } from "../../core/merkle/merkle-tree.ts";
+import type {
+  TreeId,
+  TreeKeysRequest,
+  TreeRequest,
+  TreeResponseTo,
+} from "../../core/messages/tree.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import type { Difference, RecordPuller } from "./record-puller.ts";
+import type { TreeReader } from "./tree-reader.ts";
+
+const PARTITIONS_AT_ONCE = 4;
+/** The rough cost of one request, and of finding one key through the index, in keys read by a range scan. */
+const REQUEST_COST = 100;
+const LOOKUP_COST = 2;
+const ALL_SLOTS: Segment = { first: 0, end: SLOT_COUNT };
+
+/**
+ * For each tree in which the peer had nothing to offer although the roots differed: the XOR of the two roots. Writes that
+ * reach both nodes do not change it, so tombstones that only one has collected are listed once, not in every round.
+ */
+export type KnownDifferences = Map<string, number>;
+
+interface TreeDescentModules {
+  readonly reader: TreeReader;
+  readonly puller: Pick<RecordPuller, "differences">;
+  /** @returns undefined if the request failed. */
+  readonly request: <R extends TreeRequest>(request: R) => Promise<TreeResponseTo<R> | undefined>;
+  /** @returns whether all were repaired. */
+  readonly repair: (differences: readonly Difference[]) => Promise<boolean>;
+  /** Runs a step that reads or writes records, and then pauses if clients need the time. */
+  readonly throttled: <T>(step: () => Promise<T>) => Promise<T>;
+  readonly onListed: (keys: number) => void;
+  readonly onProgress: (partitions: number) => void;
+}
+
+/** One comparison with one peer: from partitions to buckets, segments and keys, wherever the hashes differ. */
+export class TreeDescent {
+  /** For the next comparison with this peer. */
+  readonly known: KnownDifferences = new Map();
+  readonly #peer: NodeId;
+  readonly #knownBefore: KnownDifferences | undefined;
+  readonly #modules: TreeDescentModules;
+  /** Collected across trees, so that scattered differences share a request and an fsync. */
+  readonly #pending: Difference[] = [];
+  #isComplete = true;
+
+  constructor(peer: NodeId, known: KnownDifferences | undefined, modules: TreeDescentModules) {
+    this.#peer = peer;
+    this.#knownBefore = known;
+    this.#modules = modules;
+  }
+
+  /** @returns whether this node now has everything that the peer had at the start. */
+  async run(self: NodeId): Promise<boolean> {
+    const { onProgress, reader, throttled } = this.#modules;
+    const theirs = await this.#request({ kind: "partitions", from: self });
+    if (theirs === undefined) return false;
+    const ours = reader.partitionHashes(this.#peer);
+    const due: number[] = [];
+    for (const [partition, hash] of theirs.hashes) {
+      if (hash === undefined || reader.treesOf(partition) === undefined) this.#isComplete = false;
+      else if (hash !== ours.get(partition)) due.push(partition);
+    }
+    onProgress(PARTITION_COUNT - due.length);
+    const queue = due.values();
+    const work = async (): Promise<void> => {
+      for (const partition of queue) {
+        await this.#comparePartition(partition);
+        onProgress(1);
+      }
+    };
+    await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, work));
+    if (this.#pending.length > 0) await throttled(() => this.#repairPending());
+    return this.#isComplete;
+  }
+
+  async #comparePartition(partition: number): Promise<void> {
+    const { reader } = this.#modules;
+    const theirs = await this.#request({ kind: "buckets", partition });
+    // Taken at once, before further writes change the local roots.
+    const deltas = [...(theirs?.roots ?? [])].map(([bucket, root]) => {
+      const tree = { partition, bucket };
+      return { tree, delta: root ^ this.#local(tree).root };
+    });
+    for (const { tree, delta } of deltas) {
+      if (delta === 0 || !reader.isShared(this.#peer, tree)) continue;
+      const id = `${partition}/${tree.bucket}`;
+      const isCovered = this.#knownBefore?.get(id) === delta || (await this.#compareTree(tree));
+      if (isCovered) this.known.set(id, delta);
+    }
+  }
+
+  /** @returns true if the peer has nothing that this node lacks. */
+  async #compareTree(tree: TreeId): Promise<boolean> {
+    const segments = await this.#differingSegments(tree);
+    if (segments === undefined) return false;
+    let isCovered = true;
+    for (const segment of segments) {
+      let after: Uint8Array | undefined;
+      do {
+        const request: TreeKeysRequest = { kind: "keys", ...tree, segment, after };
+        const page = await this.#modules.throttled(() => this.#comparePage(request));
+        if (page === undefined) return false;
+        isCovered &&= page.isCovered;
+        after = page.next;
+      } while (after !== undefined);
+    }
+    return isCovered;
+  }
+
+  async #differingSegments(tree: TreeId): Promise<readonly Segment[] | undefined> {
+    if (!this.#local(tree).isIndexed) return [ALL_SLOTS];
+    const theirs = (await this.#request({ kind: "leaves", ...tree }))?.tree;
+    if (theirs === undefined) return undefined;
+    const segments = theirs.differences(this.#local(tree));
+    const share = segments.reduce((sum, { first, end }) => sum + end - first, 0) / SLOT_COUNT;
+    const cost = REQUEST_COST * segments.length + LOOKUP_COST * share * theirs.keys;
+    return cost > theirs.keys ? [ALL_SLOTS] : segments;
+  }
+
+  async #comparePage(
+    request: TreeKeysRequest,
+  ): Promise<{ readonly isCovered: boolean; readonly next: Uint8Array | undefined } | undefined> {
+    const page = await this.#request(request);
+    if (page === undefined) return undefined;
+    const differences = await this.#modules.puller.differences(request, page.entries);
+    this.#modules.onListed(page.entries.length);
+    this.#pending.push(...differences);
+    if (this.#pending.length >= BATCH_ITEMS_MAX) await this.#repairPending();
+    return { isCovered: differences.length === 0, next: page.next };
+  }
+
+  async #repairPending(): Promise<void> {
+    if (!(await this.#modules.repair(this.#pending.splice(0)))) this.#isComplete = false;
+  }
+
+  #local({ partition, bucket }: TreeId): MerkleTree {
+    return this.#modules.reader.treesOf(partition)?.get(bucket) ?? new MerkleTree();
+  }
+
+  async #request<R extends TreeRequest>(request: R): Promise<TreeResponseTo<R> | undefined> {
+    const response = await this.#modules.request(request);
+    if (response === undefined) this.#isComplete = false;
+    return response;
+  }
+}

@@ -1,0 +1,314 @@
+import { msOfTimestamp } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
+import { decodeTreeResponse } from "../../core/messages/tree.ts";
+import type { TreeRequest, TreeResponse, TreeResponseTo } from "../../core/messages/tree.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
+import type { ConvergenceView, PeerConvergence } from "../../ports/convergence.ts";
+import type { WatchedTransport } from "../membership/watched-transport.ts";
+import { Pauses } from "../pauses.ts";
+import { requestPeer } from "../request-peer.ts";
+import type { AntiEntropyOptions } from "./anti-entropy.ts";
+import { RecordPuller } from "./record-puller.ts";
+import type { Difference, RecordPullerModules } from "./record-puller.ts";
+import { TreeDescent } from "./tree-descent.ts";
+import type { KnownDifferences } from "./tree-descent.ts";
+import { TreeReader } from "./tree-reader.ts";
+
+const REQUEST_MS_MAX = 10_000;
+/** Long enough for a reconnected peer to respond to a heartbeat, and for a write in flight to arrive. */
+const SETTLE_MS = 1_000;
+const EVERY_MS_MIN = 10_000;
+/** A request waits this long for a peer that is busy. */
+const BUSY_MS_MAX = 600_000;
+/** Having repaired this many keys, a node defers its peers' comparisons, which would mostly list what it lacks. */
+const CATCHING_UP_KEYS = 1_000;
+/** Keys are repaired at up to this multiple of the scrub's rate. */
+const REPAIR_PACE = 100;
+/** A routine round lists keys at up to this multiple. After a sweep of tombstones it may have to list all of them. */
+const ROUTINE_LIST_PACE = 10;
+/** While clients are being served, each step is followed by a pause of this multiple of its duration. */
+const PAUSE_FACTOR = 2;
+const PAUSE_MS_MAX = 1_000;
+/** Failures after which the peer may still serve other partitions. */
+const PARTITION_FAILURES: ReadonlySet<string> = new Set([
+  "damaged-record",
+  "resynchronising",
+  "storage-error",
+]);
+
+interface TreeExchangeModules extends Omit<RecordPullerModules, "isEnded" | "reader"> {
+  readonly transport: Pick<WatchedTransport, "probe" | "send">;
+  /** Whether client requests are in flight on this node. */
+  readonly isServing: () => boolean;
+}
+
+/**
+ * Merkle-tree anti-entropy (Dynamo, section 4.7). In each round this node compares its trees with those of every peer,
+ * and pulls the records that it lacks. A round only speeds up repair: tombstone garbage collection never depends on it.
+ * See docs/design/003-anti-entropy.md.
+ */
+export class TreeExchange {
+  readonly #options: AntiEntropyOptions;
+  readonly #modules: TreeExchangeModules;
+  readonly #reader: TreeReader;
+  readonly #puller: RecordPuller;
+  readonly #pauses: Pauses;
+  readonly #peers = new Map<NodeId, PeerConvergence>();
+  readonly #known = new Map<NodeId, KnownDifferences>();
+  /** The peers that have writes that this node has missed. */
+  readonly #ahead = new Set<NodeId>();
+  #next: { readonly at: number; readonly cancel: () => void } | undefined;
+  #begunRound = 0;
+  #completedRound = 0;
+  #isDue = false;
+  /** There is a reason to expect missed writes, or an operator is waiting. */
+  #isUrgent = false;
+  #retryMs = SETTLE_MS;
+  #progress = { done: 0, total: 0, repairedKeys: 0 };
+  /** Keys repaired since this node last had to wait for a peer. So two nodes never wait for each other. */
+  #streak = 0;
+  /** The earliest time for the next step. */
+  #pacedUntil = 0;
+
+  constructor(
+    options: AntiEntropyOptions & { readonly requestTimeoutMaxMs: number },
+    modules: TreeExchangeModules,
+  ) {
+    this.#options = options;
+    this.#modules = modules;
+    this.#pauses = new Pauses(modules.clock);
+    this.#reader = new TreeReader(modules);
+    this.#puller = new RecordPuller(options, {
+      ...modules,
+      reader: this.#reader,
+      isEnded: () => this.#pauses.ended,
+    });
+  }
+
+  get view(): ConvergenceView {
+    const peers = this.#others();
+    return {
+      state: this.#state,
+      completedRound: this.#completedRound,
+      progress: { ...this.#progress },
+      isBehind: peers.some((peer) => this.#ahead.has(peer)),
+      peers: peers.map(
+        (id) => this.#peers.get(id) ?? { id, result: "unknown", verifiedAtMs: undefined },
+      ),
+    };
+  }
+
+  /** Schedules a round, because this node may have missed writes. */
+  wake(): void {
+    this.#isUrgent = true;
+    this.#retryMs = SETTLE_MS;
+    this.#schedule(SETTLE_MS);
+  }
+
+  /** Starts a round now, or after the running one. @returns its number */
+  runNow(): number {
+    const round = this.#begunRound + 1;
+    this.#isUrgent = true;
+    this.#begin();
+    return round;
+  }
+
+  /** Requests in flight are not cancelled. */
+  stop(): void {
+    this.#pauses.end();
+    this.#next?.cancel();
+  }
+
+  /** Reports to a peer that it has missed writes. @returns whether it will pull them. */
+  async notifyBehind(peer: NodeId): Promise<boolean> {
+    if (!this.#modules.replicas.knows(peer, "merkle-trees") || this.#state === "building")
+      return false;
+    return (await this.#send(peer, { kind: "behind" })).kind === "ok";
+  }
+
+  /** Serves a peer's request. Never rejects. */
+  async respond(request: TreeRequest): Promise<ReplicaResponse<TreeResponse>> {
+    if (this.#pauses.ended) return { kind: "refused", reason: "stopping" };
+    if (request.kind === "behind") {
+      this.wake();
+      const canPull =
+        this.#isEnabled && this.#state !== "building" && !this.#modules.store.space.readOnly;
+      return canPull
+        ? { kind: "ok", value: request }
+        : { kind: "refused", reason: "resynchronising" };
+    }
+    if (this.#streak >= CATCHING_UP_KEYS) return { kind: "refused", reason: "overloaded" };
+    return this.#reader.respond(request);
+  }
+
+  get #isEnabled(): boolean {
+    return this.#options.antiEntropyKeysPerSecond !== 0;
+  }
+
+  get #isRunning(): boolean {
+    return this.#begunRound > this.#completedRound;
+  }
+
+  get #state(): ConvergenceView["state"] {
+    if (this.#modules.store.trees.hasStale) return "building";
+    if (this.#isRunning) return "running";
+    return this.#isEnabled ? "idle" : "disabled";
+  }
+
+  #others(): readonly NodeId[] {
+    const { layout } = this.#modules.clusterConfig();
+    return layout.others(this.#modules.self).filter((peer) => !layout.isDead(peer));
+  }
+
+  /** Keeps an earlier schedule. */
+  #schedule(delayMs: number): void {
+    const { clock } = this.#modules;
+    const at = clock.now() + delayMs;
+    if (!this.#isEnabled || this.#pauses.ended || (this.#next?.at ?? Infinity) <= at) return;
+    this.#next?.cancel();
+    const timer = clock.after(delayMs, () => {
+      this.#next = undefined;
+      this.#begin();
+    });
+    this.#next = { at, cancel: () => timer.cancel() };
+  }
+
+  #begin(): void {
+    this.#isDue = true;
+    if (!this.#isRunning) void this.#run();
+  }
+
+  async #run(): Promise<void> {
+    while (this.#isDue && !this.#pauses.ended) {
+      this.#isDue = false;
+      this.#begunRound += 1;
+      await this.#round();
+      this.#completedRound += 1;
+    }
+    const everyMs = Math.max(EVERY_MS_MIN, this.#options.antiEntropyEveryMs);
+    // A peer that is not connected triggers a round when it returns.
+    const needsRetry = this.view.peers.some(
+      ({ id, result }) =>
+        result !== "verified" && result !== "unsupported" && this.#modules.replicas.isConnected(id),
+    );
+    const isWoken = (this.#next?.at ?? Infinity) <= this.#modules.clock.now() + SETTLE_MS;
+    this.#isUrgent &&= needsRetry || isWoken;
+    this.#schedule(needsRetry ? this.#retryMs : everyMs);
+    this.#retryMs = needsRetry ? Math.min(2 * this.#retryMs, everyMs) : SETTLE_MS;
+  }
+
+  /** One peer at a time, so that a missed write is pulled only once. */
+  async #round(): Promise<void> {
+    const { clock, telemetry } = this.#modules;
+    const peers = this.#others();
+    const begun = clock.now();
+    this.#progress = { done: 0, total: PARTITION_COUNT * peers.length, repairedKeys: 0 };
+    for (const [i, id] of peers.entries()) {
+      const begunAtMs = clock.wallMs();
+      const result = await this.#exchange(id, begunAtMs);
+      const verifiedAtMs = result === "verified" ? begunAtMs : this.#peers.get(id)?.verifiedAtMs;
+      if (result === "verified") this.#ahead.delete(id);
+      this.#peers.set(id, { id, result, verifiedAtMs });
+      this.#progress.done = PARTITION_COUNT * (i + 1);
+      this.#streak = 0;
+      telemetry.metrics.treeExchanges.with(result).add();
+    }
+    // A peer may have failed in the middle of a pull. If all that are left are verified, nothing more can be pulled.
+    const results = new Set(this.view.peers.map(({ result }) => result));
+    if (results.has("verified") && !results.has("incomplete")) this.#ahead.clear();
+    const { repairedKeys: keys } = this.#progress;
+    const tookMs = Math.round(clock.now() - begun);
+    if (keys > 0) telemetry.log.info({ keys, tookMs }, "anti-entropy repaired missed writes");
+  }
+
+  async #exchange(peer: NodeId, begunAtMs: number): Promise<PeerConvergence["result"]> {
+    const { replicas, self, store } = this.#modules;
+    if (!replicas.isPrompt(peer)) return "unreachable";
+    if (!replicas.knows(peer, "merkle-trees")) return "unsupported";
+    let isAbandoned = false;
+    const descent = new TreeDescent(peer, this.#known.get(peer), {
+      reader: this.#reader,
+      puller: this.#puller,
+      request: async (request) => {
+        const response = isAbandoned ? undefined : await this.#request(peer, request);
+        isAbandoned ||= response === undefined;
+        return response?.kind === "ok" ? response.value : undefined;
+      },
+      repair: (differences) => {
+        isAbandoned ||= store.space.readOnly;
+        const isMissed = ({ entry, isNewer }: Difference): boolean =>
+          isNewer && msOfTimestamp(entry.changedAt) < begunAtMs - SETTLE_MS;
+        if (differences.some(isMissed)) this.#ahead.add(peer);
+        return this.#repair(peer, differences);
+      },
+      throttled: (step) => this.#throttled(step),
+      onListed: (keys) => {
+        if (!this.#isUrgent && this.#ahead.size === 0) this.#charge(keys / ROUTINE_LIST_PACE);
+      },
+      onProgress: (partitions) => void (this.#progress.done += partitions),
+    });
+    const isComplete = await descent.run(self);
+    this.#known.set(peer, descent.known);
+    return isComplete && !this.#pauses.ended ? "verified" : "incomplete";
+  }
+
+  async #repair(peer: NodeId, differences: readonly Difference[]): Promise<boolean> {
+    this.#modules.telemetry.metrics.antiEntropyKeys.with("different").add(differences.length);
+    this.#charge(differences.length / REPAIR_PACE);
+    const failed = await this.#puller.pull(peer, differences);
+    const repaired = Math.max(0, differences.filter(({ isNewer }) => isNewer).length - failed);
+    this.#progress.repairedKeys += repaired;
+    this.#streak += repaired;
+    return failed === 0;
+  }
+
+  /** Delays further steps by the time that the scrub takes for this many keys. */
+  #charge(keys: number): void {
+    if (!this.#isEnabled) return;
+    const delayMs = (1_000 * keys) / this.#options.antiEntropyKeysPerSecond;
+    this.#pacedUntil = Math.max(this.#pacedUntil, this.#modules.clock.now()) + delayMs;
+  }
+
+  async #throttled<T>(step: () => Promise<T>): Promise<T> {
+    const { clock, isServing } = this.#modules;
+    const begun = clock.now();
+    const result = await step();
+    const yieldMs = isServing() ? Math.min(PAUSE_FACTOR * (clock.now() - begun), PAUSE_MS_MAX) : 0;
+    await this.#pauses.pause(Math.max(yieldMs, this.#pacedUntil - clock.now()));
+    return result;
+  }
+
+  /** Waits while the peer is busy. @returns undefined if further requests to it are pointless. */
+  async #request<R extends TreeRequest>(
+    peer: NodeId,
+    request: R,
+  ): Promise<ReplicaResponse<TreeResponseTo<R>> | undefined> {
+    const { clock } = this.#modules;
+    const until = clock.now() + BUSY_MS_MAX;
+    while (!this.#pauses.ended && clock.now() < until) {
+      const response = await this.#send(peer, request);
+      if (response.kind === "ok" || PARTITION_FAILURES.has(response.reason)) return response;
+      if (response.reason !== "overloaded") break;
+      this.#streak = 0;
+      await this.#pauses.pause(SETTLE_MS);
+    }
+    return undefined;
+  }
+
+  #send<R extends TreeRequest>(peer: NodeId, tree: R): Promise<ReplicaResponse<TreeResponseTo<R>>> {
+    const { clock, clusterConfig, transport } = this.#modules;
+    const deadline = clock.now() + REQUEST_MS_MAX;
+    // Equal replicas need only the first request, which must not end the idle mode.
+    const method = tree.kind === "partitions" ? "probe" : "send";
+    return requestPeer(
+      { peer, request: { kind: "tree", tree }, deadline },
+      (payload) => decodeTreeResponse(payload, tree),
+      {
+        clock,
+        clusterConfig,
+        transport: { send: (to, request) => transport[method](to, request) },
+      },
+    );
+  }
+}

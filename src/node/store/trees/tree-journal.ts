@@ -1,0 +1,151 @@
+import { allocateBytes, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
+import { CHECKSUM_BYTES, isSound, writeChecksum } from "../../../core/encoding/checksum.ts";
+import { ByteReader, ByteWriter } from "../../../core/encoding/codec.ts";
+import type { BucketName } from "../../../core/ids.ts";
+import { MerkleTree } from "../../../core/merkle/merkle-tree.ts";
+import { PARTITION_COUNT } from "../../../core/partition.ts";
+import type { Storage, StoragePage, StorageWrite } from "../../../ports/storage.ts";
+import { Forest } from "./partition-trees.ts";
+import type { TreeUpdate } from "./partition-trees.ts";
+
+/*
+ * The trees on disk. Every value starts with a sequence number and ends with a CRC-32.
+ *
+ *     'h' 'c' | partition, 2              a checkpoint: the partition's trees after that journal entry
+ *     'h' 'j' | sequence % ring size, 2   a journal entry: the updates of one batch
+ */
+const KIND_TREES = 0x68;
+const CHECKPOINT = 0x63;
+const JOURNAL = 0x6a;
+const STALE = 0x73;
+/** Partitions take turns, so each has had a checkpoint before the ring overwrites an entry that it needs. */
+const BATCHES_PER_CHECKPOINT = 16;
+const RING_ENTRIES = BATCHES_PER_CHECKPOINT * PARTITION_COUNT;
+const PAGE = { entriesMax: 1_000, bytesMax: 4 * 1024 * 1024 };
+const UPDATE_BYTES = 9;
+
+type Entries = StoragePage["entries"];
+
+/** Marks all stored trees as stale. It is an entry without a valid checksum. */
+export const STALE_TREES: StorageWrite = { key: keyOf(STALE, 0), value: EMPTY_BYTES };
+
+export function journalWrite(sequence: number, updates: readonly TreeUpdate[]): StorageWrite {
+  const key = keyOf(JOURNAL, sequence % RING_ENTRIES);
+  const writer = new ByteWriter(32 + UPDATE_BYTES * updates.length);
+  writer.u64(sequence);
+  let previous: BucketName | undefined;
+  for (const { partition, bucket, slot, delta, addedKeys } of updates) {
+    if (bucket === previous) writer.u8(0);
+    else writer.shortText(bucket);
+    previous = bucket;
+    writer.u8(partition);
+    writer.u16(slot);
+    writer.u32(delta >>> 0);
+    writer.u8(addedKeys + 1);
+  }
+  writeChecksum(writer, key);
+  return { key, value: writer.written() };
+}
+
+/** The partition whose turn it is for a checkpoint, if any. */
+export function checkpointDueAt(sequence: number): number | undefined {
+  if (sequence % BATCHES_PER_CHECKPOINT !== 0) return undefined;
+  return (sequence / BATCHES_PER_CHECKPOINT) % PARTITION_COUNT;
+}
+
+export function checkpointWrite(forest: Forest, partition: number): StorageWrite {
+  const key = keyOf(CHECKPOINT, partition);
+  const { isStale, trees } = forest.of(partition);
+  const writer = new ByteWriter(2_048);
+  writer.u64(forest.sequence);
+  writer.u8(Number(isStale));
+  for (const [bucket, tree] of trees) {
+    writer.shortText(bucket);
+    tree.encode(writer);
+  }
+  writeChecksum(writer, key);
+  return { key, value: writer.written() };
+}
+
+/**
+ * Reads the stored trees. If they cannot be trusted, it replaces them with stale ones. Nothing else may write meanwhile.
+ * @throws StorageError
+ */
+export async function loadForest(storage: Pick<Storage, "batch" | "scan">): Promise<Forest> {
+  const entries: Entries[number][] = [];
+  let isIntact = true;
+  for (let ended = false; !ended;) {
+    const after = entries.at(-1)?.key ?? Uint8Array.of(KIND_TREES);
+    const page = await storage.scan({ after, before: Uint8Array.of(KIND_TREES + 1) }, PAGE);
+    entries.push(...page.entries);
+    isIntact &&= !page.damaged;
+    ended = page.ended || page.entries.length === 0;
+  }
+  const recovered = isIntact ? recoverForest(entries) : undefined;
+  if (recovered !== undefined) return recovered;
+  const forest = new Forest();
+  const writes = entries.map(({ key }): StorageWrite => ({ key, value: undefined }));
+  for (let partition = 0; partition < PARTITION_COUNT; partition++) {
+    forest.of(partition).isStale = true;
+    writes.push(checkpointWrite(forest, partition));
+  }
+  await storage.batch(writes, { sync: true });
+  return forest;
+}
+
+/** Replays the journal over the checkpoints. @returns undefined if an entry is corrupt or missing. */
+function recoverForest(entries: Entries): Forest | undefined {
+  if (!entries.every(({ key, value }) => isSound(key, value))) return undefined;
+  const opened = entries.map(({ key, value }) => {
+    const reader = new ByteReader(value, 0, value.length - CHECKSUM_BYTES);
+    return { kind: key[1], number: new ByteReader(key, 2).u16(), sequence: reader.u64(), reader };
+  });
+  const forest = new Forest();
+  forest.sequence = Math.max(0, ...opened.map(({ sequence }) => sequence));
+  const journal = opened
+    .filter(({ kind, sequence }) => kind === JOURNAL && sequence > forest.sequence - RING_ENTRIES)
+    .toSorted((a, b) => a.sequence - b.sequence);
+  // A power loss can undo a batch without fsync but keep later ones, whose updates build on it.
+  if (journal.length !== Math.min(forest.sequence, RING_ENTRIES)) return undefined;
+  const checkpointed = new Map<number, number>();
+  for (const { kind, number: partition, sequence, reader } of opened) {
+    if (kind !== CHECKPOINT) continue;
+    checkpointed.set(partition, sequence);
+    const state = forest.of(partition);
+    state.isStale = reader.u8() !== 0;
+    while (!reader.ended)
+      state.trees.set(reader.shortText() as BucketName, MerkleTree.decode(reader));
+  }
+  for (const { sequence, reader } of journal) {
+    for (const update of updatesIn(reader)) {
+      const isNewer = sequence > (checkpointed.get(update.partition) ?? 0);
+      if (isNewer) forest.of(update.partition).update(update);
+    }
+  }
+  return forest;
+}
+
+function updatesIn(reader: ByteReader): readonly TreeUpdate[] {
+  const updates: TreeUpdate[] = [];
+  let bucket = "";
+  while (!reader.ended) {
+    bucket = reader.shortText() || bucket;
+    updates.push({
+      bucket: bucket as BucketName,
+      partition: reader.u8(),
+      slot: reader.u16(),
+      delta: reader.u32() | 0,
+      addedKeys: reader.u8() - 1,
+    });
+  }
+  return updates;
+}
+
+function keyOf(kind: number, number: number): Uint8Array {
+  const key = allocateBytes(4);
+  key[0] = KIND_TREES;
+  key[1] = kind;
+  key[2] = number >> 8;
+  key[3] = number & 0xff;
+  return key;
+}

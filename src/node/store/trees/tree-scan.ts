@@ -1,0 +1,106 @@
+import { compareBytes, latin1Text } from "../../../core/encoding/bytes.ts";
+import type { BucketName } from "../../../core/ids.ts";
+import { MerkleTree, slotOf } from "../../../core/merkle/merkle-tree.ts";
+import { NO_HASH, recordHash } from "../../../core/merkle/record-hash.ts";
+import { bucketOfRecordKey } from "../../../core/record-key.ts";
+import type { RecordKey } from "../../../core/record-key.ts";
+import { decodeMetadataRecord } from "../../../core/version/metadata-record.ts";
+import type { MetadataRecord } from "../../../core/version/metadata-record.ts";
+import type { MetadataStorage, ScanRange } from "../../../ports/storage.ts";
+import type { KeyUpdate, Observer, Trees, TreeStore } from "./tree-store.ts";
+
+/** Hashing a page blocks the event loop for a few milliseconds. */
+export const TREE_PAGE = { entriesMax: 1_000, bytesMax: 1024 * 1024 };
+
+interface HashedKey {
+  readonly key: RecordKey;
+  readonly hash: number;
+}
+
+export interface HashedRecord extends HashedKey {
+  readonly metadata: MetadataRecord;
+}
+
+interface TreeScan extends Pick<Observer, "indexes" | "partition"> {
+  /** The record keys of the partition, or of one bucket in it. */
+  readonly range: ScanRange;
+  readonly segmentCountOf: (bucket: BucketName) => number;
+  readonly onPage: (keys: readonly RecordKey[]) => Promise<void>;
+  readonly isEnded: () => boolean;
+  /** Receives trees that are exact until the next commit. Not called if the scan was ended or invalidated. */
+  readonly onDone: (trees: Trees) => void;
+}
+
+/**
+ * Computes trees from the stored records without blocking commits. An update behind the cursor is applied to the new
+ * trees, and an update within the page that is being read overrides what the page says about its key.
+ *
+ * @throws StorageError
+ */
+export function scanTrees(
+  scan: TreeScan,
+  { storage, trees }: { storage: Pick<MetadataStorage, "scanMetadata">; trees: TreeStore },
+): Promise<void> {
+  const { indexes, partition, range } = scan;
+  const built = new Map<BucketName, MerkleTree>();
+  const treeOf = (bucket: BucketName): MerkleTree => {
+    let tree = built.get(bucket);
+    if (tree === undefined) built.set(bucket, (tree = new MerkleTree(scan.segmentCountOf(bucket))));
+    return tree;
+  };
+  let cursor = range.after;
+  let concurrent: KeyUpdate[] | undefined;
+  let isValid = true;
+  const onUpdate = (update: KeyUpdate): void => {
+    const { key, bucket, slot, delta, addedKeys } = update;
+    if (isWithin(key, range.after, cursor)) treeOf(bucket).update(slot, delta, addedKeys);
+    else concurrent?.push(update);
+  };
+  const onInvalidated = (): void => {
+    isValid = false;
+  };
+  return trees.observe({ partition, indexes, onUpdate, onInvalidated }, async () => {
+    while (isValid && !scan.isEnded()) {
+      if (cursor === range.before) return scan.onDone(built);
+      concurrent = trees.inFlight(partition);
+      const page = await storage.scanMetadata({ after: cursor, before: range.before }, TREE_PAGE);
+      const through = (page.ended ? undefined : page.entries.at(-1)?.key) ?? range.before;
+      const updates = concurrent.filter(({ key }) => isWithin(key, cursor, through));
+      const records = overridden(hashRecords(page.entries), updates);
+      for (const { key, hash } of records)
+        treeOf(bucketOfRecordKey(key)).update(slotOf(key), hash, 1);
+      concurrent = undefined;
+      cursor = through;
+      await scan.onPage(records.map(({ key }) => key));
+    }
+  });
+}
+
+/** The entries that count in a tree. Unreadable records and empty registers do not. */
+export function hashRecords(
+  entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array | undefined }[],
+): readonly HashedRecord[] {
+  const records: HashedRecord[] = [];
+  for (const entry of entries) {
+    // The record's checksum covers the key, so a valid record has a valid key.
+    const key = entry.key as RecordKey;
+    const metadata = entry.value && decodeMetadataRecord(key, entry.value);
+    if (metadata?.kind !== "metadata") continue;
+    const hash = recordHash(key, metadata);
+    if (hash !== NO_HASH) records.push({ key, hash, metadata });
+  }
+  return records;
+}
+
+function overridden(
+  read: readonly HashedKey[],
+  updates: readonly HashedKey[],
+): readonly HashedKey[] {
+  if (updates.length === 0) return read;
+  const latest = new Map([...read, ...updates].map((it) => [latin1Text(it.key), it]));
+  return [...latest.values()].filter(({ hash }) => hash !== NO_HASH);
+}
+
+function isWithin(key: RecordKey, after: Uint8Array, through: Uint8Array): boolean {
+  return compareBytes(key, after) > 0 && compareBytes(key, through) <= 0;
+}

@@ -1,0 +1,192 @@
+import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
+import type { BucketName } from "../../../core/ids.ts";
+import { slotOf } from "../../../core/merkle/merkle-tree.ts";
+import type { MerkleTree } from "../../../core/merkle/merkle-tree.ts";
+import { NO_HASH, recordHash } from "../../../core/merkle/record-hash.ts";
+import { indexKey } from "../../../core/merkle/segment-index.ts";
+import { bucketOfRecordKey, isInBucket, partitionOfRecordKey } from "../../../core/record-key.ts";
+import type { RecordKey } from "../../../core/record-key.ts";
+import type { KvRecord } from "../../../core/version/record.ts";
+import type { Storage, StorageWrite } from "../../../ports/storage.ts";
+import { Forest } from "./partition-trees.ts";
+import type { TreeUpdate } from "./partition-trees.ts";
+import { checkpointDueAt, checkpointWrite, journalWrite, loadForest } from "./tree-journal.ts";
+
+export type Trees = ReadonlyMap<BucketName, MerkleTree>;
+
+/** A record that a batch stores or removes. */
+export interface RecordChange {
+  readonly key: RecordKey;
+  readonly merged: KvRecord | undefined;
+  /** The hash of the record that it replaces; undefined if that is corrupt. */
+  readonly replacedHash: number | undefined;
+}
+
+export interface KeyUpdate extends TreeUpdate {
+  readonly key: RecordKey;
+  /** The record's new hash. */
+  readonly hash: number;
+}
+
+/** Lets a reader of a partition account for the commits that run concurrently with its reads. */
+export interface Observer {
+  readonly partition: number;
+  /** Commits maintain this bucket's segment index, although its tree is not indexed yet. */
+  readonly indexes?: BucketName | undefined;
+  readonly onUpdate: (update: KeyUpdate) => void;
+  /** Records have changed in an unknown way. */
+  readonly onInvalidated: () => void;
+}
+
+const NO_TREES: Trees = new Map();
+
+/**
+ * This node's Merkle trees. They are kept in memory, and each batch of records carries their updates to the disk.
+ * Memory is ahead of the disk by the batch in progress. See docs/design/003-anti-entropy.md.
+ */
+export class TreeStore {
+  #forest = new Forest();
+  /** A batch has failed, so it is unknown what the disk holds. */
+  #isSuspended = false;
+  #staged: readonly KeyUpdate[] = [];
+  #lastBucket: BucketName | undefined;
+  /** The partitions whose checkpoint goes into the next batch. */
+  readonly #unsaved = new Set<number>();
+  readonly #observers = new Set<Observer>();
+  #onBuildNeeded: () => void = () => {};
+
+  /** Call this after the storage was opened or reopened, before the first commit. @throws StorageError */
+  async load(storage: Pick<Storage, "batch" | "scan">): Promise<void> {
+    this.#forest = await loadForest(storage);
+    for (const observer of this.#observers) observer.onInvalidated();
+    this.#staged = [];
+    this.#unsaved.clear();
+    this.#isSuspended = false;
+    this.#onBuildNeeded();
+  }
+
+  /** Withholds all trees until the next `load`. */
+  suspend(): void {
+    this.#isSuspended = true;
+  }
+
+  /** @returns undefined if the partition's trees cannot be trusted. */
+  of(partition: number): Trees | undefined {
+    const state = this.#forest.partitions.get(partition);
+    return this.#isSuspended || state?.isStale === true ? undefined : (state?.trees ?? NO_TREES);
+  }
+
+  get hasStale(): boolean {
+    return [...this.#forest.partitions.values()].some(({ isStale }) => isStale);
+  }
+
+  /** The partitions that have a stale or overfull tree. */
+  get unbuilt(): readonly number[] {
+    return [...this.#forest.partitions]
+      .filter(([, it]) => it.isStale || [...it.trees.values()].some((tree) => tree.isOverfull))
+      .map(([partition]) => partition);
+  }
+
+  /** Calls the listener when `unbuilt` may have grown. */
+  watch(onBuildNeeded: () => void): void {
+    this.#onBuildNeeded = onBuildNeeded;
+  }
+
+  /** The partition's updates in the batch in progress, which a read that starts now may or may not see. */
+  inFlight(partition: number): KeyUpdate[] {
+    return this.#staged.filter((update) => update.partition === partition);
+  }
+
+  /** Reports to the observer while `read` runs. */
+  async observe<T>(observer: Observer, read: () => Promise<T>): Promise<T> {
+    this.#observers.add(observer);
+    try {
+      return await read();
+    } finally {
+      this.#observers.delete(observer);
+    }
+  }
+
+  invalidate(partition: number): void {
+    const state = this.#forest.of(partition);
+    state.isStale = true;
+    state.trees.clear();
+    this.#unsaved.add(partition);
+    for (const it of this.#observers) if (it.partition === partition) it.onInvalidated();
+    this.#onBuildNeeded();
+  }
+
+  /** Replaces all trees of the partition. The next batch stores them. */
+  install(partition: number, trees: Trees): void {
+    const state = this.#forest.of(partition);
+    state.isStale = false;
+    state.trees.clear();
+    for (const [bucket, tree] of trees) if (tree.keys > 0) state.trees.set(bucket, tree);
+    this.#unsaved.add(partition);
+  }
+
+  get hasUnsaved(): boolean {
+    return this.#unsaved.size > 0;
+  }
+
+  /** Applies the changes of a batch that is about to be written, and appends the trees' own writes to it. */
+  stage(changes: readonly RecordChange[], writes: StorageWrite[]): void {
+    const forest = this.#forest;
+    const updates: KeyUpdate[] = [];
+    for (const { key, merged, replacedHash } of changes) {
+      const update = this.#updateOf(key, merged, replacedHash ?? NO_HASH);
+      if (replacedHash === undefined) this.invalidate(update.partition);
+      else if (update.delta === 0) continue;
+      updates.push(update);
+      this.#apply(update, writes);
+    }
+    this.#staged = updates;
+    forest.sequence += 1;
+    writes.push(journalWrite(forest.sequence, updates));
+    const due = checkpointDueAt(forest.sequence);
+    if (due !== undefined && forest.partitions.get(due)?.isDirty === true) this.#unsaved.add(due);
+    if (!this.hasUnsaved) return;
+    for (const partition of this.#unsaved) {
+      writes.push(checkpointWrite(forest, partition));
+      forest.of(partition).isDirty = false;
+    }
+    this.#unsaved.clear();
+  }
+
+  /** Call this when the staged batch has been written. */
+  stored(): void {
+    this.#staged = [];
+  }
+
+  #updateOf(key: RecordKey, record: KvRecord | undefined, replacedHash: number): KeyUpdate {
+    // Decoding the name for every key would cost more than the rest of the update.
+    if (this.#lastBucket === undefined || !isInBucket(key, this.#lastBucket)) {
+      this.#lastBucket = bucketOfRecordKey(key);
+    }
+    const hash = recordHash(key, record);
+    return {
+      key,
+      hash,
+      partition: partitionOfRecordKey(key),
+      bucket: this.#lastBucket,
+      slot: slotOf(key),
+      delta: hash ^ replacedHash,
+      addedKeys: Number(hash !== NO_HASH) - Number(replacedHash !== NO_HASH),
+    };
+  }
+
+  #apply(update: KeyUpdate, writes: StorageWrite[]): void {
+    const { key, partition, bucket, slot, addedKeys } = update;
+    const tree = this.#forest.of(partition).update(update);
+    let { isIndexed } = tree;
+    for (const observer of this.#observers) {
+      if (observer.partition !== partition) continue;
+      observer.onUpdate(update);
+      isIndexed ||= observer.indexes === bucket;
+    }
+    if (isIndexed && addedKeys !== 0) {
+      writes.push({ key: indexKey(key, slot), value: addedKeys > 0 ? EMPTY_BYTES : undefined });
+    }
+    if (tree.isOverfull) this.#onBuildNeeded();
+  }
+}

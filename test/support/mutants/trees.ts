@@ -1,0 +1,33 @@
+import type { Mutant } from "./mutant.ts";
+
+/** Mutants of the Merkle trees. */
+export const TREES: Readonly<Record<string, Mutant>> = {
+  "commit-skips-tree": {
+    breaks: "a commit that contains no client write leaves the Merkle tree unchanged",
+    seeds: 50,
+    checkers: ["liveness"],
+    file: "src/node/store/commit-queue",
+    find: "commit.changes && commit.isConfirmed",
+    replace:
+      "commit.changes && commit.isConfirmed && commit.writers.some((it) => it.isClientWrite)",
+  },
+  "stale-tree-trusted": {
+    breaks: "after a power loss, a node trusts trees whose journal has a gap",
+    file: "src/node/store/trees/tree-journal",
+    find: "journal.length !== Math.min(forest.sequence, RING_ENTRIES)",
+    replace: "false",
+  },
+  "tombstone-collected-on-equal-trees": {
+    breaks: "equal trees count as an anti-entropy pass, so a wrong tree resurrects a deleted value",
+    file: "src/node/repair/anti-entropy",
+    find: "await this.#compareAll();",
+    replace: 'this.#isComplete = this.trees.view.peers.every((it) => it.result === "verified");',
+    also: [
+      {
+        file: "src/node/maintenance",
+        find: "this.antiEntropy.start();",
+        replace: "this.antiEntropy.trees = this.treeExchange; this.antiEntropy.start();",
+      },
+    ],
+  },
+};

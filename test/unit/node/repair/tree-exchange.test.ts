@@ -1,0 +1,120 @@
+import { expect, test, vi } from "vitest";
+import { parseBucketName } from "../../../../src/core/ids.ts";
+import { AntiEntropy } from "../../../../src/node/repair/anti-entropy.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import { addressOf, keysOfPartitionZero, writeOf } from "../support.ts";
+
+const EVERY_MS = 10_000;
+const KEYS = keysOfPartitionZero(400);
+const [KEY = ""] = KEYS;
+const ENABLED = { antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: EVERY_MS };
+
+/** Only n3 repairs, and only with its trees: n1 and n2 keep no hints, and no node scrubs. */
+async function returnOfN3(cluster: VirtualCluster): Promise<void> {
+  const scrub = vi.spyOn(AntiEntropy.prototype, "start").mockReturnValue();
+  cluster.requests.length = 0;
+  await cluster.run(cluster.node(3).start(ENABLED)).finally(() => scrub.mockRestore());
+  await cluster.time.advance(3_000);
+}
+
+async function putAll(
+  cluster: VirtualCluster,
+  keys: readonly string[],
+  value: string,
+): Promise<void> {
+  await cluster.run(Promise.all(keys.map((key) => cluster.node(1).put(key, value))));
+  await cluster.time.advance(500);
+}
+
+async function withN3Down(
+  keys: readonly string[],
+  options: VirtualClusterOptions = {},
+): Promise<VirtualCluster> {
+  const cluster = await VirtualCluster.open(options);
+  await putAll(cluster, keys, "old");
+  cluster.node(3).kill();
+  return cluster;
+}
+
+function sent({ requests }: VirtualCluster, kind: string): number {
+  return requests.filter((request) => request.kind === kind).length;
+}
+
+test.for(["lww", "siblings", "strong"] as const)(
+  "a crashed replica pulls small and large records (%s)",
+  async (mode) => {
+    const bucket = mode === "siblings" ? ({ mode, blindWrites: "sibling" } as const) : { mode };
+    const cluster = await withN3Down(["changed", "same"], { bucket });
+    await putAll(cluster, ["changed", "created"], "new");
+    await putAll(cluster, ["large"], "v".repeat(20_000));
+    await returnOfN3(cluster);
+    expect(cluster.differing(["changed", "created", "large", "same"])).toEqual([]);
+    expect(cluster.node(3).telemetry.count("treeExchanges", "verified")).toBe(2);
+  },
+);
+
+test("one missed delete among 400 keys of a partition reads fewer than 20 records", async () => {
+  const cluster = await withN3Down(KEYS);
+  const n1 = cluster.node(1);
+  await cluster.run(n1.delete(KEY));
+  const before = n1.disk.read.values;
+  await returnOfN3(cluster);
+  expect(cluster.differing(KEYS)).toEqual([]);
+  expect(n1.disk.read.values - before).toBeLessThan(20);
+});
+
+test("400 missed writes are pulled with two requests", async () => {
+  const cluster = await withN3Down([]);
+  await putAll(cluster, KEYS, "new");
+  await returnOfN3(cluster);
+  expect(cluster.differing(KEYS)).toEqual([]);
+  expect([sent(cluster, "read-many"), sent(cluster, "read")]).toEqual([2, 0]);
+});
+
+test("equal replicas of buckets with N=1, 2 and 3 need one request per peer", async () => {
+  const cluster = await VirtualCluster.open();
+  for (const n of [1, 2, 3]) {
+    const bucket = parseBucketName(`n-${n}`);
+    await cluster.run(
+      cluster.node(1).change({ kind: "put", name: bucket, given: { n }, expect: "absent" }),
+    );
+    for (let i = 0; i < 10; i++)
+      await cluster.run(cluster.node(1).put(`${i}`, "v", { bucket, w: n }));
+  }
+  cluster.node(3).kill();
+  await returnOfN3(cluster);
+  expect(sent(cluster, "tree")).toBe(2);
+});
+
+test("a difference with nothing to pull is listed only once", async () => {
+  const cluster = await VirtualCluster.open();
+  const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  await putAll(cluster, [KEY], "old");
+  cluster.cut([n1], [n2, n3]);
+  await cluster.run(n3.put(KEY, "new"));
+  n3.kill();
+  cluster.heal([n1], [n2, n3]);
+  await returnOfN3(cluster);
+  const before = n1.disk.read.values;
+  await cluster.time.advance(EVERY_MS);
+  expect(n3.telemetry.count("treeExchanges", "verified")).toBe(4);
+  expect([n1.disk.read.values - before, sent(cluster, "read-many")]).toEqual([0, 0]);
+});
+
+test("a segment that contradicts its hash makes the peer rebuild its tree", async () => {
+  const cluster = await withN3Down(KEYS);
+  await putAll(cluster, [KEY], "new");
+  cluster.node(1).disk.overwrite(addressOf(KEY), writeOf(KEY, "older").record.bytes);
+  await returnOfN3(cluster);
+  expect(cluster.node(1).telemetry.count("treeMismatches")).toBe(1);
+  expect(cluster.stored(KEY)[2]).toBe("new");
+});
+
+test("a peer without the feature gets no tree request", async () => {
+  const cluster = await withN3Down([KEY]);
+  for (const number of [1, 2]) cluster.node(number).pretence = { features: [] };
+  await returnOfN3(cluster);
+  expect(sent(cluster, "tree")).toBe(0);
+  expect(cluster.node(3).telemetry.count("treeExchanges", "unsupported")).toBe(2);
+});
