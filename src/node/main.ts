@@ -26,6 +26,7 @@ import { ownReport } from "./io/http/response/node-report.ts";
 import { HttpApi } from "./io/http/http-api.ts";
 import { KnownUsers } from "./io/http/known-users.ts";
 import { markForSalvage, openDatabase, directoryError } from "./io/level/database.ts";
+import { showLevelStats } from "./io/level/level-stats.ts";
 import type { LevelStorage } from "./io/level/level-storage.ts";
 import { connectionsWithin } from "./io/files/open-files.ts";
 import { openSecret } from "./io/open-secret.ts";
@@ -98,6 +99,7 @@ export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<
     throw directoryError(config, error);
   });
   telemetry.onScrape(() => showState(node, telemetry));
+  if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
   let draining = false;
   const access = (): AccessView => ({ clients: config.tlsClients, users: users?.mark });
   const view = liveView(config, {

@@ -387,6 +387,30 @@ export const METRICS = {
     help: "Estimated deleted and expired keys on this member that are not garbage-collected yet",
     labels: [],
   },
+  tableBytes: {
+    kind: "gauge",
+    name: "kv_storage_table_bytes",
+    help: "Size of LevelDB's tables on disk, including deleted data that is not compacted yet",
+    labels: [],
+  },
+  level0Tables: {
+    kind: "gauge",
+    name: "kv_storage_level0_tables",
+    help: "Tables in LevelDB's level 0; writes are throttled from 8 and can be blocked at 12",
+    labels: [],
+  },
+  compactionBacklog: {
+    kind: "gauge",
+    name: "kv_storage_compaction_backlog_bytes",
+    help: "Bytes by which LevelDB's levels exceed their target sizes",
+    labels: [],
+  },
+  writeStall: {
+    kind: "counter",
+    name: "kv_storage_write_stall_seconds_total",
+    help: "Time for which commits were throttled or blocked because compaction was behind",
+    labels: [],
+  },
   diskFree: {
     kind: "gauge",
     name: "kv_disk_free_bytes",

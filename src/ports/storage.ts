@@ -2,7 +2,10 @@ export interface StorageWrite {
   readonly key: Uint8Array;
   /** undefined removes the key. */
   readonly value: Uint8Array | undefined;
-  /** The size of the record being replaced, or 0 if there is none. If undefined, the write may cost slightly more. */
+  /**
+   * The size of the record being replaced, or 0 if there is none. If undefined, the write may cost slightly more,
+   * and the space of the old record may be reclaimed later.
+   */
   readonly replacedBytes?: number | undefined;
 }
 
@@ -23,6 +26,8 @@ export interface StorageSpace {
   readonly totalFiles: number;
   readonly freeFiles: number;
   readonly totalBytes: number;
+  /** The free space that the storage needs for its compactions, with a margin. */
+  readonly headroomBytes?: number;
 }
 
 /**

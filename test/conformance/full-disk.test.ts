@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -55,5 +56,20 @@ test.skipIf(!needsSmallDisks())(
     const found = await next.getMany(keys);
     await next.close();
     expect(found.filter((value) => value === undefined)).toEqual([]);
+  },
+);
+
+test.skipIf(!needsSmallDisks())(
+  "if a large log does not fit on the disk as a table, reopening fails and reads continue",
+  async () => {
+    using disk = new SmallDisk({ mebibytes: 64 });
+    const storage = await LevelStorage.open(disk.data);
+    const value = randomBytes(16 * 1024 * 1024);
+    await storage.batch([{ key: utf8("k"), value }], { sync: true });
+    disk.fill({ leaveBytes: 12 * 1024 * 1024 });
+    await expect(storage.reopen()).rejects.toMatchObject({ kind: "no-space" });
+    const [found] = await storage.getMany([utf8("k")]);
+    expect(found?.length).toBe(value.length);
+    await storage.close();
   },
 );

@@ -1,4 +1,4 @@
-import { mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readdir, readFile, rename, rm, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
@@ -501,6 +501,22 @@ test("a database whose process was killed while it compacted, and that is sound,
     "the last run ended during a compaction; testing the compaction in a child process first",
   ]);
 });
+
+test.each([
+  [["LOG"], 0],
+  [["LOG", "LOG.old"], 1],
+])(
+  "a large database with an unfinished compaction in %j gets %i trial compactions",
+  async (logs, trials) => {
+    await fill();
+    const padding = join(data, "db", "padding");
+    await writeFile(padding, "");
+    await truncate(padding, 65 * 1024 * 1024);
+    for (const log of logs) await writeFile(join(data, "db", log), "Compacting 4@0 + 0@1 files\n");
+    await (await opened()).close();
+    expect(telemetry.lines).toHaveLength(trials);
+  },
+);
 
 test("an older version of a key, from another part of the database, gives way to the newer one", async () => {
   const [older, newer] = [writeOf("k", "older", 1, "a"), writeOf("k", "newer", 2, "b")];

@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -16,6 +17,8 @@ import {
 import { storageErrorKind } from "../../src/ports/storage.ts";
 import type { ScanRange, Storage, StorageWrite } from "../../src/ports/storage.ts";
 import { MemoryDisk } from "../../src/testing/memory-storage.ts";
+import { VirtualTime } from "../../src/testing/virtual-clock.ts";
+import { drain } from "../support/virtual/virtual-cluster.ts";
 import { addressOf, writeOf } from "../unit/node/support.ts";
 import { storageSuite } from "./storage.suite.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
@@ -182,5 +185,31 @@ test("LevelDB: a bad block among the values damages the records in it, and no sc
   const { entries } = await storage.scan(ALL, PAGE);
   expect(entries).toHaveLength(keys.length);
   expect(entries.filter(({ value }) => value.length > 0)).toHaveLength(sound);
+  await storage.close();
+});
+
+test.each([
+  ["inline", 8_000],
+  ["separated", 64_000],
+])("LevelDB: deleting %s records frees their disk space", async (_name, size) => {
+  const time = new VirtualTime({ drain });
+  const level = await LevelStorage.open(join(folder, "db"), {}, { clock: time.clock() });
+  const storage = new ValueSeparatingStorage(level, { isFinal: () => true });
+  const writes = Array.from({ length: 8_000_000 / size }, (_, i) => {
+    const { key, record } = writeOf(`k${i}`, randomBytes(size / 2).toString("hex"), 7);
+    return { key, value: record.bytes, replacedBytes: 0 };
+  });
+  await storage.batch(writes, SYNC);
+  await storage.flush();
+  expect((await storage.space()).headroomBytes).toBeGreaterThan(4_000_000);
+  const removals = writes.map(({ key, value }) => ({
+    key,
+    value: undefined,
+    replacedBytes: value.length,
+  }));
+  await storage.batch(removals.slice(1), SYNC);
+  await time.advance(5_000);
+  await expect.poll(() => level.stats().tableBytes, { timeout: 30_000 }).toBe(0);
+  expect(await statesOf(storage, ["k0", "k1"])).toEqual([7, undefined]);
   await storage.close();
 });

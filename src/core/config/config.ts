@@ -2,6 +2,7 @@ import { addressText, parseAddress } from "../address.ts";
 import type { Address } from "../address.ts";
 import { KvError, excerpt } from "../errors.ts";
 import { parseClusterId, parseNodeId, parseZone } from "../ids.ts";
+import { divideStorageMemory, STORAGE_MEMORY_BYTES } from "../limits/storage-memory.ts";
 import type { ClusterId, NodeId, Zone } from "../ids.ts";
 import { flag, integer, nonEmpty, oneOf, orZero } from "./option-values.ts";
 import type { Limits } from "./option-values.ts";
@@ -124,7 +125,11 @@ export const OPTIONS = {
   commitQueueBytesMax: bytes(128 * MiB, { min: 1 * MiB, max: 64 * 1024 * MiB }),
   commitBatchBytesMax: internal(bytes(8 * MiB, { min: 1, max: 256 * MiB })),
   readQueueMax: internal(count(65_536, { min: 1, max: 10_000_000 })),
-  recordCacheBytes: bytes(64 * MiB, { min: 0, max: 64 * 1024 * MiB }),
+  storageMemoryBytes: bytes(STORAGE_MEMORY_BYTES, { min: 16 * MiB, max: 16 * 1024 * MiB }),
+  recordCacheBytes: bytes(divideStorageMemory(STORAGE_MEMORY_BYTES).recordCacheBytes, {
+    min: 0,
+    max: 64 * 1024 * MiB,
+  }),
   diskFreeBytesMin: option<number | undefined>({
     default: undefined,
     parse: integer({ min: 0, max: 1024 * 1024 * MiB }),

@@ -62,9 +62,11 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   commitBatchBytesMax:
     "maximum bytes of records in one commit; a commit always includes at least one record",
   readQueueMax: "maximum reads waiting for this replica's storage; more are rejected",
-  recordCacheBytes: "memory for the cache of recently used records",
+  storageMemoryBytes: "memory for the record cache and for LevelDB's write buffers and block cache",
+  recordCacheBytes:
+    "memory for the cache of recently used records; unless set, a quarter of --storage-memory-bytes",
   diskFreeBytesMin:
-    "free disk space below which client writes are rejected; repairs continue down to a quarter of it; default: 256 MiB or a tenth of the disk, whichever is less",
+    "free disk space below which client writes are rejected; repairs continue down to a quarter of it; default: the database's size, within 256 MiB to 4 GiB and a tenth of the disk",
   diskPollMs: "interval between checks of the free disk space",
   peerQueueBytesMax: "maximum bytes queued for one peer; further messages fail immediately",
   peerInFlightMax: "maximum requests in flight to one peer; more fail immediately",

@@ -4,6 +4,7 @@ import type { Address } from "../address.ts";
 import type { Config, OptionName } from "./config.ts";
 import { KvError } from "../errors.ts";
 import { parseNodeId } from "../ids.ts";
+import { divideStorageMemory } from "../limits/storage-memory.ts";
 
 /** Raw option values from one source, by option name. */
 export type OptionTexts = ReadonlyMap<string, string>;
@@ -48,6 +49,10 @@ export function parseConfig(origins: {
         { cause: error },
       );
     }
+  }
+  if (!layers.some(({ texts }) => texts.has("recordCacheBytes"))) {
+    const { recordCacheBytes } = divideStorageMemory(Number(values.get("storageMemoryBytes")));
+    values.set("recordCacheBytes", recordCacheBytes);
   }
   if (values.get("role") === "coordinator") {
     const given = UNUSED_BY_COORDINATORS.find((name) =>
@@ -97,6 +102,7 @@ export const UNUSED_BY_COORDINATORS: readonly OptionName[] = [
   "acceptDataLoss",
   "salvage",
   "commitQueueBytesMax",
+  "storageMemoryBytes",
   "recordCacheBytes",
   "diskFreeBytesMin",
   "resyncBytesPerSecond",

@@ -1,9 +1,9 @@
 const MiB = 1024 * 1024;
 
-/** The default free-space watermark: this many bytes, or a tenth of a small disk. */
+/** The default free-space watermark: this many bytes or the storage's headroom, but at most a tenth of the disk. */
 const WATERMARK_BYTES = 256 * MiB;
-const WATERMARK_FRACTION = 1 / 10;
-/** The watermark for free inodes. LevelDB creates a file per 2 MiB, and more before it removes old ones. */
+export const WATERMARK_FRACTION = 1 / 10;
+/** The watermark for free inodes. LevelDB creates many files before it removes old ones. */
 const WATERMARK_FILES = 128;
 /** Below this fraction of the watermark, the node also rejects repairs. */
 const RESERVE_FRACTION = 1 / 4;
@@ -29,6 +29,7 @@ export type DiskLack = "space" | "files";
 interface Measured {
   readonly freeBytes: number;
   readonly totalBytes: number;
+  readonly headroomBytes?: number;
   readonly freeFiles: number;
   readonly totalFiles: number;
 }
@@ -91,10 +92,11 @@ export class FreeSpace {
   }
 
   get #shareOfBytes(): number {
-    const { freeBytes, totalBytes } = this.#disk;
+    const { freeBytes, totalBytes, headroomBytes = 0 } = this.#disk;
+    const wantedBytes = Math.max(WATERMARK_BYTES, headroomBytes);
     return shareOf(
       freeBytes,
-      this.#bytesMin ?? Math.min(WATERMARK_BYTES, totalBytes * WATERMARK_FRACTION),
+      this.#bytesMin ?? Math.min(wantedBytes, totalBytes * WATERMARK_FRACTION),
     );
   }
 

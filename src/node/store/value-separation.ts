@@ -148,7 +148,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
   }
 
   #split(write: StorageWrite): readonly StorageWrite[] {
-    const { key, value } = write;
+    const { key, value, replacedBytes } = write;
     if (!isRecordKey(key) || this.#isSmall(write)) return [write];
     const record =
       value !== undefined && value.length >= this.#bytesMin && this.#isFinal()
@@ -156,11 +156,12 @@ export class ValueSeparatingStorage implements MetadataStorage {
         : undefined;
     // An unconfirmed record, written over a corrupt one, is not separated.
     if (record?.kind !== "record" || this.#isMostlyWindow(record)) {
-      return [write, { key: valueKey(key), value: undefined }];
+      // The replaced bytes may be under either key.
+      return [write, { key: valueKey(key), value: undefined, replacedBytes }];
     }
     return [
       { key, value: metadataBytes(key, record) },
-      { key: valueKey(key), value },
+      { key: valueKey(key), value, replacedBytes },
     ];
   }
 

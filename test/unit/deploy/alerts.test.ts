@@ -155,6 +155,20 @@ const CASES: Readonly<Record<string, Case>> = {
       histogram("kv_storage_commit_duration_seconds", `${NODE},durability="async"`, SLOW),
     ],
   },
+  KvWriteStalls: {
+    fires: [
+      {
+        series: { [`kv_storage_write_stall_seconds_total{${NODE}}`]: "0+20x60" },
+        notYet: "10m",
+        at: "25m",
+        labels: OF_NODE,
+      },
+    ],
+    quiet: [
+      { [`kv_storage_write_stall_seconds_total{${NODE}}`]: "0+2x200" },
+      { [`kv_storage_write_stall_seconds_total{${NODE}}`]: "0+20x5 100x200" },
+    ],
+  },
   KvPeerDisconnected: {
     fires: [
       {

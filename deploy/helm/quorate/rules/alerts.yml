@@ -76,6 +76,14 @@ groups:
         annotations:
           summary: "p99 latency of commits with fsync on {{ $labels.instance }} is above 250 ms"
           runbook_url: docs/runbooks/KvSlowCommits.md
+      - alert: KvWriteStalls
+        expr: rate(kv_storage_write_stall_seconds_total[5m]) > 0.1
+        for: 15m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Compaction on {{ $labels.instance }} is behind, and delays writes more than 10% of the time"
+          runbook_url: docs/runbooks/KvWriteStalls.md
       - alert: KvPeerDisconnected
         expr: kv_peer_connected == 0
         for: 5m

@@ -2,16 +2,16 @@ import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { hasErrno } from "../files/has-errno.ts";
 
-/** The file in which LevelDB notes what it does; it begins a new one each time the database is opened. */
-const LOG = "LOG";
+/** The files in which LevelDB notes what it does; it begins a new one each time the database is opened. */
+const LOGS = { last: "LOG", "second-last": "LOG.old" } as const;
 const TAIL_BYTES = 64 * 1024;
 
 /**
- * Whether the last process that used the database ended during a compaction, because it was killed or LevelDB aborted.
+ * Whether a process that used the database ended during a compaction, because it was killed or LevelDB aborted.
  * Call it before opening the database, which starts a new log.
  */
-export async function endedCompacting(database: string): Promise<boolean> {
-  const lines = (await tail(join(database, LOG))).split("\n");
+export async function endedCompacting(database: string, run: keyof typeof LOGS): Promise<boolean> {
+  const lines = (await tail(join(database, LOGS[run]))).split("\n");
   const begun = lines.findLastIndex((line) => /\bCompacting \d+@\d+ \+ \d+@\d+ files/.test(line));
   const ended = lines.findLastIndex((line) => /\bcompacted to: /.test(line));
   return begun > ended;

@@ -9,7 +9,10 @@ import { DatabaseParts } from "./database-parts.ts";
 import { hasErrno } from "../files/has-errno.ts";
 import { diesCompacting } from "./level-child.ts";
 import { ENDING_CODES, storageError } from "./level-errors.ts";
-import { LevelStorage } from "./level-storage.ts";
+import { levelOptions } from "./level-options.ts";
+import type { StorageLimits } from "./level-options.ts";
+import { diskBytesAt, LevelStorage } from "./level-storage.ts";
+import { sizeOfFiles } from "../files/size-of-files.ts";
 import { closeToOthers, makePrivateFolder } from "../files/private-folder.ts";
 import { syncDirectory } from "../files/sync-directory.ts";
 
@@ -28,8 +31,10 @@ const IN_PARTS = "in parts";
 const REPAIRED = "repaired";
 /** How many damaged databases are kept, as `db.damaged-1` and so on. When there are that many, no salvage begins. */
 const KEPT_MAX = 8;
+/** The trial compaction of a database up to this size does not delay a start noticeably. */
+const QUICK_TRIAL_BYTES_MAX = 64 * 1024 * 1024;
 
-export interface DatabaseOptions {
+export interface DatabaseOptions extends StorageLimits {
   readonly data: string;
   /** Salvage the database even if it opens, and even if it does not say which node it belongs to. */
   readonly salvage: boolean;
@@ -99,14 +104,15 @@ async function openOrSalvage(
   const isBegun = await exists(join(data, DAMAGED));
   const path = join(data, isBegun ? DAMAGED : DATABASE);
   // A salvage that an earlier start began is checked too: LevelDB may have aborted during it.
-  if (await crashesLevelDb(path, modules)) {
+  const isSuspect = isBegun || options.salvage || (await markOf(data)) !== undefined;
+  if ((await needsTrial(path, { isSuspect })) && (await crashesLevelDb(path, options, modules))) {
     telemetry.log.error({}, "LevelDB aborts on this database; it is being salvaged in parts");
     await markForSalvage(data, IN_PARTS);
   }
   if (!isBegun) {
     if ((await markOf(data)) !== IN_PARTS) {
       // Opened even when it is known to be damaged: this shows whether another process uses it.
-      const opened = await openOrDamaged(path);
+      const opened = await openOrDamaged(path, options, modules);
       const isWanted = options.salvage || (await markOf(data)) !== undefined;
       if (opened instanceof LevelStorage && !isWanted) return opened;
       if (opened instanceof LevelStorage) await opened.close();
@@ -123,7 +129,7 @@ async function openOrSalvage(
   await syncDirectory(data);
   const setAside = await keepDamaged(data);
   telemetry.log.warn({ ...count, setAside }, "the database was salvaged");
-  return LevelStorage.open(join(data, DATABASE));
+  return LevelStorage.open(join(data, DATABASE), options, modules);
 }
 
 /**
@@ -144,14 +150,30 @@ async function restrictAccess(
   }
 }
 
-async function crashesLevelDb(path: string, { telemetry }: DatabaseModules): Promise<boolean> {
-  if (!(await endedCompacting(path))) return false;
+/**
+ * A large, busy database is compacting most of the time, so one run that ended during a compaction was probably just
+ * killed. If LevelDB aborted, it will do so again.
+ */
+async function needsTrial(
+  path: string,
+  { isSuspect }: { readonly isSuspect: boolean },
+): Promise<boolean> {
+  if (!(await endedCompacting(path, "last"))) return false;
+  if (isSuspect || (await endedCompacting(path, "second-last"))) return true;
+  return (await sizeOfFiles(path, await readdir(path))) <= QUICK_TRIAL_BYTES_MAX;
+}
+
+async function crashesLevelDb(
+  path: string,
+  limits: StorageLimits,
+  { telemetry }: DatabaseModules,
+): Promise<boolean> {
   // With a large database this takes up to a minute, during which the node logs nothing else.
   telemetry.log.info(
     {},
     "the last run ended during a compaction; testing the compaction in a child process first",
   );
-  return diesCompacting(path);
+  return diesCompacting(path, levelOptions(limits, await diskBytesAt(path)));
 }
 
 /** Makes the next start salvage the database before it uses it. */
@@ -174,7 +196,7 @@ async function salvage(options: DatabaseOptions, modules: DatabaseModules): Prom
   await rm(join(data, UNFINISHED), { recursive: true, force: true });
   try {
     const copy = (await markOf(data)) === IN_PARTS ? salvageParts : salvageAll;
-    return await withNew(join(data, UNFINISHED), (to) => copy(to, options, modules));
+    return await withNew(join(data, UNFINISHED), options, (to) => copy(to, options, modules));
   } catch (error) {
     await rm(join(data, UNFINISHED), { recursive: true, force: true });
     await rename(join(data, DAMAGED), join(data, DATABASE));
@@ -228,8 +250,12 @@ async function salvageParts(
   }
 }
 
-async function withNew<T>(path: string, use: (storage: Storage) => Promise<T>): Promise<T> {
-  const storage = await LevelStorage.open(path);
+async function withNew<T>(
+  path: string,
+  limits: StorageLimits,
+  use: (storage: Storage) => Promise<T>,
+): Promise<T> {
+  const storage = await LevelStorage.open(path, limits);
   try {
     return await use(storage);
   } finally {
@@ -247,9 +273,11 @@ async function openAnyhow(data: string): Promise<LevelStorage> {
   return LevelStorage.open(path);
 }
 
-async function openOrDamaged(path: string): Promise<LevelStorage | KvError> {
+async function openOrDamaged(
+  ...args: Parameters<typeof LevelStorage.open>
+): Promise<LevelStorage | KvError> {
   try {
-    return await LevelStorage.open(path);
+    return await LevelStorage.open(...args);
   } catch (error) {
     // Only a damaged database is salvaged: copying does not help against a failing disk.
     const isDamage = error instanceof KvError && storageErrorKind(error.cause) === "corruption";

@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
+import type { LevelOptions } from "./level-options.ts";
 
 /** The URL of LevelDB's binding. It is resolved here because the child's script is not a file and cannot resolve it. */
 const BINDING = pathToFileURL(createRequire(import.meta.url).resolve("level")).href;
@@ -14,9 +15,9 @@ process.stdin.on("end", () => process.kill(process.pid, "SIGKILL")).resume().unr
 `;
 
 const COMPACT = `
-const [binding, path] = process.argv.slice(1);
+const [binding, path, options] = process.argv.slice(1);
 const { Level } = await import(binding);
-const db = new Level(path, { keyEncoding: "buffer", createIfMissing: false });
+const db = new Level(path, { ...JSON.parse(options), keyEncoding: "buffer", createIfMissing: false });
 await db.open();
 await db.compactRange(Buffer.of(0), Buffer.of(255, 255));
 await db.close();
@@ -53,8 +54,11 @@ interface Ended {
  * builder aborts the process that compacts them.
  * @returns whether the child crashed.
  */
-export async function diesCompacting(path: string): Promise<boolean> {
-  const { signal } = await run(COMPACT, [path], COMPACT_MS_MAX);
+export async function diesCompacting(
+  path: string,
+  options: Partial<LevelOptions> = {},
+): Promise<boolean> {
+  const { signal } = await run(COMPACT, [path, JSON.stringify(options)], COMPACT_MS_MAX);
   return signal !== null && CRASH_SIGNALS.has(signal);
 }
 

@@ -2,7 +2,8 @@ import type { StatsFs } from "node:fs";
 import { readdir, rm, statfs, writeFile } from "node:fs/promises";
 import { Level } from "level";
 import { KvError } from "../../../core/errors.ts";
-import { StorageError } from "../../../ports/storage.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import { sizeOfBatch, StorageError } from "../../../ports/storage.ts";
 import type {
   BatchOptions,
   KeyPage,
@@ -13,15 +14,26 @@ import type {
   StorageSpace,
   StorageWrite,
 } from "../../../ports/storage.ts";
+import type { Telemetry } from "../../../ports/telemetry.ts";
+import { systemClock } from "../system-clock.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
+import { COMPACTION_BUFFERS, HEADROOM_BUFFERS, levelOptions } from "./level-options.ts";
+import type { StorageLimits } from "./level-options.ts";
+import { parseLevelStats } from "./level-stats.ts";
+import type { LevelStats } from "./level-stats.ts";
+import { RangeCompactor } from "./range-compactor.ts";
+import { WriteThrottle } from "./write-throttle.ts";
 import { makePrivateFolder } from "../files/private-folder.ts";
+import { sizeOfFiles } from "../files/size-of-files.ts";
 import { syncDirectory } from "../files/sync-directory.ts";
 
 declare module "level" {
-  /** On Node.js it also has these, which its types leave out because browsers have neither. */
+  /** On Node.js it also has these, which its types leave out because browsers lack them. */
   interface Level<KDefault = string, VDefault = string> {
     compactRange(start: KDefault, end: KDefault): Promise<void>;
+    approximateSize(start: KDefault, end: KDefault): Promise<number>;
+    getProperty(name: string): string;
   }
   namespace Level {
     function repair(location: string): Promise<void>;
@@ -30,31 +42,70 @@ declare module "level" {
 
 /** The file from which LevelDB finds all others. Without it LevelDB makes a new database and removes all tables. */
 const CURRENT = "CURRENT";
-/** The free space that LevelDB may need to open: its log rewritten as a table, and a new log. */
-const OPEN_BYTES = 8 * 1024 * 1024;
+/** The free space that LevelDB may need to open, in addition to that for rewriting its logs as tables. */
+const OPEN_BYTES = 4 * 1024 * 1024;
+/** LevelDB drops a request to flush if it groups the request with a concurrent write. */
+const FLUSH_ATTEMPTS_MAX = 5;
+/** A manual compaction waits while level 0 has this many tables, because automatic ones are then more urgent. */
+const BUSY_TABLES = 6;
 /** Sorts before all other keys. */
 const NO_KEY = Uint8Array.of(0);
 /** The files from which LevelDB can repair a database. It writes none of them before {@link CURRENT} exists. */
 export const TABLE_OR_LOG = /^\d+\.(ldb|sst|log)$/;
 
+interface LevelStorageModules {
+  readonly clock?: Clock;
+  readonly telemetry?: Telemetry;
+}
+
 /** The `Storage` port on LevelDB. Keys and values are raw bytes. */
 export class LevelStorage implements Storage {
   readonly #path: string;
   readonly #db: Level<Uint8Array, Uint8Array>;
+  readonly #writeBufferBytes: number;
+  readonly #throttle: WriteThrottle;
+  readonly #compactor: RangeCompactor;
+  #stats = parseLevelStats("");
+  #hasFailedWrite = false;
   #reopening: Promise<void> | undefined;
   #isDamaged = false;
 
-  private constructor(path: string, db: Level<Uint8Array, Uint8Array>) {
+  private constructor(
+    path: string,
+    db: Level<Uint8Array, Uint8Array>,
+    writeBufferBytes: number,
+    { clock = systemClock, telemetry }: LevelStorageModules,
+  ) {
     this.#path = path;
     this.#db = db;
+    this.#writeBufferBytes = writeBufferBytes;
+    const stalled = telemetry?.metrics.writeStall.with();
+    this.#throttle = new WriteThrottle({
+      clock,
+      level0Tables: () => this.stats().level0Tables,
+      onStall: (ms) => stalled?.add(ms / 1_000),
+    });
+    this.#compactor = new RangeCompactor({
+      clock,
+      sizeOf: ({ start, end }) => db.approximateSize(start, end),
+      canCompact: () => this.#canCompact(),
+      compact: ({ start, end }) => db.compactRange(start, end),
+      onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),
+    });
   }
 
   /** @throws KvError `directory-in-use`, or one of ENDING_CODES; its cause is a StorageError. */
-  static async open(path: string): Promise<LevelStorage> {
+  static async open(
+    path: string,
+    limits: StorageLimits = {},
+    modules: LevelStorageModules = {},
+  ): Promise<LevelStorage> {
     try {
       await makePrivateFolder(path);
       await checkCurrentFile(path);
+      const options = levelOptions(limits, await diskBytesAt(path));
       const db = new Level<Uint8Array, Uint8Array>(path, {
+        ...options,
         keyEncoding: "buffer",
         valueEncoding: "buffer",
       });
@@ -64,7 +115,7 @@ export class LevelStorage implements Storage {
         await db.close();
         throw error;
       });
-      return new LevelStorage(path, db);
+      return new LevelStorage(path, db, options.writeBufferSize, modules);
     } catch (error) {
       const cause = storageError(error);
       const code = isLocked(error) ? "directory-in-use" : ENDING_CODES[cause.kind];
@@ -136,8 +187,10 @@ export class LevelStorage implements Storage {
         if (value === undefined) batch.del(key);
         else batch.put(key, value);
       }
-      await batch.write({ sync });
+      await this.#throttle.run(sizeOfBatch(writes), () => batch.write({ sync }));
+      this.#compactor.written(writes);
     } catch (error) {
+      this.#hasFailedWrite = true;
       throw storageError(error);
     }
   }
@@ -150,11 +203,12 @@ export class LevelStorage implements Storage {
     if (this.#reopening !== undefined) await this.#reopened();
     try {
       const before = await logsIn(this.#path);
-      await this.#db.compactRange(NO_KEY, NO_KEY);
-      const after = await logsIn(this.#path);
-      if (before.some((log) => after.includes(log))) {
-        throw new StorageError("io", "LevelDB could not write its log to a table");
+      for (let attempt = 0; attempt < FLUSH_ATTEMPTS_MAX; attempt++) {
+        await this.#db.compactRange(NO_KEY, NO_KEY);
+        const after = await logsIn(this.#path);
+        if (!before.some((log) => after.includes(log))) return;
       }
+      throw new StorageError("io", "LevelDB could not write its log to a table");
     } catch (error) {
       throw storageError(error);
     }
@@ -162,10 +216,20 @@ export class LevelStorage implements Storage {
 
   async space(): Promise<StorageSpace> {
     try {
-      return spaceOf(await statfs(this.#path));
+      return {
+        ...spaceOf(await statfs(this.#path)),
+        headroomBytes: this.#bytesOf(HEADROOM_BUFFERS),
+      };
     } catch (error) {
       throw storageError(error);
     }
+  }
+
+  /** The last known values while the database is not open. */
+  stats(): LevelStats {
+    if (this.#db.status === "open")
+      this.#stats = parseLevelStats(this.#db.getProperty("leveldb.stats"));
+    return this.#stats;
   }
 
   reopen(): Promise<void> {
@@ -176,8 +240,22 @@ export class LevelStorage implements Storage {
   }
 
   async close(): Promise<void> {
+    await this.#compactor.stop();
     await this.#reopened();
     await this.#db.close();
+  }
+
+  /** A compaction that meets corruption or a full disk makes LevelDB reject all further writes. */
+  async #canCompact(): Promise<boolean> {
+    const { freeBytes } = await this.space();
+    if (this.#isDamaged || this.#hasFailedWrite || this.#reopening !== undefined) return false;
+    const neededBytes = this.#bytesOf(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes;
+    return freeBytes >= neededBytes && this.stats().level0Tables < BUSY_TABLES;
+  }
+
+  /** Disk space for compactions, which never need more than a second copy of all tables. */
+  #bytesOf(writeBuffers: number): number {
+    return Math.min(writeBuffers * this.#writeBufferBytes, this.stats().tableBytes);
   }
 
   async #reopen(): Promise<void> {
@@ -185,6 +263,7 @@ export class LevelStorage implements Storage {
       await this.#checkCapacity();
       await this.#db.close();
       await this.#db.open();
+      this.#hasFailedWrite = false;
     } catch (error) {
       throw storageError(error);
     }
@@ -197,7 +276,10 @@ export class LevelStorage implements Storage {
   async #checkCapacity(): Promise<void> {
     const probe = `${this.#path}.room`;
     try {
-      await writeFile(probe, new Uint8Array(OPEN_BYTES), { flush: true });
+      const logBytes = await sizeOfFiles(this.#path, await logsIn(this.#path));
+      const chunk = new Uint8Array(OPEN_BYTES);
+      const chunks = Array.from({ length: 1 + Math.ceil(logBytes / OPEN_BYTES) }, () => chunk);
+      await writeFile(probe, chunks, { flush: true });
     } finally {
       await rm(probe, { force: true });
     }
@@ -210,6 +292,14 @@ export class LevelStorage implements Storage {
   async #reopened(): Promise<void> {
     await this.#reopening?.catch(() => {});
   }
+}
+
+/** 0 if the file system does not report its size, which selects the smallest buffers. */
+export function diskBytesAt(path: string): Promise<number> {
+  return statfs(path).then(
+    (disk) => spaceOf(disk).totalBytes,
+    () => 0,
+  );
 }
 
 async function logsIn(path: string): Promise<readonly string[]> {

@@ -425,3 +425,9 @@ describe("a node without data", () => {
     expect(String(error)).toContain(why);
   });
 });
+
+test("the record cache gets a quarter of the storage memory unless its size is set", () => {
+  const flags = { ...REQUIRED, storageMemoryBytes: "80000000" };
+  expect(config({ flags }).recordCacheBytes).toBe(20_000_000);
+  expect(config({ flags, file: { recordCacheBytes: "0" } }).recordCacheBytes).toBe(0);
+});

@@ -24,6 +24,21 @@ describe("free space", () => {
     expect(spaceOf(watermark - 1, { totalBytes }).readOnly).toBe(true);
   });
 
+  test.each([
+    [100 * GiB, 1 * MiB, 256 * MiB],
+    [100 * GiB, 4 * GiB, 4 * GiB],
+    [10 * GiB, 4 * GiB, 1 * GiB],
+  ])(
+    "on a disk of %i bytes, a headroom of %i makes the watermark %i",
+    (total, headroomBytes, watermark) => {
+      const space = new FreeSpace({ diskFreeBytesMin: undefined });
+      space.measured({ ...disk(watermark + 1, total), headroomBytes });
+      expect(space.readOnly).toBe(false);
+      space.spent(1);
+      expect(space.readOnly).toBe(true);
+    },
+  );
+
   test("a watermark that was set holds on any disk; 0 means never", () => {
     expect(spaceOf(999, { min: 1_000, totalBytes: 2_000 }).readOnly).toBe(true);
     expect(spaceOf(1_000, { min: 1_000, totalBytes: 2_000 }).readOnly).toBe(false);

@@ -1,0 +1,14 @@
+export const STORAGE_MEMORY_BYTES = 256 * 1024 * 1024;
+
+export interface StorageMemory {
+  readonly recordCacheBytes: number;
+  /** LevelDB holds two write buffers while it writes one of them to a table. */
+  readonly writeBufferBytes: number;
+  readonly blockCacheBytes: number;
+}
+
+/** Divides `--storage-memory-bytes`. An eighth is left for the indexes of open tables. */
+export function divideStorageMemory(bytes: number): StorageMemory {
+  const eighth = Math.floor(bytes / 8);
+  return { recordCacheBytes: 2 * eighth, writeBufferBytes: 2 * eighth, blockCacheBytes: eighth };
+}

@@ -1,0 +1,45 @@
+import { WATERMARK_FRACTION } from "../../../core/limits/free-space.ts";
+import { divideStorageMemory, STORAGE_MEMORY_BYTES } from "../../../core/limits/storage-memory.ts";
+
+const MiB = 1024 * 1024;
+/** LevelDB's default. */
+const WRITE_BUFFER_BYTES_MIN = 4 * MiB;
+/** A start after a crash replays up to two write buffers from the log. */
+const WRITE_BUFFER_BYTES_MAX = 128 * MiB;
+/**
+ * The size of a large compaction, in write buffers: 12 tables of level 0, or 25 half-size tables of other levels. Its
+ * input is deleted only when its output is complete.
+ */
+export const COMPACTION_BUFFERS = 13;
+/** The free space to keep, in write buffers. Repairs may use three quarters of it, and a compaction must still fit. */
+export const HEADROOM_BUFFERS = 64;
+
+export interface StorageLimits {
+  readonly storageMemoryBytes?: number;
+  readonly diskFreeBytesMin?: number | undefined;
+}
+
+export interface LevelOptions {
+  readonly writeBufferSize: number;
+  readonly maxFileSize: number;
+  readonly cacheSize: number;
+}
+
+/**
+ * Larger write buffers mean fewer rewrites of each byte, but larger compactions. So the buffer is as large as both the
+ * memory and the free-space watermark allow.
+ */
+export function levelOptions(
+  { storageMemoryBytes = STORAGE_MEMORY_BYTES, diskFreeBytesMin = 0 }: StorageLimits,
+  diskBytes: number,
+): LevelOptions {
+  const { writeBufferBytes, blockCacheBytes } = divideStorageMemory(storageMemoryBytes);
+  const headroom = diskFreeBytesMin > 0 ? diskFreeBytesMin : diskBytes * WATERMARK_FRACTION;
+  const allowed = Math.min(writeBufferBytes, headroom / HEADROOM_BUFFERS, WRITE_BUFFER_BYTES_MAX);
+  const writeBufferSize = Math.max(WRITE_BUFFER_BYTES_MIN, Math.floor(allowed / MiB) * MiB);
+  return {
+    writeBufferSize,
+    maxFileSize: writeBufferSize / 2,
+    cacheSize: blockCacheBytes,
+  };
+}

@@ -1,0 +1,172 @@
+import { PARTITION_COUNT } from "../../../core/partition.ts";
+import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../core/record-key.ts";
+import { VALUE_RANGE } from "../../../core/value-key.ts";
+import type { Clock, Timer } from "../../../ports/clock.ts";
+import type { StorageWrite } from "../../../ports/storage.ts";
+
+const MiB = 1024 * 1024;
+const CHECK_EVERY_MS = 5_000;
+/** A range is compacted once this share of it is garbage, so a freed byte costs at most three rewritten ones. */
+const GARBAGE_SHARE = 1 / 4;
+/** Less is not worth flushing the write buffer, which each manual compaction does first. */
+const GARBAGE_BYTES_MIN = 4 * MiB;
+/** A bulk load has written this share of a range, and this many bytes to all such ranges. */
+const LOAD_SHARE = 1 / 2;
+const LOAD_BYTES_MIN = 256 * MiB;
+/** The storage is idle if less was written since the last check. */
+const IDLE_BYTES_MAX = 1 * MiB;
+/** A manual compaction cannot be cancelled, and delays automatic ones and closing. So ranges are joined up to this size. */
+const STEP_BYTES = 256 * MiB;
+
+export interface KeyRange {
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+}
+
+interface RangeCompactorModules {
+  readonly clock: Clock;
+  /** The size of the range in tables. */
+  readonly sizeOf: (range: KeyRange) => Promise<number>;
+  readonly canCompact: () => Promise<boolean>;
+  readonly compact: (range: KeyRange) => Promise<void>;
+  readonly onError: (error: unknown) => void;
+}
+
+/** The bytes deleted from and written to a range since its last manual compaction. */
+interface Changes {
+  garbage: number;
+  written: number;
+}
+
+/** Consecutive ranges that are compacted together. */
+interface Step {
+  readonly first: number;
+  last: number;
+}
+
+/**
+ * Compacts partitions in two cases that LevelDB handles badly:
+ *
+ * - **After deletions.** LevelDB compacts when a level grows. Deletions add almost nothing, so it would keep the deleted
+ *   data indefinitely.
+ * - **When idle after a bulk load.** Reads that pass through several levels make LevelDB merge those levels ("seek
+ *   compactions"). It would do that work just when clients begin to read.
+ */
+export class RangeCompactor {
+  readonly #modules: RangeCompactorModules;
+  /** By range number. */
+  readonly #changes = new Map<number, Changes>();
+  #bytesSinceCheck = 0;
+  #timer: Timer | undefined;
+  #running: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(modules: RangeCompactorModules) {
+    this.#modules = modules;
+  }
+
+  written(writes: readonly StorageWrite[]): void {
+    for (const { key, value, replacedBytes = 0 } of writes) {
+      const range = rangeOf(key);
+      if (range === undefined) continue;
+      let changes = this.#changes.get(range);
+      if (changes === undefined) this.#changes.set(range, (changes = { garbage: 0, written: 0 }));
+      const bytes = key.length + (value?.length ?? 0);
+      changes.written += bytes;
+      this.#bytesSinceCheck += bytes;
+      if (value === undefined) changes.garbage += key.length + replacedBytes;
+      // A tombstone replaces a record with a much smaller one. Other overwrites make the levels grow.
+      else if (2 * value.length < replacedBytes) changes.garbage += replacedBytes - value.length;
+    }
+    if (this.#bytesSinceCheck > 0) this.#schedule();
+  }
+
+  /** Waits for the step in progress. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    await this.#running;
+  }
+
+  #schedule(): void {
+    if (this.#timer !== undefined || this.#isStopped) return;
+    this.#timer = this.#modules.clock.after(CHECK_EVERY_MS, () => {
+      this.#timer = undefined;
+      if (this.#running !== undefined) return this.#schedule();
+      this.#running = this.#run()
+        .catch(this.#modules.onError)
+        .finally(() => (this.#running = undefined));
+    });
+  }
+
+  async #run(): Promise<void> {
+    const wasIdle = this.#isIdle();
+    this.#bytesSinceCheck = 0;
+    await this.#compact(await this.#due("garbage", GARBAGE_SHARE, GARBAGE_BYTES_MIN), () => true);
+    if (!wasIdle) return this.#schedule();
+    await this.#compact(await this.#due("written", LOAD_SHARE, LOAD_BYTES_MIN), () =>
+      this.#isIdle(),
+    );
+  }
+
+  #isIdle(): boolean {
+    return this.#bytesSinceCheck < IDLE_BYTES_MAX;
+  }
+
+  /** The ranges, in order, in which a count has reached a share of the size; none if they total under `bytesMin`. */
+  async #due(count: keyof Changes, share: number, bytesMin: number): Promise<readonly number[]> {
+    const due = new Map([...this.#changes].map(([range, changes]) => [range, changes[count]]));
+    let dueBytes = [...due.values()].reduce((sum, bytes) => sum + bytes, 0);
+    for (const [range, bytes] of due) {
+      if (dueBytes < bytesMin) break;
+      if (bytes > 0 && bytes >= share * (await this.#modules.sizeOf(keysOf(range, range))))
+        continue;
+      due.delete(range);
+      dueBytes -= bytes;
+    }
+    return dueBytes < bytesMin ? [] : [...due.keys()].toSorted((a, b) => a - b);
+  }
+
+  async #compact(ranges: readonly number[], isWanted: () => boolean): Promise<void> {
+    const { canCompact, compact } = this.#modules;
+    for (const { first, last } of await this.#stepsFor(ranges)) {
+      if (!(await canCompact()) || !isWanted() || this.#isStopped) return this.#schedule();
+      for (let range = first; range <= last; range++) this.#changes.delete(range);
+      await compact(keysOf(first, last));
+    }
+  }
+
+  /** Joins nearby ranges, because they share tables that separate steps would rewrite several times. */
+  async #stepsFor(ranges: readonly number[]): Promise<readonly Step[]> {
+    const { sizeOf } = this.#modules;
+    const steps: Step[] = [];
+    for (const range of ranges) {
+      const step = steps.at(-1);
+      if (step !== undefined && (await sizeOf(keysOf(step.first, range))) <= STEP_BYTES) {
+        step.last = range;
+      } else steps.push({ first: range, last: range });
+    }
+    return steps;
+  }
+}
+
+/**
+ * The partitions of records, then those of separated values, in key order. Indexes and logs have no range: their entries
+ * are deleted all the time, and are too small to be worth flushing the write buffer.
+ */
+function rangeOf(key: Uint8Array): number | undefined {
+  const isValue = key[0] === VALUE_RANGE.after[0];
+  const address = isValue ? key.subarray(1) : key;
+  if (!isRecordKey(address)) return undefined;
+  return partitionOfRecordKey(address) + (isValue ? PARTITION_COUNT : 0);
+}
+
+function keysOf(first: number, last: number): KeyRange {
+  // No bucket name begins with 0xff.
+  return { start: prefixOf(first), end: Uint8Array.of(...prefixOf(last), 0xff) };
+}
+
+function prefixOf(range: number): Uint8Array {
+  const prefix = recordKeyPrefix(range % PARTITION_COUNT);
+  return range < PARTITION_COUNT ? prefix : Uint8Array.of(...VALUE_RANGE.after, ...prefix);
+}

@@ -1,0 +1,86 @@
+import { beforeEach, expect, test } from "vitest";
+import { recordKeyPrefix } from "../../../../src/core/record-key.ts";
+import { RangeCompactor } from "../../../../src/node/io/level/range-compactor.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+const MiB = 1024 * 1024;
+const PARTITION_BYTES = 100 * MiB;
+const VALUE = new Uint8Array(MiB);
+
+let time: VirtualTime;
+let compactor: RangeCompactor;
+let compacted: string[];
+let hasSpace: boolean;
+
+beforeEach(() => {
+  time = new VirtualTime({ drain });
+  compacted = [];
+  hasSpace = true;
+  const clock = time.clock();
+  compactor = new RangeCompactor({
+    clock,
+    sizeOf: ({ start, end }) =>
+      Promise.resolve((Number(end[2]) - Number(start[2]) + 1) * PARTITION_BYTES),
+    canCompact: () => Promise.resolve(hasSpace),
+    compact({ start, end }) {
+      compacted.push(`${start[2]}-${end[2]}`);
+      return sleep(clock, 1_000);
+    },
+    onError: (error) => expect.unreachable(String(error)),
+  });
+});
+
+function change(partitions: readonly number[], mebibytes: number, value?: Uint8Array): void {
+  for (const partition of partitions) {
+    const write = { key: recordKeyPrefix(partition), value, replacedBytes: MiB };
+    compactor.written(Array.from({ length: mebibytes }, () => write));
+  }
+}
+
+test("partitions that are a quarter deleted are compacted once, neighbours together", async () => {
+  change([255, 1, 2, 3], 26);
+  change([9], 26, new Uint8Array(40));
+  change([20], 24);
+  await time.advance(60_000);
+  expect(compacted.splice(0)).toEqual(["1-2", "3-3", "9-9", "255-255"]);
+  change([20], 2);
+  await time.advance(60_000);
+  expect(compacted).toEqual(["20-20"]);
+});
+
+test("a compaction that does not fit on the disk waits until it does", async () => {
+  hasSpace = false;
+  change([1], 50);
+  await time.advance(60_000);
+  expect(compacted).toEqual([]);
+  hasSpace = true;
+  await time.advance(60_000);
+  expect(compacted).toEqual(["1-1"]);
+});
+
+test("a bulk load is compacted only while writes pause", async () => {
+  const keepWriting = async (): Promise<void> => {
+    for (let second = 0; second < 20; second++) {
+      change([99], 1, VALUE);
+      await time.advance(1_000);
+    }
+  };
+  change([1, 2, 3, 4, 5], 100, VALUE);
+  await keepWriting();
+  expect(compacted).toEqual([]);
+  await time.runUntil(() => compacted.length > 0);
+  await keepWriting();
+  expect(compacted).toEqual(["1-2"]);
+  await time.advance(60_000);
+  expect(compacted).toEqual(["1-2", "3-4", "5-5"]);
+});
+
+test("stopping waits for one step and starts no other", async () => {
+  change([1, 10], 50);
+  await time.runUntil(() => compacted.length > 0);
+  await time.settled(compactor.stop());
+  await time.advance(60_000);
+  expect(compacted).toEqual(["1-1"]);
+});
