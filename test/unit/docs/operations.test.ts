@@ -13,7 +13,8 @@ test("the memory that docs/operate/sizing.md and docker-compose.yml allow a node
   const usual = Number(/uses about (\d+) MB/.exec(page)?.[1]) * 1e6;
   const of = ({ default: bytes = Infinity }: { readonly default: number | undefined }) => bytes;
   const waiting = of(OPTIONS.clientBytesMax) + of(OPTIONS.commitQueueBytesMax);
-  expect(allowed).toBeGreaterThan(usual + waiting + 2 * of(OPTIONS.peerQueueBytesMax));
+  const buffers = of(OPTIONS.storageMemoryBytes) - of(OPTIONS.recordCacheBytes);
+  expect(allowed).toBeGreaterThan(usual + buffers + waiting + 2 * of(OPTIONS.peerQueueBytesMax));
   const compose = parse(readFileSync("docker-compose.yml", "utf8"), { merge: true }) as {
     readonly services: { readonly kv1: { readonly mem_limit: string } };
   };
