@@ -5,6 +5,7 @@ export const TREES: Readonly<Record<string, Mutant>> = {
   "commit-skips-tree": {
     breaks: "a commit that contains no client write leaves the Merkle tree unchanged",
     seeds: 50,
+    first: 2,
     checkers: ["liveness"],
     file: "src/node/store/commit-queue",
     find: "commit.changes && commit.isConfirmed",

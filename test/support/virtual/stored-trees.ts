@@ -10,7 +10,7 @@ import type { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 type Entries = ReturnType<MemoryDisk["entries"]>;
 
 /** The trees that a node would load from this disk. The disk is not changed. */
-export function storedForest(all: Entries): Promise<Forest> {
+function storedForest(all: Entries): Promise<Forest> {
   const page = { entries: withPrefix(all, "h"), ended: true, damaged: false };
   return loadForest({ scan: async () => page, batch: async () => {} });
 }
