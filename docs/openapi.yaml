@@ -929,6 +929,67 @@ paths:
         "500": { $ref: "#/components/responses/Problem500" }
         "503": { $ref: "#/components/responses/Problem503" }
         "504": { $ref: "#/components/responses/Problem504" }
+  /v1/plan/limit:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      operationId: getTransferLimit
+      tags: [members]
+      summary: Get the rate limit for rebalances and resyncs
+      responses:
+        "200": { $ref: "#/components/responses/TransferLimit" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    head:
+      operationId: headTransferLimit
+      tags: [members]
+      summary: Same as GET, without the body
+      responses:
+        "200": { $ref: "#/components/responses/TransferLimit" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    put:
+      operationId: setTransferLimit
+      tags: [members]
+      summary: Set the rate limit for rebalances and resyncs
+      description: |
+        The limit also applies to copies in progress, and survives restarts. Requires the role `operator`, and a
+        finalised upgrade to 0.7.0 or later.
+      parameters:
+        - $ref: "#/components/parameters/ContentDigest"
+      requestBody:
+        required: true
+        content:
+          "*/*":
+            schema: { $ref: "#/components/schemas/TransferLimit" }
+      responses:
+        "200": { $ref: "#/components/responses/TransferLimit" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
   /v1/upgrade/{release}:
     parameters:
       - $ref: "#/components/parameters/Release"
@@ -1843,6 +1904,16 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Plan" }
+    TransferLimit:
+      description: The rate limit for rebalances and resyncs
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/TransferLimit" }
     Upgrade:
       description: The upgrade is finalised
       headers:
@@ -2439,6 +2510,36 @@ components:
         dryRun:
           description: Return the resulting plan without applying it.
           type: boolean
+    TransferLimit:
+      type: object
+      required: [bytesPerSecond]
+      additionalProperties: false
+      properties:
+        bytesPerSecond:
+          description: The limit per member; null if each member uses its `--resync-bytes-per-second`.
+          type: [integer, "null"]
+          minimum: 1024
+          maximum: 68719476736
+    CopyProgress:
+      description: Present while this node copies partitions. It counts from the start of the copy or of the node.
+      type: object
+      required: [bytesDone, bytesTotal, bytesPerSecond, leftMs, limitBytesPerSecond, yielding]
+      additionalProperties: false
+      properties:
+        bytesDone: { type: integer }
+        bytesTotal:
+          description: An estimate; null until a few partitions are complete.
+          type: [integer, "null"]
+        bytesPerSecond:
+          description: The average of the last 10 seconds.
+          type: integer
+        leftMs:
+          description: An estimate; null if unknown.
+          type: [integer, "null"]
+        limitBytesPerSecond: { type: integer }
+        yielding:
+          description: The copy is slowed down because clients are active.
+          type: boolean
     Plan:
       type: object
       required: [documentVersion, epoch, plan]
@@ -2845,6 +2946,7 @@ components:
           additionalProperties: false
           properties:
             cause: { enum: [new, lost] }
+            progress: { $ref: "#/components/schemas/CopyProgress" }
             partitions: { type: integer }
             awaited:
               type: array
@@ -2910,6 +3012,7 @@ components:
           type: integer
           minimum: 0
         kept: { $ref: "#/components/schemas/KeptPartitions" }
+        arrivingProgress: { $ref: "#/components/schemas/CopyProgress" }
         arrivingMs:
           description: Estimated milliseconds until the inbound transfer completes; null if unknown.
           type: [integer, "null"]

@@ -87,8 +87,14 @@ import {
   removeMemberCall,
 } from "./calls/member-calls.ts";
 import type { Member, MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
-import { CANCEL_PLAN, makePlanCall, SHOW_PLAN } from "./calls/plan-calls.ts";
-import type { Plan, PlanGiven, PlanStatus } from "./calls/plan-calls.ts";
+import {
+  CANCEL_PLAN,
+  makePlanCall,
+  setTransferLimitCall,
+  SHOW_PLAN,
+  SHOW_TRANSFER_LIMIT,
+} from "./calls/plan-calls.ts";
+import type { Plan, PlanGiven, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
 import { interpretReady, interpretRepair, writtenResult } from "./responses/results.ts";
 import type {
   Counted,
@@ -138,7 +144,7 @@ export type { ClusterStatus, ClusterUsage, UpgradeStatus };
 export type { Bucket, BucketExpectation, BucketGiven, BucketList };
 export type { Member, MemberList, MemberPlace };
 export type { Instance, Leader, Lease, LeaseOptions, LockOptions, ObserveOptions, Registration };
-export type { Plan, PlanGiven, PlanStatus };
+export type { Plan, PlanGiven, PlanStatus, TransferLimit };
 export type {
   BatchOperation,
   BatchResult,
@@ -607,6 +613,19 @@ export class KvClient implements AsyncDisposable {
   /** Cancels the rebalance in progress. The previous replicas keep all keys until a rebalance completes. */
   async cancelPlan(options: RequestOptions = {}): Promise<PlanStatus> {
     return this.#idempotent(CANCEL_PLAN, options);
+  }
+
+  /** Returns the cluster's rate limit for rebalances and resyncs. */
+  async transferLimit(options: RequestOptions = {}): Promise<TransferLimit> {
+    return this.#idempotent(SHOW_TRANSFER_LIMIT, options);
+  }
+
+  /** Sets that limit, also for transfers in progress; null restores each member's option. Requires the role `operator`. */
+  async setTransferLimit(
+    bytesPerSecond: number | null,
+    options: RequestOptions = {},
+  ): Promise<TransferLimit> {
+    return this.#idempotent(setTransferLimitCall(bytesPerSecond), options);
   }
 
   /**

@@ -13,8 +13,14 @@ import { newestOf, progressText } from "./progress.ts";
 import { isUnrecognised, unrecognisedNodeProblem } from "./unrecognised-nodes.ts";
 import { isShutOut, upgradeNotes } from "./upgrade.ts";
 
-/** Assesses the health of the cluster from the reports of all endpoints. Pure. */
-export function assessHealth(reports: readonly EndpointReport[]): Health {
+/**
+ * Assesses the health of the cluster from the reports of all endpoints. Pure.
+ * @param relayed the statuses of other members, which only complete the progress of a rebalance
+ */
+export function assessHealth(
+  reports: readonly EndpointReport[],
+  relayed: readonly ClusterStatus[] = [],
+): Health {
   const responses = reports.flatMap(({ status }) => status ?? []);
   // A node that has left, or whose release is too old, receives no configuration changes, so its view is stale.
   const shutOut = responses.filter((status) => isShutOut(status, responses));
@@ -49,7 +55,7 @@ export function assessHealth(reports: readonly EndpointReport[]): Health {
     ...statuses.flatMap((status) => about(status.node, resyncProblems(status, statuses))),
     ...disagreements(statuses),
   ];
-  const transfer = progressText(statuses) ?? null;
+  const transfer = progressText([...statuses, ...relayed]) ?? null;
   const found = {
     problems,
     notes: [

@@ -1,4 +1,5 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import { resyncProgressText } from "./progress.ts";
 import type { Problem } from "./report.ts";
 
 type Resync = NonNullable<ClusterStatus["resync"]>;
@@ -26,7 +27,7 @@ export function resyncProblems(
   const why = CAUSES.get(resync.cause) ?? resync.cause;
   return [
     {
-      what: `${node} serves no reads in ${resync.partitions} partitions: ${why}${awaits === "" ? "" : `; it is waiting for ${awaits}`}`,
+      what: `${node} serves no reads in ${resync.partitions} partitions: ${why}${resyncProgressText(resync.progress)}${awaits === "" ? "" : `; it is waiting for ${awaits}`}`,
       advice: adviceFor(node, resync, statuses),
     },
   ];

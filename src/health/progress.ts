@@ -1,6 +1,7 @@
-import type { ClusterStatus, TransferStatus } from "../client/calls/cluster-status.ts";
+import type { ClusterStatus, CopyStatus, TransferStatus } from "../client/calls/cluster-status.ts";
 import { isUnrecognised } from "./unrecognised-nodes.ts";
 import { adjustedOf, requestedText } from "./requested-changes.ts";
+import { bytesText, durationText } from "./usage-text.ts";
 
 /** The status with the newest cluster configuration. Members receive a change at different times. */
 export function newestOf(statuses: readonly ClusterStatus[]): ClusterStatus | undefined {
@@ -135,9 +136,40 @@ function leftOf(statuses: readonly ClusterStatus[], { members, transfer }: Clust
   // At the start and at the end the count is 0, while some member has yet to receive the change or to report completion.
   if (left === 0) return "partitions are being copied";
   const copies = left === 1 ? "1 partition is" : `${left} partitions are`;
-  if (areAllQueried) return `${copies} still to be copied${timeLeft(statuses)}`;
+  const bytes = copiedText(statuses.flatMap(({ arrivingProgress }) => arrivingProgress ?? []));
+  if (areAllQueried) return `${copies} still to be copied${bytes}${timeLeft(statuses)}`;
   // Each node knows only the partitions that move to it.
-  return `at least ${copies} still to be copied`;
+  return `at least ${copies} still to be copied${bytes}`;
+}
+
+/** The end of a sentence about a resync: its bytes, rate and time left. Empty until it copies. */
+export function resyncProgressText(progress: CopyStatus | undefined): string {
+  if (progress === undefined) return "";
+  const left = progress.leftMs === null ? "" : `, about ${durationText(progress.leftMs)} left`;
+  return `${copiedText([progress])}${left}`;
+}
+
+/** From this share of its limit on, a copy is reported as limited by it. */
+const AT_LIMIT_SHARE = 0.8;
+
+/** `; 1.0 GiB of about 4.2 GiB done at 80.0 MiB/s`, for these copies together. Empty if they have copied nothing. */
+function copiedText(copies: readonly CopyStatus[]): string {
+  if (copies.every(({ bytesDone }) => bytesDone === 0)) return "";
+  const sum = (field: "bytesDone" | "bytesPerSecond" | "bytesTotal"): string =>
+    bytesText(copies.reduce((bytes, copy) => bytes + (copy[field] ?? 0), 0));
+  const total = copies.some(({ bytesTotal }) => bytesTotal === null)
+    ? ""
+    : ` of about ${sum("bytesTotal")}`;
+  return `; ${sum("bytesDone")}${total} done at ${sum("bytesPerSecond")}/s${throttleText(copies)}`;
+}
+
+function throttleText(copies: readonly CopyStatus[]): string {
+  const limited = copies.find(
+    (copy) => copy.bytesPerSecond >= AT_LIMIT_SHARE * copy.limitBytesPerSecond,
+  );
+  if (limited !== undefined)
+    return ` (limit: ${bytesText(limited.limitBytesPerSecond)}/s per member)`;
+  return copies.some(({ yielding }) => yielding) ? " (yielding to clients)" : "";
 }
 
 /** The members copy concurrently, so the slowest one determines the time left. */
@@ -149,14 +181,4 @@ function timeLeft(statuses: readonly ClusterStatus[]): string {
   const known = times.filter((ms) => ms !== null);
   if (known.length < times.length) return ", time left unknown";
   return `, about ${durationText(Math.max(...known))} left`;
-}
-
-const MINUTE_MS = 60_000;
-
-/** Rounds up to a single unit, because the duration is an estimate. */
-export function durationText(ms: number): string {
-  if (ms < MINUTE_MS) return `${Math.max(1, Math.ceil(ms / 1_000))} s`;
-  return ms < 120 * MINUTE_MS
-    ? `${Math.ceil(ms / MINUTE_MS)} min`
-    : `${Math.ceil(ms / (60 * MINUTE_MS))} h`;
 }

@@ -1,6 +1,5 @@
 import type { KeyMetadata } from "../client/calls/list-page.ts";
 import type { ClusterUsage, UsageFigures } from "../core/usage/cluster-usage.ts";
-import { durationText } from "./progress.ts";
 
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 const DAY_MS = 86_400_000;
@@ -49,4 +48,14 @@ export function usageCaveats({ nodes }: ClusterUsage): readonly string[] {
       ? []
       : [`The sizes were counted up to ${durationText(ageMs)} ago; a new count is scheduled.`]),
   ];
+}
+
+const MINUTE_MS = 60_000;
+
+/** Rounds up to a single unit, because the duration is an estimate. */
+export function durationText(ms: number): string {
+  if (ms < MINUTE_MS) return `${Math.max(1, Math.ceil(ms / 1_000))} s`;
+  return ms < 120 * MINUTE_MS
+    ? `${Math.ceil(ms / MINUTE_MS)} min`
+    : `${Math.ceil(ms / (60 * MINUTE_MS))} h`;
 }

@@ -41,8 +41,8 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get diskLacks() {
       return status?.diskLacks;
     },
-    get arrivingMs() {
-      return status?.arrivingMs;
+    get arrivingProgress() {
+      return status?.arrivingProgress;
     },
     get resync() {
       return status?.resync;

@@ -239,6 +239,7 @@ function createRequestParts(
     clusterWatermark: () => tombstoneGc.clusterWatermark,
     isInSync: (partition) => resync.isInSync(partition),
     leases: store.leases,
+    onRequest: () => ownership.clientLoad.onRequest(),
     quarantine: store.quarantine,
     storage: store.storage,
     stored: store.stored,
@@ -402,8 +403,8 @@ function memberStatusOf({ cluster, control, persistent }: NodeParts): MemberStat
     get arriving() {
       return ownership.inboundTransfers.left;
     },
-    get arrivingMs() {
-      return ownership.inboundTransfers.leftMs;
+    get arrivingProgress() {
+      return ownership.copying.inboundProgress;
     },
     get awaited() {
       return control.maintenance.stage.awaited;

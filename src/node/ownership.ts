@@ -18,6 +18,7 @@ import type { CopierOptions } from "./resync/copier.ts";
 import { Resync } from "./resync/resync.ts";
 import type { ResyncStateOptions } from "./resync/resync-state.ts";
 import type { Store } from "./store/store.ts";
+import { ClientLoad } from "./resync/client-load.ts";
 import { EpochDrain } from "./transfer/epoch-drain.ts";
 import { InboundTransfers } from "./transfer/inbound-transfers.ts";
 import { HandoffCleanup } from "./transfer/handoff-cleanup.ts";
@@ -36,6 +37,7 @@ interface OwnershipModules {
 }
 
 interface OwnershipParts {
+  readonly clientLoad: ClientLoad;
   readonly clusterConfig: () => ClusterConfig;
   readonly epochDrain: EpochDrain;
   readonly changes: LogKeeper;
@@ -51,6 +53,7 @@ interface OwnershipParts {
  * cleanup, tombstone GC and the change log.
  */
 export class Ownership {
+  readonly clientLoad: ClientLoad;
   readonly epochDrain: EpochDrain;
   readonly changes: LogKeeper;
   readonly resync: Resync;
@@ -62,6 +65,7 @@ export class Ownership {
 
   private constructor(parts: OwnershipParts) {
     this.#clusterConfig = parts.clusterConfig;
+    this.clientLoad = parts.clientLoad;
     this.epochDrain = parts.epochDrain;
     this.changes = parts.changes;
     this.resync = parts.resync;
@@ -75,7 +79,9 @@ export class Ownership {
     const { clock, clusterConfig, configManager, membership, store, telemetry } = modules;
     const { changeLog, commits, directory, floor, quarantine, storage, stored } = store;
     const put = store.put.bind(store);
+    const clientLoad = new ClientLoad(clock);
     const resync = await Resync.open(options, {
+      clientLoad,
       clock,
       directory,
       clusterConfig,
@@ -85,7 +91,11 @@ export class Ownership {
       isBehind: () => configManager.isBehind,
       onDamaged: (key, reason) => quarantine.add(key, reason),
     });
-    const { epochDrain, inboundTransfers, handoffCleanup } = await openTransfers(options, modules);
+    const { epochDrain, inboundTransfers, handoffCleanup } = await openTransfers(
+      options,
+      modules,
+      clientLoad,
+    );
     const tombstoneGc = new TombstoneGc(options, {
       clock,
       commits,
@@ -110,6 +120,7 @@ export class Ownership {
       telemetry,
     });
     const copying = new Copying(options, {
+      clientLoad,
       clock,
       commits,
       clusterConfig,
@@ -119,12 +130,14 @@ export class Ownership {
       beforeInSync: (partition) => tombstoneGc.adoptFence().then(() => changes.onCopied(partition)),
       floorOf: (peer) => tombstoneGc.floorOf(peer),
       highestFence: () => tombstoneGc.highestFence,
+      introductionOf: (peer) => membership.introductionOf(peer),
       isResponding: (peer) => membership.isAtLeast(peer, "late"),
       onCopied: () => tombstoneGc.copied(),
       resync,
       transport: membership.transport,
     });
     return new Ownership({
+      clientLoad,
       clusterConfig,
       epochDrain,
       changes,
@@ -187,6 +200,7 @@ export class Ownership {
 async function openTransfers(
   options: OwnershipOptions,
   { clock, clusterConfig, coordinators, membership, running, store, telemetry }: OwnershipModules,
+  clientLoad: ClientLoad,
 ): Promise<Pick<OwnershipParts, "epochDrain" | "inboundTransfers" | "handoffCleanup">> {
   const checkInEffect = (): boolean => membership.propagation.checkInEffect();
   const epochDrain = new EpochDrain(options, {
@@ -209,6 +223,7 @@ async function openTransfers(
   const inboundTransfers = await InboundTransfers.open(options.id, shared);
   const handoffCleanup = await HandoffCleanup.open(options, {
     ...shared,
+    clientLoad,
     checkInEffect,
     commits: store.commits,
     renewActor: () => store.renewActor(),

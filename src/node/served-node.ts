@@ -4,7 +4,7 @@ import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { AwaitedMember } from "../core/plans/blockers.ts";
 import type { DrainProgress } from "../core/plans/drain.ts";
-import type { MemberView, ResyncView, UpgradeView } from "../ports/node-view.ts";
+import type { CopyView, MemberView, ResyncView, UpgradeView } from "../ports/node-view.ts";
 import type { Operations } from "../ports/operations.ts";
 import type { Reports } from "./peers/reports.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
@@ -51,8 +51,8 @@ export interface MemberStatus {
   readonly isTransferring: boolean;
   /** How many partitions this node has yet to copy in the current rebalance. */
   readonly arriving: number;
-  /** The estimated time to copy them; undefined if unknown. */
-  readonly arrivingMs: number | undefined;
+  /** The copy of the partitions in `arriving`; undefined unless it is running. */
+  readonly arrivingProgress: CopyView | undefined;
   /** The nodes that the current stage of the rebalance waits for, and why. */
   readonly awaited: readonly AwaitedMember[];
   /** The nodes whose earlier operations the rebalance waits for; undefined if there are none. */

@@ -9,6 +9,7 @@ import type { DrainProgress } from "../core/plans/drain.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import type { PeerState } from "./transport.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
+import type { CopyEstimate } from "../core/resync/copy-progress.ts";
 
 export type MemberState =
   | PeerState
@@ -25,12 +26,21 @@ export interface MemberView {
   readonly clockOffset: ClockOffset | undefined;
 }
 
+/** The progress of a resync or an inbound transfer, since it began or the node started. */
+export interface CopyView extends CopyEstimate {
+  readonly limitBytesPerSecond: number;
+  /** The copy is slowed down because clients are active. */
+  readonly yielding: boolean;
+}
+
 /** Why the local replica does not serve some partitions, and what its resync is waiting for. */
 export interface ResyncView {
   readonly cause: "new" | "lost";
   /** The number of partitions that may be missing acknowledged writes. */
   readonly partitions: number;
   readonly awaited: readonly { readonly node: NodeId; readonly what: string }[];
+  /** undefined until copying starts. */
+  readonly progress?: CopyView | undefined;
 }
 
 /** A node's access control. All nodes should agree, because access to one node gives access to all keys. */
@@ -86,8 +96,8 @@ export interface NodeView {
   readonly cutOff: string | undefined;
   /** Why the state is `read-only`. */
   readonly diskLacks: DiskLack | undefined;
-  /** The estimated time to copy the partitions in `arriving`; undefined if unknown. */
-  readonly arrivingMs: number | undefined;
+  /** The copy of the partitions in `arriving`; undefined unless it is running. */
+  readonly arrivingProgress: CopyView | undefined;
   /** undefined if the data directory is in sync, as far as the node knows. */
   readonly resync: ResyncView | undefined;
   /** Part of the node's database cannot be read, so other replicas cannot copy those partitions from it. */

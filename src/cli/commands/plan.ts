@@ -6,9 +6,10 @@ import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { nodeIds, peers, replicaCounts, weights, zones } from "../member/arguments.ts";
 import type { Pairs } from "../member/arguments.ts";
-import { queryStatuses } from "../status/wait-for-rebalance.ts";
+import { queryProgress } from "../status/wait-for-rebalance.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
+import { addLimit } from "../plan/limit.ts";
 import { makePlan, requirePlanSupport } from "../plan/make.ts";
 import type { PlanFlags } from "../plan/make.ts";
 import { addPlanOptions, planFlags } from "../plan/options.ts";
@@ -40,6 +41,7 @@ export function addPlanCommands(program: KvCommand, shell: Shell, wrapAction: Ac
   addMake(group, shell, wrapAction);
   addShow(group, shell, wrapAction);
   addCancel(group, shell, wrapAction);
+  addLimit(group, shell, wrapAction);
 }
 
 function addMake(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -104,8 +106,8 @@ function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
     .command("show")
     .summary("show the rebalance in progress")
     .description(
-      "Shows what each member stores now and afterwards, how much is left to copy, the estimated time, and which " +
-        "members the rebalance waits for. Name all nodes in -e: each knows only its own inbound transfers.",
+      "Shows what each member stores now and afterwards, how much is left to copy, the rate, the estimated time, and which " +
+        "members the rebalance waits for.",
     )
     .examples("kv plan show", "kv plan show -o json");
   addTimeout(command);
@@ -115,7 +117,7 @@ function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout, signal: shell.signal };
       const status = await requirePlanSupport(() => client.plan(options));
-      const statuses = await queryStatuses(client, endpointsOf(flags), shell.signal);
+      const statuses = await queryProgress(client, endpointsOf(flags), shell.signal);
       const progress = status.plan === null ? null : (progressOf(statuses)?.standing ?? null);
       await showPlan(output, status, { progress });
       if (status.plan === null) await output.note("no rebalance is in progress");

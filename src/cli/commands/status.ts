@@ -11,6 +11,7 @@ import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
 import { examine } from "../status/examine.ts";
+import { relayedStatuses } from "../status/peer-reports.ts";
 import type { EndpointReport, Health } from "../../health/report.ts";
 import { assessHealth } from "../../health/assess.ts";
 import type { ClusterUsage } from "../../client/client.ts";
@@ -47,7 +48,7 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
         const reports = await Promise.all(
           endpoints.map((endpoint) => examine(client, endpoint, options)),
         );
-        const health = assessHealth(reports);
+        const health = assessHealth(reports, await relayedStatuses(client, reports, options));
         const endpoint = sizesEndpointOf(reports);
         const usage =
           endpoint === undefined

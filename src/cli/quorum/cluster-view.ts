@@ -1,8 +1,5 @@
-import { GET_ONCE } from "../../client/calls/call-options.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { ClusterStatus, KvClient } from "../../client/client.ts";
-import { jsonObject } from "../../client/responses/response.ts";
-import { hasCode } from "../../core/errors.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 import { absentOf } from "../../health/effects.ts";
 import { layoutOf } from "../../health/placement.ts";
@@ -10,6 +7,7 @@ import type { Absent } from "../../core/quorum/availability.ts";
 import type { EndpointReport } from "../../health/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { examine } from "../status/examine.ts";
+import { peerReports } from "../status/peer-reports.ts";
 
 /** The cluster as one coordinator sees it. In a network partition, the other side sees a different one. */
 export interface ClusterView {
@@ -20,9 +18,6 @@ export interface ClusterView {
   /** The other endpoints that are ready members on the coordinator's side. */
   readonly otherEndpoints: readonly string[];
 }
-
-/** An entry of `GET /v1/nodes`. */
-type NodeReport = Omit<EndpointReport, "endpoint"> & { readonly node: string };
 
 /** Takes the view of the endpoint that serves clients best: a ready one that reaches the most members. */
 export async function viewCluster(
@@ -63,22 +58,6 @@ export async function viewCluster(
     .filter((other) => !down.has(other.status.node))
     .map((other) => other.endpoint);
   return { endpoint, status, layout, absent: { down, full, unread }, otherEndpoints };
-}
-
-/** Only a member itself knows that it is read-only or resyncing, and it may not be among the endpoints. */
-async function peerReports(
-  client: KvClient,
-  endpoint: string,
-  options: RequestOptions,
-): Promise<readonly NodeReport[]> {
-  try {
-    const nodes = jsonObject(await client[GET_ONCE](endpoint, "/v1/nodes", options))?.get("nodes");
-    return Array.isArray(nodes) ? (nodes as readonly NodeReport[]) : [];
-  } catch (error) {
-    // Older nodes lack the route.
-    if (hasCode(error, "route-not-found")) return [];
-    throw error;
-  }
 }
 
 function noNode(reports: readonly EndpointReport[]): CliError {

@@ -1,6 +1,6 @@
 import type { SingleBar } from "cli-progress";
 import { canPaint } from "../output/colors.ts";
-import { durationText } from "../../health/progress.ts";
+import { durationText } from "../../health/usage-text.ts";
 import type { Shell } from "../shell.ts";
 
 /** Erases the bar's line and re-enables line wrapping, which the bar disables. */

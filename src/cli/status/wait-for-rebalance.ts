@@ -5,6 +5,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { PLAN_CONTINUES, withConsequence } from "../interrupted-change.ts";
 import type { Output } from "../output/output.ts";
 import { examine } from "./examine.ts";
+import { relayedStatuses } from "./peer-reports.ts";
 import { supportsPlans } from "../../health/plan-support.ts";
 import { newestOf, progressOf, progressText } from "../../health/progress.ts";
 
@@ -12,6 +13,8 @@ const POLL_INTERVAL_MS = 1_000;
 /** A small rebalance ends within `EARLY_MS`, so polls are more frequent until then. */
 const EARLY_POLL_INTERVAL_MS = 250;
 const EARLY_MS = 5_000;
+/** While data is copied, the figures change with every poll. They are printed this often. */
+const FIGURES_EVERY_MS = 5_000;
 /** Longest wait for one endpoint. */
 const POLL_TIMEOUT_MS = 2_000;
 const CONTINUES = "The change continues in the background; `kv status` shows the progress.";
@@ -34,11 +37,12 @@ export async function waitForRebalance(
   { endpoints, since, deadline, signal, isBrief = false }: WaitOptions,
 ): Promise<ClusterStatus> {
   let noted = "";
+  let figuresDueAt = 0;
   let hasPlans = true;
   const earlyUntil = performance.now() + EARLY_MS;
   try {
     for (;;) {
-      const statuses = await queryStatuses(client, endpoints, signal);
+      const statuses = await queryProgress(client, endpoints, signal);
       const newest = newestOf(statuses);
       if (newest !== undefined) hasPlans = supportsPlans(newest);
       const progress = isBrief ? progressOf(statuses)?.standing : progressText(statuses);
@@ -46,9 +50,13 @@ export async function waitForRebalance(
         return newest;
       }
       const message = progress ?? "no responding endpoint has received the change";
-      if (message !== noted) await output.note(message);
-      noted = message;
       const now = performance.now();
+      const hasFigures = statuses.some(({ arrivingProgress }) => arrivingProgress !== undefined);
+      if (message !== noted && (!hasFigures || now >= figuresDueAt)) {
+        await output.note(message);
+        noted = message;
+        if (hasFigures) figuresDueAt = now + FIGURES_EVERY_MS;
+      }
       const intervalMs = now < earlyUntil ? EARLY_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
       if (now + intervalMs > deadline) {
         throw new CliError(EXIT.unknown, `--timeout has passed: ${message}`, CONTINUES);
@@ -71,4 +79,16 @@ export async function queryStatuses(
     endpoints.map((endpoint) => examine(client, endpoint, options)),
   );
   return reports.flatMap(({ status }) => status ?? []);
+}
+
+/** Like `queryStatuses`, but includes the other members while partitions move. */
+export async function queryProgress(
+  client: KvClient,
+  endpoints: readonly string[],
+  signal: AbortSignal,
+): Promise<readonly ClusterStatus[]> {
+  const options = { timeoutMs: POLL_TIMEOUT_MS, signal };
+  const reports = await Promise.all(endpoints.map((one) => examine(client, one, options)));
+  const relayed = await relayedStatuses(client, reports, options);
+  return [...reports.flatMap(({ status }) => status ?? []), ...relayed];
 }

@@ -37,6 +37,8 @@ export interface ClusterStatus {
   readonly arriving?: number;
   /** Estimated time until the inbound transfer completes; null if unknown. Older nodes omit it. */
   readonly arrivingMs?: number | null;
+  /** Set while the inbound transfer is copying. Older nodes omit it. */
+  readonly arrivingProgress?: CopyStatus;
   /** The progress of the upgrade to the node's release. Older nodes omit it. */
   readonly upgrade?: UpgradeStatus;
   readonly members: readonly MemberStatus[];
@@ -59,6 +61,22 @@ interface ResyncStatus {
   readonly cause: string;
   readonly partitions: number;
   readonly awaited: readonly { readonly node: string; readonly what: string }[];
+  /** Set once copying has started. Older nodes omit it. */
+  readonly progress?: CopyStatus;
+}
+
+/** The progress of a resync or an inbound transfer, since it began or the node started. */
+export interface CopyStatus {
+  readonly bytesDone: number;
+  /** An estimate; null until a few partitions are complete. */
+  readonly bytesTotal: number | null;
+  /** The average of the last 10 seconds. */
+  readonly bytesPerSecond: number;
+  /** An estimate; null if unknown. */
+  readonly leftMs: number | null;
+  readonly limitBytesPerSecond: number;
+  /** The copy is slowed down because clients are active. */
+  readonly yielding: boolean;
 }
 
 export interface TransferStatus {

@@ -104,6 +104,32 @@ export function makePlanCall(given: PlanGiven): ConfigCall<PlanStatus> {
   };
 }
 
+export interface TransferLimit {
+  /** Per member. null: each member uses its option `--resync-bytes-per-second`. */
+  readonly bytesPerSecond: number | null;
+}
+
+export const SHOW_TRANSFER_LIMIT: ConfigCall<TransferLimit> = {
+  ...SHOW_PLAN,
+  target: "/v1/plan/limit",
+  interpret: (response) => interpretObject(response, "bytesPerSecond"),
+};
+
+export function setTransferLimitCall(bytesPerSecond: number | null): ConfigCall<TransferLimit> {
+  // JSON would turn NaN and Infinity into null.
+  if (bytesPerSecond !== null && !Number.isInteger(bytesPerSecond)) {
+    throw new TypeError(
+      `a transfer limit must be a whole number or null, not ${shown(bytesPerSecond)}`,
+    );
+  }
+  return {
+    ...SHOW_TRANSFER_LIMIT,
+    method: "PUT",
+    headers: { "content-type": "application/json" },
+    body: utf8(JSON.stringify({ bytesPerSecond })),
+  };
+}
+
 function interpret(response: Parameters<typeof interpretObject>[0]) {
   return interpretObject<PlanStatus>(response, "plan");
 }

@@ -4,6 +4,7 @@ import { KvError, excerpt } from "../errors.ts";
 import { parseClusterId, parseNodeId, parseZone } from "../ids.ts";
 import { divideStorageMemory, STORAGE_MEMORY_BYTES } from "../limits/storage-memory.ts";
 import type { ClusterId, NodeId, Zone } from "../ids.ts";
+import { TRANSFER_LIMITS } from "../limits/transfer-limit.ts";
 import { flag, integer, nonEmpty, oneOf, orZero } from "./option-values.ts";
 import type { Limits } from "./option-values.ts";
 import { parseHostNames, parseOrigins } from "../access/origins.ts";
@@ -147,7 +148,7 @@ export const OPTIONS = {
   peerSuspectInFlightMax: internal(count(16, { min: 1, max: 10_000_000 })),
   clockOffsetMaxMs: milliseconds(500, { min: 10, max: 86_400_000 }),
   peerReconnectDelayMs: internal(milliseconds(100, { min: 1, max: 60_000 })),
-  resyncBytesPerSecond: bytes(32 * MiB, { min: 1024, max: 64 * 1024 * MiB }),
+  resyncBytesPerSecond: bytes(256 * MiB, TRANSFER_LIMITS),
   antiEntropyKeysPerSecond: count(1_000, { min: 0, max: 1_000_000 }),
   antiEntropyEveryMs: milliseconds(600_000, { min: 10, max: 86_400_000 }),
   forgetAfterMs: option<number>({

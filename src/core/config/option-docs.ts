@@ -87,7 +87,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   peerReconnectDelayMs:
     "initial delay before reconnecting to a peer; doubles up to ten times this value, with jitter",
   resyncBytesPerSecond:
-    "rate limit, in bytes per second, for copying missing data from other replicas",
+    "rate limit, in bytes per second, for copying missing data from other replicas; `kv plan limit` overrides it",
   antiEntropyKeysPerSecond:
     "keys per second that the anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three",
   antiEntropyEveryMs:

@@ -41,6 +41,8 @@ export interface ClusterConfig {
    * Data directory ids of removed members. They are never readmitted, because their data may have since been deleted.
    */
   readonly gone?: ReadonlySet<string> | undefined;
+  /** The rate limit for transfers, in bytes per second and member; undefined: each member uses its own option. */
+  readonly transferLimit?: number | undefined;
 }
 
 /** The initial configuration. Every node derives the same one from the same static peer list. */

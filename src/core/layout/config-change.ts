@@ -1,10 +1,13 @@
 import { parseNodeId } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
+import { transferLimitChange } from "../limits/transfer-limit.ts";
+import type { TransferLimitChange } from "../limits/transfer-limit.ts";
+import { FEATURES } from "../releases/features.ts";
 import { changedBuckets, parseBucketChange, withoutNames } from "./bucket-change.ts";
 import type { BucketChange, NamesChange } from "./bucket-change.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { propertiesJson } from "./config-json.ts";
-import { finalised, notFinal, parseFinalisation } from "./finalisation.ts";
+import { finalised, isFinal, notFinal, parseFinalisation } from "./finalisation.ts";
 import type { FinaliseChange } from "./finalisation.ts";
 import { changedMembers, memberJson, parseMember } from "./member-change.ts";
 import type { MemberChange } from "./member-change.ts";
@@ -24,7 +27,13 @@ import type { VoterChange } from "./voters.ts";
 /** Changes that require majority voting, because release 0.2.0 does not support them. */
 type LaterChange = PlanChange | CancelPlanChange | VoterChange;
 
-export type ConfigChange = BucketChange | NamesChange | MemberChange | FinaliseChange | LaterChange;
+export type ConfigChange =
+  | BucketChange
+  | NamesChange
+  | MemberChange
+  | FinaliseChange
+  | LaterChange
+  | TransferLimitChange;
 
 /**
  * The configuration after the change, with the next version number; the same object if nothing changes. Changes are
@@ -43,6 +52,8 @@ export function changedConfig(
       return withoutNames(config, change);
     case "finalise":
       return finalised(config, change);
+    case "transfer-limit":
+      return withTransferLimit(config, change);
     case "put":
       return config.voters === undefined
         ? changedBuckets(config, change)
@@ -81,6 +92,16 @@ function changedLater(
   return change.kind === "take-back" ? planCancelled(config) : changedVoters(config, change);
 }
 
+/** An earlier release would drop the limit from its copy of the configuration. */
+function withTransferLimit(config: ClusterConfig, change: TransferLimitChange): ClusterConfig {
+  const transferLimit = change.bytesPerSecond ?? undefined;
+  if (transferLimit === config.transferLimit) return config;
+  if (!isFinal(config, FEATURES["transfer-limit"].since)) {
+    throw notFinal("the transfer limit can be changed without a restart", "transfer-limit");
+  }
+  return { ...config, version: config.version + 1, transferLimit };
+}
+
 /** Changing N requires a rebalance. All other properties change immediately. */
 function putBucket(
   config: ClusterConfig,
@@ -113,7 +134,14 @@ export function changeJson(change: ConfigChange): unknown {
  */
 export function parseChange(json: unknown): ConfigChange | undefined {
   if (typeof json !== "object" || json === null) return undefined;
-  const { kind, member, id, epoch, gone: goneJson } = json as Readonly<Record<string, unknown>>;
+  const {
+    kind,
+    member,
+    id,
+    epoch,
+    gone: goneJson,
+    bytesPerSecond,
+  } = json as Readonly<Record<string, unknown>>;
   if (kind === "add-member") {
     const parsed = parseMember(member);
     return parsed && { kind, member: parsed };
@@ -131,6 +159,7 @@ export function parseChange(json: unknown): ConfigChange | undefined {
     if (typeof epoch !== "number") return undefined;
     return { kind, epoch, ...(goneJson !== undefined && { gone: [...gone] }) };
   }
+  if (kind === "transfer-limit") return transferLimitChange(bytesPerSecond);
   if (kind === "plan") return parsePlan(json);
   if (kind === "take-back") return { kind };
   if (kind === "introduce" || kind === "retire" || kind === "settle") return parseVoterChange(json);

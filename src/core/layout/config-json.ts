@@ -5,6 +5,7 @@ import type { BucketProperties } from "../buckets/bucket.ts";
 import { parseBucketName, parseNodeId } from "../ids.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { addressText } from "../address.ts";
+import { isTransferLimit } from "../limits/transfer-limit.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { parseFinalisation } from "./finalisation.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
@@ -28,6 +29,7 @@ export interface ClusterConfigJson {
   readonly voters?: unknown;
   readonly votedSince?: unknown;
   readonly gone?: unknown;
+  readonly transferLimit?: number;
 }
 
 export function clusterConfigJson({
@@ -39,6 +41,7 @@ export function clusterConfigJson({
   voters,
   votedSince,
   gone = new Set(),
+  transferLimit,
 }: ClusterConfig): ClusterConfigJson {
   const jsonOf = memoised(bucketJson, (bucket: Bucket) => bucket);
   const properties = [...buckets].map(([name, bucket]) => [name, jsonOf(bucket)]);
@@ -51,6 +54,7 @@ export function clusterConfigJson({
     ...(voters && { voters: Object.fromEntries(voters) }),
     ...(votedSince !== undefined && { votedSince }),
     ...(gone.size > 0 && { gone: [...gone] }),
+    ...(transferLimit !== undefined && { transferLimit }),
   };
 }
 
@@ -108,19 +112,24 @@ export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig 
 /** Parses the fields added by later releases. @returns undefined if a field is invalid */
 function parseDecided(
   fields: ReadonlyMap<string, unknown>,
-): Pick<ClusterConfig, "finality" | "voters" | "votedSince" | "gone"> | undefined {
+):
+  | Pick<ClusterConfig, "finality" | "voters" | "votedSince" | "gone" | "transferLimit">
+  | undefined {
   const finality = parseFinalisation(fields.get("finality"));
   const voters = parseVoters(fields.get("voters"));
   const gone = parseGone(fields.get("gone"));
   if (finality === undefined && fields.has("finality")) return undefined;
   if (voters === undefined && fields.has("voters")) return undefined;
   if (gone === undefined && fields.has("gone")) return undefined;
+  const transferLimit = fields.get("transferLimit");
+  if (transferLimit !== undefined && !isTransferLimit(transferLimit)) return undefined;
   const votedSince = fields.get("votedSince");
   return {
     ...(finality && { finality }),
     ...(voters && { voters }),
     ...(typeof votedSince === "number" && { votedSince }),
     ...(gone && { gone }),
+    ...(transferLimit !== undefined && { transferLimit }),
   };
 }
 

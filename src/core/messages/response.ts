@@ -19,8 +19,8 @@ import type { ListResponse, ListRequest } from "./list.ts";
 import { decodeSequencerResult, encodeSequencerResult } from "./sequencer.ts";
 import type { SequencerResponse } from "./sequencer.ts";
 import type { Report } from "./report.ts";
-import { decodeScanPage, encodeScanPage } from "./scan.ts";
-import type { ScanPage } from "./scan.ts";
+import { decodeScanned, encodeScanned } from "./scan.ts";
+import type { ScanResponse } from "./scan.ts";
 import { decodeVote, encodeVote } from "./vote.ts";
 import type { Vote } from "./vote.ts";
 
@@ -102,10 +102,13 @@ export function encodeVoteResponse(writer: ByteWriter, response: ReplicaResponse
   encodeVote(writer, response.value);
 }
 
-export function encodeScanResponse(writer: ByteWriter, response: ReplicaResponse<ScanPage>): void {
+export function encodeScanResponse(
+  writer: ByteWriter,
+  response: ReplicaResponse<ScanResponse>,
+): void {
   if (response.kind !== "ok") return encodeFailure(writer, response);
   writer.u8(RESPONSE_OK);
-  encodeScanPage(writer, response.value);
+  encodeScanned(writer, response.value);
 }
 
 export function encodeListResponse(
@@ -215,10 +218,10 @@ export function decodeVoteResponse(payload: Uint8Array, key: RecordKey): Replica
 }
 
 /** @throws DecodeError */
-export function decodeScanResponse(payload: Uint8Array): ReplicaResponse<ScanPage> {
+export function decodeScanResponse(payload: Uint8Array): ReplicaResponse<ScanResponse> {
   const reader = new ByteReader(payload);
   const kind = reader.u8();
-  if (kind === RESPONSE_OK) return { kind: "ok", value: decodeScanPage(reader) };
+  if (kind === RESPONSE_OK) return { kind: "ok", value: decodeScanned(reader) };
   return decodeFailure(reader, kind);
 }
 

@@ -1,6 +1,7 @@
 import { copyBytes, EMPTY_BYTES } from "../encoding/bytes.ts";
-import { DecodeError } from "../encoding/codec.ts";
-import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
+import { ByteWriter, DecodeError } from "../encoding/codec.ts";
+import type { ByteReader } from "../encoding/codec.ts";
+import { digestOfBytes } from "../encoding/hash.ts";
 import { isBucketName } from "../ids.ts";
 import type { BucketName } from "../ids.ts";
 import { parseRecordKey } from "../record-key.ts";
@@ -14,6 +15,24 @@ export interface ScanRequest {
   readonly after: RecordKey | undefined;
   /** Restricts the scan to one bucket (not supported by release 0.2.0); undefined: all buckets. */
   readonly bucket?: BucketName | undefined;
+  /** Only for peers with the feature `scan-digests`. */
+  readonly hint?: ScanHint | undefined;
+}
+
+/** What the requester has from other sources. A source that ignores it still returns a correct page. */
+export interface ScanHint {
+  /** The page should have no later key, unless it would then be empty. */
+  readonly through: RecordKey | undefined;
+  /** The {@link pageDigest} of a page that need not be sent. */
+  readonly digest: string | undefined;
+}
+
+/** Without a hint in the request, the page is always sent and `isBusy` is false. */
+export interface ScanResponse {
+  /** `same`: the page has the digest in the hint. */
+  readonly page: ScanPage | "same";
+  /** The source is serving clients, so the requester should yield to them. */
+  readonly isBusy: boolean;
 }
 
 export interface ScanPage {
@@ -25,33 +44,80 @@ export interface ScanPage {
 
 /** Set in the partition field if a bucket name follows at the end. */
 const FLAG_BUCKET = 0x8000;
+/** Set in the partition field if a hint follows after that. */
+const FLAG_HINT = 0x4000;
+/** Precedes the page. */
+const SOURCE_BUSY = 0x66;
+const PAGE_SAME = 0x0f;
 const PAGE_CONTINUES = 0x33;
 const PAGE_ENDS = 0x55;
 /** The two length fields before an entry's key and record. */
 const LENGTHS_BYTES = 8;
 
-export function encodeScan(writer: ByteWriter, { partition, after, bucket }: ScanRequest): void {
-  writer.u16(partition | (bucket === undefined ? 0 : FLAG_BUCKET));
+export function encodeScan(
+  writer: ByteWriter,
+  { partition, after, bucket, hint }: ScanRequest,
+): void {
+  writer.u16(
+    partition | (bucket === undefined ? 0 : FLAG_BUCKET) | (hint === undefined ? 0 : FLAG_HINT),
+  );
   encodeBytes(writer, after ?? EMPTY_BYTES);
   if (bucket !== undefined) writer.shortText(bucket);
+  if (hint === undefined) return;
+  encodeBytes(writer, hint.through ?? EMPTY_BYTES);
+  writer.shortText(hint.digest ?? "");
 }
 
 /** @throws DecodeError */
 export function decodeScan(reader: ByteReader): ScanRequest {
   const field = reader.u16();
-  const partition = field & ~FLAG_BUCKET;
-  const bytes = decodeBytes(reader);
-  const after = bytes.length === 0 ? undefined : keyOf(copyBytes(bytes));
-  const bucket = field === partition ? undefined : reader.shortText();
+  const partition = field & ~(FLAG_BUCKET | FLAG_HINT);
+  const after = decodeOptionalKey(reader);
+  const bucket = (field & FLAG_BUCKET) === 0 ? undefined : reader.shortText();
+  const scan = { partition, after, ...((field & FLAG_HINT) !== 0 && { hint: decodeHint(reader) }) };
   reader.finish();
-  if (bucket === undefined) return { partition, after };
+  if (bucket === undefined) return scan;
   if (!isBucketName(bucket)) throw new DecodeError("invalid bucket name");
-  return { partition, after, bucket };
+  return { ...scan, bucket };
+}
+
+function decodeHint(reader: ByteReader): ScanHint {
+  const through = decodeOptionalKey(reader);
+  const digest = reader.shortText();
+  return { through, digest: digest === "" ? undefined : digest };
 }
 
 /** Bytes that an entry takes in a page. */
 export function scanEntryBytes(key: Uint8Array, value: Uint8Array): number {
   return LENGTHS_BYTES + key.length + value.length;
+}
+
+/** Bytes that all entries of a page take. */
+export function pageBytes({ entries }: ScanPage): number {
+  return entries.reduce((sum, { key, record }) => sum + scanEntryBytes(key, record.bytes), 0);
+}
+
+/** SHA-256, not a CRC: each record ends in its own CRC, so the CRC of the page would not depend on the values. */
+export function pageDigest(page: ScanPage): string {
+  const writer = new ByteWriter(1 + pageBytes(page));
+  encodeScanPage(writer, page);
+  return digestOfBytes(writer.written());
+}
+
+export function encodeScanned(writer: ByteWriter, { page, isBusy }: ScanResponse): void {
+  if (isBusy) writer.u8(SOURCE_BUSY);
+  if (page === "same") writer.u8(PAGE_SAME);
+  else encodeScanPage(writer, page);
+}
+
+/** @throws DecodeError */
+export function decodeScanned(reader: ByteReader): ScanResponse {
+  const first = reader.u8();
+  const isBusy = first === SOURCE_BUSY;
+  const kind = isBusy ? reader.u8() : first;
+  if (kind !== PAGE_SAME) return { page: decodeScanPage(reader, kind), isBusy };
+  reader.finish();
+  return { page: "same", isBusy };
 }
 
 export function encodeScanPage(writer: ByteWriter, { entries, ended }: ScanPage): void {
@@ -63,8 +129,7 @@ export function encodeScanPage(writer: ByteWriter, { entries, ended }: ScanPage)
 }
 
 /** Keys and records are views of the input. @throws DecodeError; the request's outcome then counts as unknown */
-export function decodeScanPage(reader: ByteReader): ScanPage {
-  const kind = reader.u8();
+export function decodeScanPage(reader: ByteReader, kind: number = reader.u8()): ScanPage {
   if (kind !== PAGE_ENDS && kind !== PAGE_CONTINUES) throw new DecodeError("invalid page");
   const entries: { key: RecordKey; record: KvRecord }[] = [];
   while (!reader.ended) {
@@ -83,6 +148,11 @@ function encodeBytes(writer: ByteWriter, bytes: Uint8Array): void {
 
 function decodeBytes(reader: ByteReader): Uint8Array {
   return reader.bytes(reader.u32());
+}
+
+function decodeOptionalKey(reader: ByteReader): RecordKey | undefined {
+  const bytes = decodeBytes(reader);
+  return bytes.length === 0 ? undefined : keyOf(copyBytes(bytes));
 }
 
 function keyOf(bytes: Uint8Array): RecordKey {

@@ -49,6 +49,10 @@ export const FEATURES = {
   updates: { since: "0.6.0", sent: "final" },
   /** A `strong` version with a TTL records its length, and promises report what is left: `version/strong/lease.ts`. */
   leases: { since: "0.6.0", sent: "final" },
+  /** Scans with a hint, whose responses may omit the page and report client load: `messages/scan.ts`. */
+  "scan-digests": { since: "0.7.0", sent: "known" },
+  /** The cluster configuration may hold a rate limit for transfers: `limits/transfer-limit.ts`. */
+  "transfer-limit": { since: "0.7.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

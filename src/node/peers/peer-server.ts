@@ -31,9 +31,9 @@ import type { MissedWrites } from "../../core/messages/missed-writes.ts";
 import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
 import { decodeRequest } from "../../core/messages/request.ts";
 import type { Envelope, PeerRequest } from "../../core/messages/request.ts";
-import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
 import { encodeTreeResponse } from "../../core/messages/tree.ts";
 import type { TreeRequest, TreeResponse } from "../../core/messages/tree.ts";
+import type { ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
@@ -62,7 +62,7 @@ interface PeerServerModules {
   /** No replica has garbage-collected anything with a timestamp above this. */
   readonly highestWatermark: () => HlcTimestamp;
   /** Never rejects. */
-  readonly onScan: (scan: ScanRequest, deadline: Instant) => Promise<ReplicaResponse<ScanPage>>;
+  readonly onScan: (scan: ScanRequest, deadline: Instant) => Promise<ReplicaResponse<ScanResponse>>;
   /** Never rejects. */
   readonly onTree: (request: TreeRequest) => Promise<ReplicaResponse<TreeResponse>>;
   /** Never rejects. */

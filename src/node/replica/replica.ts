@@ -46,6 +46,8 @@ interface ReplicaModules extends StoreRecords {
   readonly clockReading: () => HlcTimestamp;
   /** False if the partition may be missing acknowledged writes, so its content cannot be trusted. */
   readonly isInSync: (partition: number) => boolean;
+  /** Called for each key that is read, written or voted on. */
+  readonly onRequest: () => void;
   readonly leases: LeaseTimers;
   readonly directory: Pick<Directory, "state">;
   /** The cluster GC watermark. All replicas store the same up to this timestamp. */
@@ -123,6 +125,7 @@ export class Replica implements PeerHandler {
     onResponse: OnResponse<"applied">,
     span?: Span,
   ): void {
+    this.#modules.onRequest();
     this.#modules.commits.write(write, deadline, onResponse, span);
   }
 
@@ -265,6 +268,7 @@ export class Replica implements PeerHandler {
     span?: Span,
   ): void {
     const { commits, fence, isInSync } = this.#modules;
+    this.#modules.onRequest();
     const partition = partitionOfRecordKey(key);
     if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
     let vote: Vote | undefined;
@@ -314,6 +318,7 @@ export class Replica implements PeerHandler {
 
   #read(reading: Reading, deadline: Instant, onResponse: OnResponse<KnownRecord>): void {
     const { isInSync } = this.#modules;
+    this.#modules.onRequest();
     const partition = partitionOfRecordKey(reading.key);
     if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
     this.#reads.read(reading, deadline, (response) =>

@@ -1,20 +1,21 @@
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { CopyProgress } from "../../core/resync/copy-progress.ts";
+import { SourceCursors } from "../../core/resync/source-cursors.ts";
 import { areEnough, sourcesOf } from "../../core/resync/sources.ts";
 import type { Instant } from "../../ports/clock.ts";
+import type { CopyView } from "../../ports/node-view.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import { Pauses } from "../pauses.ts";
 import { mayHoldCollected, MissedKeys } from "./missed-keys.ts";
 import type { MissedKeysModules } from "./missed-keys.ts";
 import { PageCopier } from "./page-copier.ts";
-import type { PageCopierModules, PageCopierOptions } from "./page-copier.ts";
-import { StoredPages } from "./stored-pages.ts";
+import type { CopiedPage, PageCopierModules, PageCopierOptions } from "./page-copier.ts";
 
-/** Two, so that one partition's page is stored while the other's is being fetched. */
-const PARTITIONS_AT_ONCE = 2;
+/** Enough to keep three sources and the local disk busy at the same time. */
+const PARTITIONS_AT_ONCE = 4;
 /** The pause between passes over the missing partitions. It doubles while the passes make no progress. */
 const PASS_PAUSE_MS = 250;
 const PASS_PAUSE_MS_MAX = 5_000;
@@ -65,10 +66,11 @@ export type CopierModules = PageCopierModules &
 interface Found {
   /** undefined if this data directory has nothing that others may have garbage-collected. */
   readonly missed: MissedKeys | undefined;
-  readonly stored: StoredPages;
+  /** The sources that could not be copied, with the reason. */
+  readonly failures: Map<NodeId, string>;
 }
 
-/** The part of a partition that is copied from one source. */
+/** The part of a partition that is copied in one scan of each source. */
 interface Range {
   readonly partition: number;
   readonly bucket: BucketName | undefined;
@@ -94,6 +96,8 @@ export class Copier {
   readonly #incomplete = new Map<number, ReadonlyMap<NodeId, Instant>>();
   /** Completions are serialised, because each rewrites the stored list of remaining partitions. */
   readonly #ending = new SerialQueue();
+  /** undefined while nothing is being copied. */
+  #progress: CopyProgress | undefined;
   #running: Promise<void> | undefined;
 
   constructor(options: CopierOptions, modules: CopierModules) {
@@ -107,12 +111,24 @@ export class Copier {
     return this.#blockers;
   }
 
+  /** undefined while nothing is being copied. */
+  progress(partitionsLeft: number): CopyView | undefined {
+    if (this.#progress === undefined || partitionsLeft === 0) return undefined;
+    const { bytesPerSecond, isYielding } = this.#pages.throttle;
+    return {
+      ...this.#progress.estimate({ partitionsLeft, now: this.#modules.clock.now() }),
+      limitBytesPerSecond: bytesPerSecond,
+      yielding: isYielding,
+    };
+  }
+
   /** Called when there may be something to copy. */
   wake(): void {
     if (this.#running !== undefined || this.#pauses.ended) return;
     if (this.#modules.missingPartitions.checkToCopy().length === 0) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
+      this.#progress = undefined;
     });
   }
 
@@ -134,10 +150,12 @@ export class Copier {
       if (waitedFor !== missingPartitions.generation) {
         waitedFor = missingPartitions.generation;
         this.#incomplete.clear();
+        this.#progress = undefined;
         if (!missingPartitions.areInbound)
           await this.#pauses.pause(this.#options.requestTimeoutMaxMs);
         continue;
       }
+      this.#progress ??= new CopyProgress(this.#modules.clock.now());
       this.#blockers.clear();
       const before = missingPartitions.checkToCopy().length;
       const left = missingPartitions.checkToCopy().values();
@@ -176,29 +194,34 @@ export class Copier {
   }
 
   async #copyPartition(partition: number): Promise<void> {
-    const { clock, clusterConfig, isResponding, missingPartitions } = this.#modules;
+    const { clock, clusterConfig, missingPartitions } = this.#modules;
     const { areInbound: isInbound, generation } = missingPartitions;
     const at = { clusterConfig: clusterConfig(), partition, node: this.#options.id, isInbound };
     const copied = new Set<NodeId>();
     const missed = (await mayHoldCollected(partition, this.#modules))
       ? new MissedKeys(this.#options.id, this.#modules, this.#pauses)
       : undefined;
-    const stored = new StoredPages();
+    this.#progress?.begin(partition);
     const sources = sourcesOf(at);
     const blockers = this.#incomplete.get(partition);
     const away = this.#downForLong(at.clusterConfig, blockers);
     const failed = new Map<NodeId, Instant>();
     // The other sources were copied before. Try the blockers first, and recopy the rest only if that succeeds.
     const isLater = (peer: NodeId): number => (blockers?.has(peer) === true ? 0 : 1);
-    for (const peer of sources.toSorted((a, b) => isLater(a) - isLater(b))) {
-      if (areEnough(copied, at, away)) break;
+    const untried = sources.toSorted((a, b) => isLater(a) - isLater(b));
+    while (untried.length > 0 && !areEnough(copied, at, away)) {
       if (blockers !== undefined && !areEnough(without(failed, sources), at, away)) break;
-      const blocker = isResponding(peer)
-        ? await this.#copyFrom(peer, partition, { missed, stored })
-        : "unreachable";
-      if (blocker === undefined) copied.add(peer);
-      else {
-        this.#blockers.set(peer, blocker);
+      // The fewest sources that would be enough are read together; a blocker is tried alone.
+      const last = untried.findIndex(
+        (peer, i) =>
+          isLater(peer) === 0 ||
+          areEnough(new Set([...copied, ...untried.slice(0, i + 1)]), at, away),
+      );
+      const peers = untried.splice(0, last < 0 ? untried.length : last + 1);
+      const failures = await this.#copyFrom(peers, partition, missed);
+      for (const peer of peers) if (!failures.has(peer)) copied.add(peer);
+      for (const [peer, reason] of failures) {
+        this.#blockers.set(peer, reason);
         failed.set(peer, blockers?.get(peer) ?? clock.now());
       }
       if (this.#pauses.ended) return;
@@ -218,6 +241,7 @@ export class Copier {
     await this.#ending.run(async () => {
       await this.#modules.beforeInSync(partition);
       await missingPartitions.copied(partition, generation);
+      this.#progress?.complete(partition);
     });
   }
 
@@ -244,36 +268,60 @@ export class Copier {
     return isAll ? [undefined] : gained;
   }
 
-  /** @returns the reason for a failure; undefined if everything that the peer has is now stored here. */
-  async #copyFrom(peer: NodeId, partition: number, found: Found): Promise<string | undefined> {
+  /** @returns the peers that failed, with the reason. Everything that the others have is now stored here. */
+  async #copyFrom(
+    peers: readonly NodeId[],
+    partition: number,
+    missed: MissedKeys | undefined,
+  ): Promise<ReadonlyMap<NodeId, string>> {
+    const down = peers.filter((peer) => !this.#modules.isResponding(peer));
+    const failures = new Map(down.map((peer) => [peer, "unreachable"]));
     for (const bucket of this.#bucketsToCopy(partition)) {
-      const blocker = await this.#copyRange(peer, { partition, bucket }, found);
-      if (blocker !== undefined) return blocker;
+      await this.#copyRange(
+        [...without(failures, peers)],
+        { partition, bucket },
+        { missed, failures },
+      );
     }
-    return undefined;
+    return failures;
   }
 
   async #copyRange(
-    peer: NodeId,
-    { partition, bucket }: Range,
-    { missed, stored }: Found,
-  ): Promise<string | undefined> {
-    const floor = this.#modules.floorOf(peer);
-    let after: RecordKey | undefined;
-    // Terminates because keys only increase, and a page either has a key or ends the partition.
-    for (;;) {
-      const scan = { partition, after, bucket };
-      // Finding the keys that a page lacks requires decoding it, even if an identical page is already stored.
-      const known = missed === undefined ? stored : new StoredPages();
-      const response = await this.#pages.copy(peer, scan, known);
-      if (response.kind !== "ok") return response.reason;
-      const { entries, ended, through } = response.value;
-      if (missed !== undefined) {
-        const page = { partition, bucket, after, through, entries };
-        if (!(await missed.note(page, { peer, floor }))) return "resynchronising";
+    peers: readonly NodeId[],
+    range: Range,
+    { missed, failures }: Found,
+  ): Promise<void> {
+    const { clock, floorOf } = this.#modules;
+    const floors = new Map(peers.map((peer) => [peer, floorOf(peer)]));
+    const cursors = new SourceCursors(peers);
+    const fail = (peer: NodeId, reason: string): void => {
+      failures.set(peer, reason);
+      cursors.fail(peer);
+    };
+    let previous: CopiedPage | undefined;
+    // Terminates because keys only increase, and a page either has a key or ends the range.
+    for (let next = cursors.next; next !== undefined; next = cursors.next) {
+      const { source: peer, after } = next;
+      const expected = next.isBehind ? previous : undefined;
+      const response = await this.#pages.copy({
+        ...range,
+        peer,
+        after,
+        through: next.through,
+        expected,
+      });
+      if (response.kind !== "ok") {
+        fail(peer, response.reason);
+        continue;
       }
-      if (ended || this.#pauses.ended) return ended ? undefined : "stopping";
-      after = through;
+      previous = response.value;
+      const { bytes, entries, ended } = previous;
+      const through = ended ? undefined : entries.at(-1)?.key;
+      this.#progress?.advance(range.partition, { source: peer, bytes }, clock.now());
+      const page = { ...range, after, through, entries };
+      const isTrusted = await (missed?.note(page, { peer, floor: floors.get(peer) }) ?? true);
+      if (isTrusted) cursors.advance(peer, through);
+      else fail(peer, "resynchronising");
     }
   }
 }

@@ -1,4 +1,9 @@
-import type { ResyncView } from "../../ports/node-view.ts";
+import { copyUnpooled } from "../../core/encoding/bytes.ts";
+import type { NodeId } from "../../core/ids.ts";
+import { decodeScanResponse } from "../../core/messages/response.ts";
+import { isKnownTo } from "../../core/releases/features.ts";
+import type { Introduction } from "../../core/releases/features.ts";
+import type { CopyView, ResyncView } from "../../ports/node-view.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { requestPeer } from "../request-peer.ts";
 import { Copier } from "./copier.ts";
@@ -7,14 +12,15 @@ import type { Resync } from "./resync.ts";
 
 interface CopyingModules extends Omit<CopierModules, "missingPartitions" | "scan"> {
   /** The partitions that a rebalance moves to this node. */
-  readonly inboundTransfers: MissingPartitions;
+  readonly inboundTransfers: MissingPartitions & { readonly left: number };
+  readonly introductionOf: (peer: NodeId) => Introduction | undefined;
   readonly resync: Resync;
   readonly transport: Pick<Transport, "send">;
 }
 
 /** Runs two copiers: one for the resync of lost partitions, and one for inbound transfers. */
 export class Copying {
-  readonly #resync: Resync;
+  readonly #modules: CopyingModules;
   readonly #lost: Copier;
   readonly #inbound: Copier;
 
@@ -22,14 +28,19 @@ export class Copying {
     const { inboundTransfers, clusterConfig, onCopied, resync, telemetry } = modules;
     const copying: Omit<CopierModules, "missingPartitions"> = {
       ...modules,
-      scan: (peer, scan, deadline, stored) =>
-        requestPeer(
-          { peer, request: { kind: "scan", scan }, deadline },
-          (payload) => stored.decode(payload),
+      scan: (peer, scan, deadline) => {
+        const hint = isKnownTo(modules.introductionOf(peer), "scan-digests")
+          ? scan.hint
+          : undefined;
+        return requestPeer(
+          { peer, request: { kind: "scan", scan: { ...scan, hint } }, deadline },
+          // Copy once for all records, because the payload may be a view into a larger buffer.
+          (payload) => decodeScanResponse(copyUnpooled(payload)),
           modules,
-        ),
+        );
+      },
     };
-    this.#resync = resync;
+    this.#modules = modules;
     this.#lost = new Copier(options, {
       ...copying,
       missingPartitions: resync.missingPartitions,
@@ -60,14 +71,23 @@ export class Copying {
     await Promise.all([this.#lost.close(), this.#inbound.close()]);
   }
 
+  /** undefined unless an inbound transfer is copying. */
+  get inboundProgress(): CopyView | undefined {
+    return this.#inbound.progress(this.#modules.inboundTransfers.left);
+  }
+
   /** The resync status, including the peers that block the copy. */
   get view(): ResyncView | undefined {
-    const { view } = this.#resync;
+    const { view } = this.#modules.resync;
     if (view === undefined) return undefined;
     const blockers = [...this.#lost.obstacles].map(([node, blocker]) => ({
       node,
       what: `a copy of its partitions: ${blocker}`,
     }));
-    return { ...view, awaited: [...view.awaited, ...blockers] };
+    return {
+      ...view,
+      awaited: [...view.awaited, ...blockers],
+      progress: this.#lost.progress(view.partitions),
+    };
   }
 }

@@ -1,18 +1,21 @@
 import type { ReplicaResponse, Failure } from "../../core/response.ts";
-import { copyBytes } from "../../core/encoding/bytes.ts";
+import { compareBytes, copyBytes, equalBytes } from "../../core/encoding/bytes.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
+import { pageBytes, pageDigest } from "../../core/messages/scan.ts";
+import type { ScanPage, ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
 import { bucketOfRecordKey, isInBucket } from "../../core/record-key.ts";
+import type { RecordKey } from "../../core/record-key.ts";
 import { bucketOfBoth } from "../../core/resync/sources.ts";
 import { recordOf } from "../../core/version/record.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import type { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
+import type { CopiedRange } from "../store/commit-requests.ts";
+import { Throttle } from "./throttle.ts";
+import type { ThrottleModules, ThrottleOptions } from "./throttle.ts";
 import { rangeOf } from "./scan-server.ts";
-import type { SourcePage, StoredPages } from "./stored-pages.ts";
 
 /** A page must arrive and be stored within this time. */
 const PAGE_MS_MAX = 10_000;
@@ -31,112 +34,137 @@ const FINAL: ReadonlySet<string> = new Set([
   "stopping",
 ]);
 
-export interface PageCopierOptions {
+export interface PageCopierOptions extends ThrottleOptions {
   readonly id: NodeId;
   readonly commitQueueMax: number;
-  readonly resyncBytesPerSecond: number;
 }
 
-export interface PageCopierModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+export interface PageCopierModules extends ThrottleModules {
   readonly commits: Pick<CommitQueue, "copy" | "write">;
-  /** @param stored decodes the page, unless an identical one is already stored */
   readonly scan: (
     peer: NodeId,
     scan: ScanRequest,
     deadline: Instant,
-    stored: StoredPages,
-  ) => Promise<ReplicaResponse<SourcePage>>;
+  ) => Promise<ReplicaResponse<ScanResponse>>;
   readonly telemetry: Telemetry;
 }
 
+interface PageRequest extends Omit<ScanRequest, "hint"> {
+  readonly peer: NodeId;
+  /** As in `ScanHint`. */
+  readonly through: RecordKey | undefined;
+  /** The page of another source that this one probably equals. */
+  readonly expected: CopiedPage | undefined;
+}
+
+/** A source's page, after its records have been merged into the local storage. */
+export interface CopiedPage extends ScanPage {
+  readonly bytes: number;
+  readonly digest: string;
+  /** False if the source only confirmed the digest. */
+  readonly wasSent: boolean;
+  /** The entries that were merged. The others belong to buckets of which this node or the source is no replica. */
+  readonly merged: ScanPage["entries"];
+}
+
 /**
- * Fetches pages from other replicas and merges them into the local storage. Only one page is in flight at a time, so
- * that the copy does not slow down clients on the other nodes.
+ * Fetches pages from other replicas and merges them into the local storage. Merging a page again would change nothing,
+ * so a source whose page equals that of the previous source only confirms its digest.
  */
 export class PageCopier {
+  readonly throttle: Throttle;
   readonly #options: PageCopierOptions;
   readonly #modules: PageCopierModules;
   readonly #pauses: Pauses;
-  readonly #fetching = new SerialQueue();
-  /** The earliest time for the next fetch. This throttles the copy to `resyncBytesPerSecond`. */
-  #dueAt: Instant = Number.NEGATIVE_INFINITY;
+  /** Each source gets one request at a time, because other nodes may be copying from it too. */
+  readonly #fetching = new Map<NodeId, SerialQueue>();
 
   /** @param pauses shared with the copier; fetching stops when they end */
   constructor(options: PageCopierOptions, modules: PageCopierModules, pauses: Pauses) {
+    this.throttle = new Throttle(options, modules, pauses);
     this.#options = options;
     this.#modules = modules;
     this.#pauses = pauses;
   }
 
   /** Fetches and stores one page. Retries a few times after a transient failure. */
-  async copy(
-    peer: NodeId,
-    scan: ScanRequest,
-    stored: StoredPages,
-  ): Promise<ReplicaResponse<SourcePage>> {
+  async copy(request: PageRequest): Promise<ReplicaResponse<CopiedPage>> {
     for (let attempt = 1; ; attempt++) {
-      const response = await this.#page(peer, scan, stored);
+      const response = await this.throttle.run(
+        () => this.#page(request),
+        (copied) => {
+          if (copied.kind !== "ok") return { bytes: 0, limitedBytes: 0 };
+          const { bytes, wasSent } = copied.value;
+          return { bytes, limitedBytes: wasSent ? bytes : 0 };
+        },
+      );
       const result = response.kind === "ok" ? "ok" : response.reason;
-      this.#modules.telemetry.metrics.resyncPages.with(peer, result).add();
+      this.#modules.telemetry.metrics.resyncPages.with(request.peer, result).add();
+      if (result === "overloaded") this.throttle.onBusy();
       const isFinal = response.kind === "ok" || FINAL.has(response.reason);
       if (isFinal || attempt === PAGE_ATTEMPTS_MAX || this.#pauses.ended) return response;
       await this.#pauses.pause(PAGE_PAUSE_MS * 2 ** attempt);
     }
   }
 
-  async #page(
-    peer: NodeId,
-    request: ScanRequest,
-    stored: StoredPages,
-  ): Promise<ReplicaResponse<SourcePage>> {
-    const { clock, commits, telemetry } = this.#modules;
-    const { answer: response, deadline } = await this.#fetching.run(() =>
-      this.#fetch(peer, request, stored),
-    );
+  async #page(request: PageRequest): Promise<ReplicaResponse<CopiedPage>> {
+    const { metrics } = this.#modules.telemetry;
+    const { peer, expected } = request;
+    const { response, deadline } = await this.#fetch(request);
     if (response.kind !== "ok") return response;
-    const page = response.value;
-    const entries = this.#entriesOfBoth(page, peer);
-    const { commitQueueMax } = this.#options;
+    const { page: sent, isBusy } = response.value;
+    if (isBusy) this.throttle.onBusy();
+    const wasSent = sent !== "same";
+    const page = wasSent ? { ...sent, bytes: pageBytes(sent), digest: pageDigest(sent) } : expected;
+    if (page === undefined) return { kind: "unknown", reason: "damaged-answer" };
+    const merged = this.#entriesOfBoth(page, peer);
+    const entries = notIn(expected?.merged ?? [], merged);
     const after = request.after ?? rangeOf(request.partition, request.bucket).after;
-    const isStored = entries.length === 0 || (await commits.copy({ after, entries }));
+    const failure =
+      entries.length === 0 ? undefined : await this.#merge({ after, entries }, deadline);
+    if (failure !== undefined) return failure;
+    if (wasSent) {
+      metrics.resyncRecords.with().add(page.entries.length);
+      metrics.resyncBytes.with().add(page.bytes);
+    }
+    return { kind: "ok", value: { ...page, wasSent, merged } };
+  }
+
+  #fetch({ peer, through, expected, ...range }: PageRequest): Promise<{
+    readonly response: ReplicaResponse<ScanResponse>;
+    readonly deadline: Instant;
+  }> {
+    const { clock, scan } = this.#modules;
+    const queue = this.#fetching.get(peer) ?? new SerialQueue();
+    this.#fetching.set(peer, queue);
+    return queue.run(async () => {
+      const deadline = clock.now() + PAGE_MS_MAX;
+      if (this.#pauses.ended)
+        return { response: { kind: "refused", reason: "stopping" }, deadline };
+      const hint = { through, digest: expected?.digest };
+      return { response: await scan(peer, { ...range, hint }, deadline), deadline };
+    });
+  }
+
+  async #merge(range: CopiedRange, deadline: Instant): Promise<Failure | undefined> {
+    const { clock, commits } = this.#modules;
+    const rest = await commits.copy(range);
     // Never submit more than the commit queue can hold, or the rest of every page would be rejected forever.
-    for (let at = isStored ? entries.length : 0; at < entries.length;) {
-      const some = entries.slice(at, at + commitQueueMax);
+    for (let at = 0; at < rest.length;) {
+      const some = rest.slice(at, at + this.#options.commitQueueMax);
       const failure = await this.#storeAll(some, deadline);
       if (failure === undefined) at += some.length;
       else if (failure.reason !== "overloaded" || clock.now() >= deadline) return failure;
       else if (this.#pauses.ended) return failure;
       else await this.#pauses.pause(PAGE_PAUSE_MS);
     }
-    if (entries.length === page.records) stored.add(page);
-    telemetry.metrics.resyncRecords.with().add(page.records);
-    telemetry.metrics.resyncBytes.with().add(page.bytes);
-    return response;
-  }
-
-  async #fetch(
-    peer: NodeId,
-    request: ScanRequest,
-    stored: StoredPages,
-  ): Promise<{ readonly answer: ReplicaResponse<SourcePage>; readonly deadline: Instant }> {
-    const { clock, scan } = this.#modules;
-    await this.#pauses.pause(this.#dueAt - clock.now());
-    const begun = clock.now();
-    const deadline = begun + PAGE_MS_MAX;
-    if (this.#pauses.ended) return { answer: { kind: "refused", reason: "stopping" }, deadline };
-    const response = await scan(peer, request, deadline, stored);
-    if (response.kind === "ok" && !response.value.ended) {
-      this.#dueAt = begun + (1_000 * response.value.bytes) / this.#options.resyncBytesPerSecond;
-    }
-    return { answer: response, deadline };
+    return undefined;
   }
 
   /**
    * The entries for which both this node and the peer are replicas. Adjacent entries are usually in the same bucket.
    */
-  #entriesOfBoth({ entries }: SourcePage, peer: NodeId): SourcePage["entries"] {
+  #entriesOfBoth({ entries }: ScanPage, peer: NodeId): ScanPage["entries"] {
     const clusterConfig = this.#modules.clusterConfig();
     let last: BucketName | undefined;
     let isOfBoth = false;
@@ -173,4 +201,19 @@ export class PageCopier {
       );
     });
   }
+}
+
+/** The entries that are not in `merged` with the same record. Both lists are in key order. */
+function notIn(merged: ScanPage["entries"], entries: ScanPage["entries"]): ScanPage["entries"] {
+  let at = 0;
+  return entries.filter((entry) => {
+    for (let other = merged[at]; other !== undefined; other = merged[at]) {
+      const order = other === entry ? 0 : compareBytes(other.key, entry.key);
+      if (order > 0) break;
+      at += 1;
+      if (order === 0)
+        return other !== entry && !equalBytes(other.record.bytes, entry.record.bytes);
+    }
+    return true;
+  });
 }

@@ -6,7 +6,7 @@ import type {
   HeartbeatResponse,
   RememberedDirectory,
 } from "../../core/messages/heartbeat.ts";
-import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
+import type { ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { DamagedRecord } from "../../core/version/record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
@@ -14,6 +14,7 @@ import type { ResyncView } from "../../ports/node-view.ts";
 import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Directory } from "../store/directory.ts";
+import type { ClientLoad } from "./client-load.ts";
 import type { MissingPartitions } from "./copier.ts";
 import { PeerDirectories } from "./peer-directories.ts";
 import { ScanServer } from "./scan-server.ts";
@@ -24,6 +25,7 @@ import type { ResyncStateOptions } from "./resync-state.ts";
 export const PEER_REPORTS_MS_MAX = 2_000;
 
 interface ResyncModules {
+  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly directory: Directory;
   readonly clusterConfig: () => ClusterConfig;
@@ -164,7 +166,7 @@ export class Resync {
     this.#resyncState.onConfig();
   }
 
-  scan(request: ScanRequest, deadline: Instant): Promise<ReplicaResponse<ScanPage>> {
+  scan(request: ScanRequest, deadline: Instant): Promise<ReplicaResponse<ScanResponse>> {
     return this.#scans.scan(request, deadline);
   }
 

@@ -1,7 +1,8 @@
 import type { ReplicaResponse } from "../../core/response.ts";
+import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { BucketName } from "../../core/ids.ts";
-import { scanEntryBytes } from "../../core/messages/scan.ts";
-import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
+import { pageDigest, scanEntryBytes } from "../../core/messages/scan.ts";
+import type { ScanHint, ScanPage, ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
 import { parseRecordKey, recordKeyPrefix, recordKeysOf } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { decodeRecord } from "../../core/version/record.ts";
@@ -10,6 +11,7 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Storage, StoragePage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { NEWER } from "../store/stored-records.ts";
+import type { ClientLoad } from "./client-load.ts";
 
 /** Pages are small enough not to delay client requests. A larger record gets a page of its own. */
 const SCAN_BYTES_MAX = 256 * 1024;
@@ -18,6 +20,7 @@ const SCAN_ENTRIES_MAX = 1_000;
 const SCANS_MAX = 4;
 
 interface ScanServerModules {
+  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly storage: Storage;
   readonly telemetry: Telemetry;
@@ -38,7 +41,16 @@ export class ScanServer {
     this.#modules = modules;
   }
 
-  async scan(
+  async scan(request: ScanRequest, deadline: Instant): Promise<ReplicaResponse<ScanResponse>> {
+    const response = await this.#read(request, deadline);
+    if (response.kind !== "ok") return response;
+    const { hint } = request;
+    if (hint === undefined) return { kind: "ok", value: { page: response.value, isBusy: false } };
+    const isBusy = this.#modules.clientLoad.checkBusy();
+    return { kind: "ok", value: { page: applyHint(response.value, hint), isBusy } };
+  }
+
+  async #read(
     { partition, after, bucket }: ScanRequest,
     deadline: Instant,
   ): Promise<ReplicaResponse<ScanPage>> {
@@ -84,6 +96,14 @@ export class ScanServer {
     if (damaged) return DAMAGED;
     return { kind: "ok", value: { entries, ended: ended && entries.length === stored.length } };
   }
+}
+
+function applyHint(full: ScanPage, { through, digest }: ScanHint): ScanResponse["page"] {
+  const end = full.entries.findIndex(
+    ({ key }) => through !== undefined && compareBytes(key, through) > 0,
+  );
+  const page = end > 0 ? { entries: full.entries.slice(0, end), ended: false } : full;
+  return digest !== undefined && pageDigest(page) === digest ? "same" : page;
 }
 
 /** The storage key range of a partition, or of one bucket in it. */

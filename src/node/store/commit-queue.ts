@@ -1,8 +1,8 @@
 import type { ReplicaResponse, Failure, OnResponse, Refusal } from "../../core/response.ts";
 import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
-import { compareBytes, concatBytes } from "../../core/encoding/bytes.ts";
 import { NO_HASH } from "../../core/merkle/record-hash.ts";
+import { compareBytes, concatBytes, latin1Text } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { traceFields } from "../../core/trace-context.ts";
@@ -48,7 +48,7 @@ interface CopiedRecord extends RecordChange {
 }
 
 interface WaitingCopy extends CopiedRange {
-  readonly onDone: (isStored: boolean) => void;
+  readonly onDone: (rest: CopiedRange["entries"]) => void;
 }
 
 interface CommitPhases {
@@ -183,13 +183,13 @@ export class CommitQueue {
   }
 
   /**
-   * Stores a copied range in one batch, provided that the data directory holds nothing in that range. This is the fast
-   * path after the loss of a disk: there are no old records to look up or merge.
-   * @returns whether the range was stored. If not, the caller must write each record separately.
+   * Stores in one batch those entries of a copied range whose keys the data directory lacks. This is the fast path of a
+   * resync or rebalance: there are no old records to look up or merge.
+   * @returns the entries that were not stored. The caller must write each of them separately.
    */
-  copy(range: CopiedRange): Promise<boolean> {
+  copy(range: CopiedRange): Promise<CopiedRange["entries"]> {
     if (this.#state !== "open" || !this.#modules.space.admits("repair")) {
-      return Promise.resolve(false);
+      return Promise.resolve(range.entries);
     }
     return new Promise((resolve) => {
       this.#copies.push({ ...range, onDone: resolve });
@@ -260,17 +260,21 @@ export class CommitQueue {
   /** A copy gets its own batch, so nothing can be written into the range between the check and the write. */
   async #commitCopy({ after, entries, onDone }: WaitingCopy): Promise<void> {
     const { leases, quarantine, storage } = this.#modules;
-    const isEmpty = await isRangeEmpty(storage, after, entries);
-    if (!isEmpty || !quarantine.isEmpty) return onDone(false);
+    const stored = await keysInRange(storage, after, entries);
+    if (stored === undefined || !quarantine.isEmpty) return onDone(entries);
+    const isStored = (key: RecordKey): boolean => stored.size > 0 && stored.has(latin1Text(key));
+    const rest = entries.filter(({ key }) => isStored(key));
+    if (rest.length === entries.length) return onDone(entries);
     const writes: StorageWrite[] = [];
     const copied: CopiedRecord[] = [];
     for (const { key, record } of entries) {
+      if (isStored(key)) continue;
       leases.note(key, undefined, record);
       writes.push({ key, value: record.bytes, replacedBytes: 0 });
       if (isInLeaseIndex(record)) writes.push(leaseIndexWrite(key, record));
       copied.push({ key, merged: record, replacedHash: NO_HASH, isCopy: true, isNews: true });
     }
-    const onWritten = (error: unknown): void => onDone(error === undefined);
+    const onWritten = (error: unknown): void => onDone(error === undefined ? rest : entries);
     await this.#commit([], [{ kind: "pledged", writes, copied, onDone: onWritten }]);
   }
 
@@ -443,7 +447,7 @@ export class CommitQueue {
     this.#waiting = new WaitingWrites();
     const reason = isFull ? "no-space" : "stopping";
     for (const { onResponse } of waiting.all()) onResponse({ kind: "refused", reason });
-    for (const { onDone } of this.#copies.splice(0)) onDone(false);
+    for (const { entries, onDone } of this.#copies.splice(0)) onDone(entries);
     const waitingPuts = this.#puts;
     this.#puts = [];
     for (const { onDone } of waitingPuts) onDone(error);
@@ -480,23 +484,26 @@ function flatten<T>(lists: readonly (readonly T[] | undefined)[]): readonly T[] 
   return all;
 }
 
-/** Whether the keys ascend from `after`, and nothing is stored between `after` and the last of them. */
-async function isRangeEmpty(
+/**
+ * The stored keys between `after` and the last entry.
+ * @returns undefined if the entries do not ascend from `after`, or the stored keys are more than they or unreadable
+ */
+async function keysInRange(
   storage: Pick<Storage, "scanKeys">,
   after: Uint8Array,
   entries: CopiedRange["entries"],
-): Promise<boolean> {
+): Promise<ReadonlySet<string> | undefined> {
   let last = after;
   for (const { key } of entries) {
-    if (compareBytes(last, key) >= 0) return false;
+    if (compareBytes(last, key) >= 0) return undefined;
     last = key;
   }
   try {
     const range = { after, before: concatBytes([last, ZERO]) };
-    const { keys, ended, damaged } = await storage.scanKeys(range, 1);
-    return keys.length === 0 && ended && !damaged;
+    const { keys, ended, damaged } = await storage.scanKeys(range, entries.length);
+    return ended && !damaged ? new Set(keys.map((key) => latin1Text(key))) : undefined;
   } catch {
     // The caller falls back to writing each record separately, which reports the unreadable ones.
-    return false;
+    return undefined;
   }
 }

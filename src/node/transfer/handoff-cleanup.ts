@@ -10,13 +10,14 @@ import {
   recordKeyPrefix,
 } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
+import { Throttle } from "../resync/throttle.ts";
+import type { ThrottleModules, ThrottleOptions } from "../resync/throttle.ts";
 
 const CLEARED_KEY = metaKey("cleared");
 /** Pages are small because processing one blocks the event loop. */
@@ -24,15 +25,12 @@ const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 /** The pause after a failed write. */
 const RETRY_MS = 5_000;
 
-export interface HandoffCleanupOptions {
+export interface HandoffCleanupOptions extends ThrottleOptions {
   readonly id: NodeId;
-  readonly resyncBytesPerSecond: number;
 }
 
-interface HandoffCleanupModules {
-  readonly clock: Clock;
+interface HandoffCleanupModules extends ThrottleModules {
   readonly commits: Pick<CommitQueue, "maintain">;
-  readonly clusterConfig: () => ClusterConfig;
   /** Whether the current cluster configuration is in effect on all nodes. */
   readonly checkInEffect: () => boolean;
   /** Whether all operations that use an earlier layout have ended, on all nodes. */
@@ -58,6 +56,7 @@ export class HandoffCleanup {
   readonly #options: HandoffCleanupOptions;
   readonly #modules: HandoffCleanupModules;
   readonly #pauses: Pauses;
+  readonly #throttle: Throttle;
   /** The newest layout epoch for which the cleanup is complete. */
   #cleared: number;
   /** The newest layout epoch for which the cleanup has renewed the actor. */
@@ -72,6 +71,7 @@ export class HandoffCleanup {
     this.#options = options;
     this.#modules = modules;
     this.#pauses = new Pauses(modules.clock);
+    this.#throttle = new Throttle(options, modules, this.#pauses);
     this.#cleared = cleared;
   }
 
@@ -156,14 +156,16 @@ export class HandoffCleanup {
           .flatMap(({ key }) => parseRecordKey(key) ?? [])
           .filter((key) => this.#isForeign(key, begunUnder) && this.#isForeign(key));
         if (keys.length > 0) await this.#renewActor(epoch);
-        const responses = await Promise.all(keys.map((key) => this.#drop(key)));
+        const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
+        const responses = await this.#throttle.run(
+          () => Promise.all(keys.map((key) => this.#drop(key))),
+          () => ({ bytes, limitedBytes: bytes }),
+        );
         const failures = responses.flatMap((response) =>
           response.kind === "ok" ? [] : [response.reason],
         );
         failure ??= failures[0];
         dropped += keys.length - failures.length;
-        const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
-        await this.#pauses.pause((1_000 * bytes) / this.#options.resyncBytesPerSecond);
         if (this.#pauses.ended) return undefined;
       }
     }

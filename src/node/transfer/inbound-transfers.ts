@@ -1,8 +1,6 @@
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
-import { COPIES_TIMED, remainingMs } from "../../core/plans/time-estimate.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
@@ -17,7 +15,6 @@ interface Entry {
 }
 
 interface InboundTransfersModules {
-  readonly clock: Pick<Clock, "now">;
   readonly clusterConfig: () => ClusterConfig;
   /** Whether all operations that use an earlier layout have ended, on all nodes. */
   readonly checkDrained: () => boolean;
@@ -37,8 +34,6 @@ export class InboundTransfers implements MissingPartitions {
   readonly #id: NodeId;
   readonly #modules: InboundTransfersModules;
   #entry: Entry;
-  /** The completion times of the most recent partitions in this epoch. */
-  #copiedAt: readonly Instant[] = [];
 
   private constructor(id: NodeId, modules: InboundTransfersModules, stored: Entry | undefined) {
     this.#id = id;
@@ -73,11 +68,6 @@ export class InboundTransfers implements MissingPartitions {
     return this.#entry.left.length;
   }
 
-  /** The estimated time to copy them; undefined if unknown. */
-  get leftMs(): number | undefined {
-    return remainingMs(this.#copiedAt, { left: this.left, now: this.#modules.clock.now() });
-  }
-
   /**
    * Resets the list for a new epoch. Progress within an epoch is on disk; without that entry, everything is copied
    * again.
@@ -86,7 +76,6 @@ export class InboundTransfers implements MissingPartitions {
     const clusterConfig = this.#modules.clusterConfig();
     const epoch = clusterConfig.layout.epoch.number;
     if (this.#entry.epoch === epoch) return;
-    this.#copiedAt = [];
     this.#update({ epoch, left: gainedBy(clusterConfig, this.#id) });
   }
 
@@ -104,7 +93,6 @@ export class InboundTransfers implements MissingPartitions {
       return;
     }
     if (this.#entry.epoch !== epoch) return;
-    this.#copiedAt = [...this.#copiedAt, this.#modules.clock.now()].slice(-COPIES_TIMED);
     this.#update(entry);
   }
 

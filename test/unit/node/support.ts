@@ -118,6 +118,7 @@ export class ReplicaBench {
     });
     store.start();
     const replica = new Replica(options, {
+      onRequest: () => {},
       cache: store.cache,
       changeLog: store.changeLog,
       commits: store.commits,

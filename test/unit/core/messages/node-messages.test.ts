@@ -71,13 +71,17 @@ describe("pages of a scan", () => {
     ...entries.map(({ key, record }) => [hex(key), hex(record.bytes)]),
   ];
   const sentAnswer = (sent: ScanPage): Uint8Array =>
-    encoded((writer) => encodeScanResponse(writer, { kind: "ok", value: sent }));
+    encoded((writer) =>
+      encodeScanResponse(writer, { kind: "ok", value: { page: sent, isBusy: false } }),
+    );
 
   test("arrive as they were sent, in as many bytes as their entries are said to take", () => {
     forAll([page], (sent) => {
       const payload = sentAnswer(sent);
       const found = decodeScanResponse(payload);
-      expect(found.kind === "ok" && plain(found.value)).toEqual(plain(sent));
+      expect(found.kind === "ok" && found.value.page !== "same" && plain(found.value.page)).toEqual(
+        plain(sent),
+      );
       const sizes = sent.entries.map(({ key, record }) => scanEntryBytes(key, record.bytes));
       expect(payload).toHaveLength(sizes.reduce((sum, size) => sum + size, 2));
     });

@@ -67,8 +67,17 @@ const scan: fc.Arbitrary<PeerRequest> = fc
     partition: fc.nat(255),
     after: fc.option(recordKeys, { nil: undefined }),
     bucket: fc.option(fc.constantFrom("default", "a.b-c").map(parseBucketName), { nil: undefined }),
+    hint: fc.option(
+      fc.record({
+        through: fc.option(recordKeys, { nil: undefined }),
+        digest: fc.constantFrom(undefined, "\u0000\u00ff".repeat(16)),
+      }),
+    ),
   })
-  .map(({ bucket, ...whole }) => ({ kind: "scan", scan: bucket ? { ...whole, bucket } : whole }));
+  .map(({ bucket, hint, ...range }) => ({
+    kind: "scan",
+    scan: { ...range, ...(bucket && { bucket }), ...(hint && { hint: { ...hint } }) },
+  }));
 const clusterConfig: fc.Arbitrary<PeerRequest> = fc
   .constantFrom(
     { ask: "tell" } as const,

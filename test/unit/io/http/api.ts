@@ -132,7 +132,7 @@ export function openApi(given: {
         clockProblem: undefined,
         cutOff: undefined,
         diskLacks: undefined,
-        arrivingMs: undefined,
+        arrivingProgress: undefined,
         resync: undefined,
         isDamaged: false,
         arriving: 0,

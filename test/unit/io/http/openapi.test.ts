@@ -86,6 +86,7 @@ function withRequired(operation: Operation, query: string): string {
 }
 
 function bodyOf({ method, path }: Operation): string | undefined {
+  if (path === "/v1/plan/limit") return method === "PUT" ? '{"bytesPerSecond": null}' : undefined;
   if (path === "/v1/plan") return method === "POST" ? '{"leave": ["n1"]}' : undefined;
   if (path.includes("{node}")) return '{"action": "resume"}';
   if (path === "/v1/batch") return '{"operations": []}';
@@ -507,6 +508,21 @@ describe("a real node", () => {
     await expectAnswer(make, 404, { on, body: '{"leave": ["n9"]}' });
     await expectAnswer(make, 409, { on, body: '{"dead": ["n2", "n3"]}' });
     await expectAnswer(make, 413, { on, body: " ".repeat(17 * 1024) });
+  });
+
+  test("sets and shows the transfer limit", async () => {
+    const set = named("setTransferLimit");
+    await expectAnswer(named("finaliseUpgrade"), 200);
+    await expectAnswer(set, 200, { body: '{"bytesPerSecond": 4096}' });
+    const shown = await expectAnswer(named("getTransferLimit"), 200);
+    expect(JSON.parse(shown.body)).toEqual({ bytesPerSecond: 4_096 });
+    await expectAnswer(named("headTransferLimit"), 200);
+    await expectAnswer(set, 200);
+    for (const body of ["{}", '{"bytesPerSecond": 0}', '{"bytesPerSecond": 4096, "node": "n1"}']) {
+      await expectAnswer(set, 400, { body });
+    }
+    await expectAnswer(set, 409, { headers: { "if-match": "*" } });
+    await expectAnswer(set, 413, { body: " ".repeat(17 * 1024) });
   });
 
   test("kills, pauses, resumes and starts nodes of kv dev", async () => {

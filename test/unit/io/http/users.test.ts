@@ -108,6 +108,7 @@ const REQUESTS = [
   "GET /v1/plan",
   "POST /v1/plan",
   "DELETE /v1/plan",
+  "PUT /v1/plan/limit",
   "POST /v1/dev/n1",
 ] as const;
 
@@ -158,6 +159,7 @@ describe("who asks a node with users", () => {
       "GET /v1/plan",
       "POST /v1/plan",
       "DELETE /v1/plan",
+      "PUT /v1/plan/limit",
       "POST /v1/dev/n1",
     ]);
   });
@@ -192,6 +194,7 @@ describe("who asks a node with users", () => {
       "GET /v1/plan",
       "POST /v1/plan",
       "DELETE /v1/plan",
+      "PUT /v1/plan/limit",
       "POST /v1/dev/n1",
     ]);
     expect(await refused(await add("o", "--role", "operator"))).toEqual([]);

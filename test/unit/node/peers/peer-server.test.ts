@@ -133,7 +133,10 @@ function bench(replica: Partial<PeerHandler & Sequencer> = {}) {
     replica: noted,
     clusterConfig: () => DOCUMENT,
     onTree: async () => ({ kind: "ok", value: { kind: "behind" } }),
-    onScan: async () => ({ kind: "ok", value: { entries: [], ended: true } }),
+    onScan: async () => ({
+      kind: "ok",
+      value: { page: { entries: [], ended: true }, isBusy: false },
+    }),
     onConfig: (question) => {
       asked.push(["document", question]);
       return Promise.resolve({ kind: "document", document: { version: 4 } });

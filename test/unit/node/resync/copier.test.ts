@@ -10,7 +10,6 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { Copier, RESTART_MS_MAX } from "../../../../src/node/resync/copier.ts";
 import type { CopierModules } from "../../../../src/node/resync/copier.ts";
-import { pageOf } from "../../../../src/node/resync/stored-pages.ts";
 import { ValueSeparatingStorage } from "../../../../src/node/store/value-separation.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
@@ -19,7 +18,7 @@ import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const REQUEST_MS_MAX = 1_000;
-const NOTHING = pageOf({ entries: [], ended: true }, "nothing");
+const NOTHING = { page: { entries: [], ended: true }, isBusy: false };
 
 test("when there is more to copy, what began before it is waited for anew, also amid a pass", async () => {
   const time = new VirtualTime({ drain });
@@ -49,6 +48,7 @@ test("when there is more to copy, what began before it is waited for anew, also 
       requestTimeoutMaxMs: REQUEST_MS_MAX,
     },
     {
+      clientLoad: { checkBusy: () => false },
       clock,
       clusterConfig: () => clusterConfig,
       isResponding: () => true,
@@ -66,7 +66,7 @@ test("when there is more to copy, what began before it is waited for anew, also 
   await time.runUntil(() => missingPartitions.toCopy.length === 0);
   const early = copied.filter(({ generation, at }) => at - begun < generation * REQUEST_MS_MAX);
   expect(early).toEqual([]);
-  expect(copied.map(({ partition }) => partition)).toEqual([1, 1, 2, 3]);
+  expect(copied.map(({ partition }) => partition).toSorted((a, b) => a - b)).toEqual([1, 1, 2, 3]);
   await time.settled(copier.close());
 });
 
@@ -102,6 +102,7 @@ async function copying(
       requestTimeoutMaxMs: REQUEST_MS_MAX,
     },
     {
+      clientLoad: { checkBusy: () => false },
       clock: time.clock(),
       clusterConfig: () => given.clusterConfig,
       isResponding: (peer) => peer !== N2,

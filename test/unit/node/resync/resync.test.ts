@@ -239,7 +239,7 @@ describe("a directory that lacks what its node acknowledged (N=3 R=W=2)", () => 
     n3.kill();
     await restartOn(cluster, n1, new MemoryDisk());
     await cluster.time.advance(60_000);
-    expect(n1.resync).toEqual({
+    expect(n1.resync).toMatchObject({
       cause: "lost",
       partitions: 256,
       awaited: [{ node: "n3", what: "a copy of its partitions: unreachable" }],
@@ -290,7 +290,7 @@ describe("a directory that lacks what its node acknowledged (N=3 R=W=2)", () => 
     await writeAll(cluster, n1, "v");
     await Promise.all([n1, n2].map((node) => restartOn(cluster, node, new MemoryDisk())));
     await cluster.time.advance(60_000);
-    expect(n1.resync).toEqual({
+    expect(n1.resync).toMatchObject({
       cause: "lost",
       partitions: 256,
       awaited: [{ node: "n2", what: "a copy of its partitions: resynchronising" }],

@@ -72,23 +72,25 @@ describe("group commit", () => {
   test("what another replica holds where nothing is stored is one look and one batch", async () => {
     const bench = await ReplicaBench.open();
     const { entries, after } = copied("v");
-    expect(await bench.time.settled(bench.store.commits.copy({ entries, after }))).toBe(true);
+    expect(await bench.time.settled(bench.store.commits.copy({ entries, after }))).toEqual([]);
     expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
     for (const { name } of entries) expect(bench.stored(name)).toBe("v");
   });
 
-  test("a copy leaves alone where something is stored, or its keys do not ascend", async () => {
+  test("a copy returns the entries whose keys are stored, and all of them if they do not ascend", async () => {
     const bench = await ReplicaBench.open();
     const { entries, after } = copied("copied");
     const [first] = entries;
     if (first === undefined) throw new Error("there are some");
     const backwards = { entries: entries.toReversed(), after };
-    expect(await bench.time.settled(bench.store.commits.copy(backwards))).toBe(false);
+    expect(await bench.time.settled(bench.store.commits.copy(backwards))).toEqual(
+      backwards.entries,
+    );
     bench.write(writeOf(first.name, "written"));
     await bench.settle();
-    expect(await bench.time.settled(bench.store.commits.copy({ entries, after }))).toBe(false);
+    expect(await bench.time.settled(bench.store.commits.copy({ entries, after }))).toEqual([first]);
     expect(entries.map(({ name }) => bench.stored(name))).toEqual(
-      entries.map(({ name }) => (name === first.name ? "written" : undefined)),
+      entries.map(({ name }) => (name === first.name ? "written" : "copied")),
     );
   });
 

@@ -52,6 +52,7 @@ async function dropsAt({ id, layout, clearedEpoch, earlier }: Given): Promise<nu
   const handoffCleanup = await HandoffCleanup.open(
     { id, resyncBytesPerSecond: 1_000_000 },
     {
+      clientLoad: { checkBusy: () => false },
       clock: time.clock(),
       commits: {
         maintain: () => {

@@ -20,9 +20,7 @@ test("a copy that began before the node was taken back and added again counts fo
   };
   move();
   const storage = await new MemoryDisk().open();
-  let now = 0;
   const inboundTransfers = await InboundTransfers.open(id, {
-    clock: { now: () => now },
     clusterConfig: () => clusterConfig,
     checkDrained: () => true,
     put: (write) => storage.batch([write], { sync: true }),
@@ -40,11 +38,4 @@ test("a copy that began before the node was taken back and added again counts fo
   expect(inboundTransfers.checkToCopy()).toEqual(toCopy);
   await inboundTransfers.copied(partition, inboundTransfers.generation);
   expect(inboundTransfers.checkToCopy()).toEqual(toCopy.slice(1));
-  const { left } = inboundTransfers;
-  expect(inboundTransfers.leftMs).toBeUndefined();
-  for (const next of toCopy.slice(1, 5)) {
-    now += 100;
-    await inboundTransfers.copied(next, inboundTransfers.generation);
-  }
-  expect(inboundTransfers.leftMs).toBe((left - 4) * 100);
 });

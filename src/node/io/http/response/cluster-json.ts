@@ -14,6 +14,7 @@ import type { NodeView } from "../../../../ports/node-view.ts";
 /** The body of `GET /v1/cluster`, without the buckets. */
 export function clusterJson(view: NodeView): object {
   const { layout, version } = view.clusterConfig;
+  const { arrivingProgress } = view;
   const since = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
   return {
     clusterId: view.clusterId,
@@ -36,7 +37,9 @@ export function clusterJson(view: NodeView): object {
     transfer: transferJson(view),
     drain: drainJson(view),
     arriving: view.arriving,
-    arrivingMs: view.arrivingMs === undefined ? null : Math.round(view.arrivingMs),
+    arrivingMs:
+      view.role === "member" && view.arriving === 0 ? 0 : (arrivingProgress?.leftMs ?? null),
+    arrivingProgress,
     upgrade: upgradeJson(view),
     members: layout.members.map((member) => {
       const { state, release, clockOffset } = view.member(member.id);

@@ -1,7 +1,10 @@
+import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
+import { KvError } from "../../../../core/errors.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../core/layout/config-change.ts";
 import { ownershipOf } from "../../../../core/plans/ownership.ts";
 import { requestedBy } from "../../../../core/plans/requested-changes.ts";
+import { TRANSFER_LIMITS, transferLimitChange } from "../../../../core/limits/transfer-limit.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { parsePlanRequest } from "../request/plan-request.ts";
 import type { Exchange } from "../exchange.ts";
@@ -40,6 +43,30 @@ export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules
   }
   await modules.operations.caughtUp("not-applied", timeoutMs);
   respondJson(exchange, planJson(modules.view.clusterConfig));
+}
+
+/** `GET | PUT /v1/plan/limit`: the rate limit for rebalances and resyncs. */
+export async function handleTransferLimit(
+  exchange: Exchange,
+  modules: ConfigRouteModules,
+): Promise<void> {
+  const { timeoutMs } = parseConfigRequest(exchange);
+  const respond = ({ transferLimit }: ClusterConfig): void =>
+    respondJson(exchange, { bytesPerSecond: transferLimit ?? null });
+  if (exchange.request.method !== "PUT") {
+    await modules.operations.caughtUp("not-applied", timeoutMs);
+    return respond(modules.view.clusterConfig);
+  }
+  checkConditionals(exchange.request, "write");
+  const fields = fieldsOf(await readJson(exchange, "request-invalid"));
+  const requested =
+    fields?.size === 1 ? transferLimitChange(fields.get("bytesPerSecond")) : undefined;
+  if (requested === undefined) {
+    const { min, max } = TRANSFER_LIMITS;
+    const detail = `the body must have only the field bytesPerSecond: a whole number from ${min} to ${max}, or null`;
+    throw new KvError("request-invalid", detail);
+  }
+  respond(await changeConfig(exchange, modules, { requested, timeoutMs }));
 }
 
 /** The rebalance in progress in this cluster configuration. */

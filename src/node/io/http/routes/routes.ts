@@ -17,7 +17,7 @@ import type { NodeRouteModules } from "./node-routes.ts";
 import { showNodes } from "./nodes-route.ts";
 import type { NodesRouteModules } from "./nodes-route.ts";
 import { isListTarget } from "../request/target.ts";
-import { handlePlan } from "./plan-route.ts";
+import { handlePlan, handleTransferLimit } from "./plan-route.ts";
 import { handleUpgrade } from "./upgrade-route.ts";
 import { showUsage } from "./usage-route.ts";
 
@@ -60,6 +60,7 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/members/{id}", methods: ["PUT", "DELETE"], handle: handleMember },
   { path: "/v1/members", methods: READ, handle: handleMembers },
   { path: "/v1/plan", methods: ["GET", "HEAD", "POST", "DELETE"], handle: handlePlan },
+  { path: "/v1/plan/limit", methods: [...READ, "PUT"], handle: handleTransferLimit },
   { path: "/v1/upgrade/{release}", methods: ["PUT"], handle: handleUpgrade },
   {
     path: "/v1/dev/{node}",

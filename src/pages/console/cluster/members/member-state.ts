@@ -1,6 +1,7 @@
 import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
 import { LATE_PEER } from "../../../../core/membership/failure-detector.ts";
-import { durationText } from "../../../../health/progress.ts";
+import { resyncProgressText } from "../../../../health/progress.ts";
+import { durationText } from "../../../../health/usage-text.ts";
 import { majorityProblem, nodeStateOf } from "../../node/node-state.ts";
 import type { NodeState } from "../../node/node-state.ts";
 import { unreachableReport } from "../../node/nodes-response.ts";
@@ -47,7 +48,7 @@ function whyOf(status: ClusterStatus): string | undefined {
   if (state !== "ready") return undefined;
   const problem = majorityProblem(status);
   if (problem !== undefined || typeof resync !== "object" || resync === null) return problem;
-  return `it serves no reads for ${resync.partitions} partitions until they are resynced`;
+  return `it serves no reads for ${resync.partitions} partitions until they are resynced${resyncProgressText(resync.progress)}`;
 }
 
 /** Returns "Slow" if a peer's failure detector suspects the member. Peers query such a member last. */

@@ -1,0 +1,85 @@
+import { InvalidArgumentError } from "commander";
+import type { Command } from "commander";
+import { hasCode } from "../../core/errors.ts";
+import { isTransferLimit } from "../../core/limits/transfer-limit.ts";
+import { bytesText } from "../../health/usage-text.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { sentChange } from "../interrupted-change.ts";
+import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
+import type { KvCommand } from "../kv-command.ts";
+import { openClient } from "../open-client.ts";
+import type { Shell } from "../shell.ts";
+import type { PlanFlags } from "./make.ts";
+import { planFlags } from "./options.ts";
+
+/** Bytes per second. */
+type Rate = number | "default";
+
+/** Case matters: `Mb` would be megabits. */
+const UNITS: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    "": 1,
+    kB: 1e3,
+    KB: 1e3,
+    MB: 1e6,
+    GB: 1e9,
+    KiB: 2 ** 10,
+    MiB: 2 ** 20,
+    GiB: 2 ** 30,
+  }),
+);
+
+export function addLimit(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+  const command = group
+    .command("limit")
+    .summary("show or change the rate limit for copying data")
+    .description(
+      "Shows or sets how many bytes per second each member may receive in a rebalance or resync. A new limit also " +
+        "applies to copies in progress. It overrides --resync-bytes-per-second on all members, and survives restarts.",
+    )
+    .argument("[RATE]", "bytes per second, such as 50MiB; default removes the override", parseRate)
+    .examples("kv plan limit", "kv plan limit 50MiB", "kv plan limit default");
+  addTimeout(command);
+  command.action(
+    wrapAction(async (output, rate: Rate | undefined, _flags: unknown, self: Command) => {
+      const flags = planFlags<PlanFlags>(self);
+      await using client = await openClient(flags);
+      const { signal } = shell;
+      const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal };
+      const request =
+        rate === undefined
+          ? client.transferLimit({ timeoutMs: flags.timeout, signal })
+          : sentChange(
+              client.setTransferLimit(rate === "default" ? null : rate, options),
+              "kv plan limit",
+            );
+      const limit = await request.catch(explainOlderRelease);
+      const text =
+        limit.bytesPerSecond === null
+          ? "default: each member uses its --resync-bytes-per-second"
+          : `${bytesText(limit.bytesPerSecond)}/s per member`;
+      await output.list(limit, [limit], () => output.data(`${text}\n`));
+      return EXIT.ok;
+    }),
+  );
+}
+
+function parseRate(text: string): Rate {
+  if (text === "default") return text;
+  const [, amount, unit = ""] = /^(\d+(?:\.\d+)?) ?([A-Za-z]*)(?:\/s)?$/.exec(text) ?? [];
+  const rate = Math.round(Number(amount) * (UNITS.get(unit) ?? Number.NaN));
+  if (isTransferLimit(rate)) return rate;
+  throw new InvalidArgumentError(
+    "It must be from 1KiB to 64GiB, such as 50MiB or 80MB, or the word default.",
+  );
+}
+
+function explainOlderRelease(error: unknown): never {
+  if (!hasCode(error, "route-not-found")) throw error;
+  throw new CliError(
+    EXIT.conflict,
+    "the endpoint is a proxy, or a node with a release before 0.7.0",
+    "Pass an upgraded node with -e, or restart the receiving node with --resync-bytes-per-second.",
+  );
+}

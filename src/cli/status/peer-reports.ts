@@ -1,0 +1,52 @@
+import { GET_ONCE } from "../../client/calls/call-options.ts";
+import type { RequestOptions } from "../../client/calls/call-options.ts";
+import type { ClusterStatus, KvClient } from "../../client/client.ts";
+import { jsonObject } from "../../client/responses/response.ts";
+import { hasCode } from "../../core/errors.ts";
+import { newestOf } from "../../health/progress.ts";
+import type { EndpointReport } from "../../health/report.ts";
+
+/** An entry of `GET /v1/nodes`. */
+type NodeReport = Omit<EndpointReport, "endpoint"> & { readonly node: string };
+
+/** Only a member itself knows that it is read-only or resyncing, and it may not be among the endpoints. */
+export async function peerReports(
+  client: KvClient,
+  endpoint: string,
+  options: RequestOptions,
+): Promise<readonly NodeReport[]> {
+  try {
+    const nodes = jsonObject(await client[GET_ONCE](endpoint, "/v1/nodes", options))?.get("nodes");
+    return Array.isArray(nodes) ? (nodes as readonly NodeReport[]) : [];
+  } catch (error) {
+    // Older nodes lack the route.
+    if (hasCode(error, "route-not-found")) return [];
+    throw error;
+  }
+}
+
+/**
+ * While partitions move: the statuses of the members that are not among the endpoints, such as a joining node. Each
+ * member knows only its own progress. Empty if they cannot be fetched.
+ */
+export async function relayedStatuses(
+  client: KvClient,
+  reports: readonly EndpointReport[],
+  options: RequestOptions,
+): Promise<readonly ClusterStatus[]> {
+  const statuses = reports.flatMap(({ status }) => status ?? []);
+  const newest = newestOf(statuses);
+  const endpoint = reports.find(({ status }) => status === newest)?.endpoint;
+  if (newest === undefined || endpoint === undefined) return [];
+  const isMissing = (id: string): boolean => !statuses.some(({ node }) => node === id);
+  const isCopying = newest.transfer?.awaited?.some(({ why }) => why === "copying") === true;
+  if (!isCopying || !newest.members.some(({ id }) => isMissing(id))) return [];
+  const peers = await peerReports(client, endpoint, options).catch(() => []);
+  options.signal?.throwIfAborted();
+  return peers
+    .flatMap(({ status }) => status ?? [])
+    .filter(
+      ({ node, documentVersion }) => isMissing(node) && documentVersion === newest.documentVersion,
+    )
+    .map((status) => ({ ...status, buckets: newest.buckets }));
+}

@@ -1,0 +1,60 @@
+import { expect, test } from "vitest";
+import { FakeNode } from "../../../support/fakes/fake-node.ts";
+import { statusOf } from "../../../support/processes/cluster-status.ts";
+import { kv } from "../../../support/processes/shell.ts";
+
+const MiB = 1024 * 1024;
+const PROGRESS = {
+  bytesDone: 100 * MiB,
+  bytesTotal: 400 * MiB,
+  bytesPerSecond: 10 * MiB,
+  leftMs: 30_000,
+  limitBytesPerSecond: 256 * MiB,
+  yielding: true,
+};
+
+function nodeWith(bodies: Readonly<Record<string, object>>): Promise<FakeNode> {
+  return FakeNode.open(({ path }) => ({ status: 200, body: JSON.stringify(bodies[path] ?? {}) }));
+}
+
+test.each([
+  ["50MiB", 50 * MiB],
+  ["1.5MB/s", 1_500_000],
+  ["4096", 4_096],
+  ["default", null],
+])("kv plan limit %s sends %s", async (rate, bytesPerSecond) => {
+  await using node = await FakeNode.open(({ body }) => ({ status: 200, body }));
+  const { stdout } = await kv(["plan", "limit", rate, "-o", "json", "-e", node.url]);
+  expect(JSON.parse(stdout.toString())).toEqual({ bytesPerSecond });
+});
+
+test.each(["0", "50", "50Mb", "65GiB", "fast"])("kv plan limit %s is refused", async (rate) => {
+  await using node = await nodeWith({});
+  const { exitCode, stderr } = await kv(["plan", "limit", rate, "-e", node.url]);
+  expect([exitCode, node.requests.length]).toEqual([2, 0]);
+  expect(stderr).toContain("such as 50MiB");
+});
+
+test("kv status shows the progress of a joining node that is not among the endpoints", async () => {
+  const awaited = [{ node: "n3", why: "copying" }];
+  const transfer = { stage: "moving", from: ["n1", "n2"], to: ["n1", "n2", "n3"], awaited };
+  const joining = { transfer, arriving: 9, arrivingMs: 30_000, arrivingProgress: PROGRESS };
+  const own = statusOf("n1", { transfer });
+  const statuses = [own, statusOf("n2", { transfer }), statusOf("n3", joining)];
+  await using node = await nodeWith({
+    "/v1/cluster": own,
+    "/v1/nodes": { nodes: statuses.map((status) => ({ status })) },
+  });
+  expect((await kv(["status", "-e", node.url])).stdout.toString()).toContain(
+    "9 partitions are still to be copied; 100.0 MiB of about 400.0 MiB done at 10.0 MiB/s (yielding to clients), about 30 s left",
+  );
+});
+
+test("kv status says when a resync runs at its limit", async () => {
+  const progress = { ...PROGRESS, limitBytesPerSecond: 10 * MiB };
+  const resync = { cause: "lost", partitions: 9, awaited: [], progress };
+  await using node = await nodeWith({ "/v1/cluster": statusOf("n1", { resync }) });
+  expect((await kv(["status", "-e", node.url])).stdout.toString()).toContain(
+    "done at 10.0 MiB/s (limit: 10.0 MiB/s per member), about 30 s left",
+  );
+});

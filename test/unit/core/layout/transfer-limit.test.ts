@@ -1,0 +1,38 @@
+import { expect, test } from "vitest";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  changedConfig,
+  changeJson,
+  parseChange,
+} from "../../../../src/core/layout/config-change.ts";
+import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
+
+const LIMIT = { kind: "transfer-limit", bytesPerSecond: 4_096 } as const;
+const RESET = { ...LIMIT, bytesPerSecond: null };
+
+function finalAt(release: string): ClusterConfig {
+  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4"));
+  const voters = new Map(first.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
+  return { ...first, voters, finality: { release, identity: "0".repeat(16) } };
+}
+
+test("the limit is refused while a member may roll back to 0.6.0", () => {
+  expect(() => changedConfig(finalAt("0.6.0"), LIMIT)).toThrow(/upgrade to 0\.7\.0/);
+});
+
+test("the limit survives a plan and serialisation, and changing it does not restart the plan", () => {
+  const limited = changedConfig(finalAt("0.7.0"), LIMIT);
+  expect(changedConfig(limited, LIMIT)).toBe(limited);
+  const planned = changedConfig(limited, { kind: "remove-member", id: parseNodeId("n4") });
+  expect(parseClusterConfig(clusterConfigJson(planned), planned.layout)?.transferLimit).toBe(4_096);
+  const reset = changedConfig(planned, RESET);
+  expect(reset.layout).toBe(planned.layout);
+  expect(clusterConfigJson(reset)).not.toHaveProperty("transferLimit");
+});
+
+test.each([LIMIT, RESET])("a change to $bytesPerSecond can be forwarded", (change) => {
+  expect(parseChange(changeJson(change))).toEqual(change);
+});

@@ -1,0 +1,222 @@
+import { describe, expect, test } from "vitest";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { compareBytes, latin1Text } from "../../../../src/core/encoding/bytes.ts";
+import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
+import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
+import { parseNodeId } from "../../../../src/core/ids.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { decodeScanResponse, encodeScanResponse } from "../../../../src/core/messages/response.ts";
+import { pageBytes } from "../../../../src/core/messages/scan.ts";
+import type { ScanPage } from "../../../../src/core/messages/scan.ts";
+import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
+import { Copier } from "../../../../src/node/resync/copier.ts";
+import type { CopierModules } from "../../../../src/node/resync/copier.ts";
+import { ScanServer } from "../../../../src/node/resync/scan-server.ts";
+import { ClientLoad } from "../../../../src/node/resync/client-load.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
+import type { Storage } from "../../../../src/ports/storage.ts";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+import { addressOf, writeOf } from "../support.ts";
+
+type Entries = ScanPage["entries"];
+
+const PARTITIONS = [0, 1, 2, 3, 4, 5, 6, 7];
+const PAGE_ENTRIES = 4;
+const FETCH_MS = 10;
+const NAMES = Array.from({ length: 10_000 }, (_, i) => `key-${i}`)
+  .filter((name) => PARTITIONS.includes(partitionOfRecordKey(addressOf(name))))
+  .toSorted((a, b) => compareBytes(addressOf(a), addressOf(b)));
+const ALL: Entries = NAMES.map((name) => writeOf(name, "v".repeat(4_096)));
+const BYTES = pageBytes({ entries: ALL, ended: true });
+
+interface Given {
+  readonly n2?: Entries;
+  readonly n3?: Entries;
+  /** The source that gets no hints, like one of release 0.6.0. */
+  readonly older?: string | undefined;
+  readonly busy?: string;
+  readonly limit?: number;
+}
+
+/** Starts a resync of n1 from real scan servers with small pages. */
+async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: Given = {}) {
+  const time = new VirtualTime({ drain });
+  const clock = time.clock();
+  const telemetry = new RecordingTelemetry();
+  const serve = async (id: string, entries: Entries): Promise<ScanServer> => {
+    const disk = await new MemoryDisk().open();
+    await disk.batch(
+      entries.map(({ key, record }) => ({ key, value: record.bytes })),
+      { sync: true },
+    );
+    const scan: Storage["scan"] = (range, bounds) =>
+      disk.scan(range, { ...bounds, entriesMax: PAGE_ENTRIES });
+    const clientLoad = { checkBusy: () => busy === id };
+    return new ScanServer({
+      clientLoad,
+      clock,
+      telemetry,
+      storage: { scan } as Storage,
+      isInSync: () => true,
+      onDamaged: () => {},
+    });
+  };
+  const servers = { n2: await serve("n2", n2), n3: await serve("n3", n3) };
+  const state = {
+    config: firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")),
+    left: PARTITIONS,
+    merged: [] as Entries[number][],
+    fetches: 0,
+  };
+  const running = new Set<string>();
+  const exclusively = async (what: string): Promise<void> => {
+    expect(running).not.toContain(what);
+    running.add(what);
+    await sleep(clock, FETCH_MS);
+    running.delete(what);
+  };
+  const copy: CopierModules["commits"]["copy"] = ({ entries }) => {
+    state.merged.push(...entries);
+    return Promise.resolve([]);
+  };
+  const modules: Partial<CopierModules> = {
+    clientLoad: { checkBusy: () => busy === "n1" },
+    clock,
+    commits: { copy } as CopierModules["commits"],
+    clusterConfig: () => state.config,
+    isResponding: () => true,
+    floorOf: () => NO_TIMESTAMP,
+    beforeInSync: () => Promise.resolve(),
+    highestFence: () => NO_TIMESTAMP,
+    scan: async (peer, scan, deadline) => {
+      state.fetches += 1;
+      await exclusively(`a fetch from ${peer}`);
+      const request = peer === older ? { ...scan, hint: undefined } : scan;
+      const writer = new ByteWriter();
+      encodeScanResponse(
+        writer,
+        await servers[peer === "n2" ? "n2" : "n3"].scan(request, deadline),
+      );
+      return decodeScanResponse(writer.written());
+    },
+    telemetry,
+    missingPartitions: {
+      checkToCopy: () => state.left,
+      generation: 1,
+      isFullyInSync: false,
+      areInbound: false,
+      copied: async (partition) => {
+        await exclusively("the completion of a partition");
+        state.left = state.left.filter((other) => other !== partition);
+      },
+    },
+  };
+  const options = { commitQueueMax: 100, resyncBytesPerSecond: limit, requestTimeoutMaxMs: 1 };
+  const copier = new Copier({ id: parseNodeId("n1"), ...options }, modules as CopierModules);
+  copier.wake();
+  const finish = async () => {
+    const begun = clock.now();
+    await time.runUntil(() => state.left.length === 0);
+    const tookMs = clock.now() - begun;
+    await time.settled(copier.close());
+    return { ...state, tookMs, sentRecords: telemetry.count("resyncRecords") };
+  };
+  return { finish, progress: () => copier.progress(state.left.length), state, time };
+}
+
+async function copied(given?: Given) {
+  return (await startCopy(given)).finish();
+}
+
+describe("pages of several sources", () => {
+  test("equal sources send and merge each record once", async () => {
+    const { merged, sentRecords } = await copied();
+    expect([merged.length, sentRecords]).toEqual([ALL.length, ALL.length]);
+  });
+
+  test.each(["n2", "n3"])("a key that %s lacks does not shift the later pages", async (source) => {
+    const { sentRecords } = await copied({ [source]: ALL.slice(1) });
+    expect(sentRecords).toBeLessThanOrEqual(ALL.length + 2 * PAGE_ENTRIES);
+  });
+
+  test("of a page that differs, only the differing record is merged", async () => {
+    const { merged } = await copied({
+      n3: ALL.with(0, writeOf(NAMES[0] ?? "", "w".repeat(4_096))),
+    });
+    expect(merged).toHaveLength(ALL.length + 1);
+  });
+
+  test.each([undefined, "n2", "n3"])(
+    "every record of randomly differing sources is merged (without hints: %s)",
+    async (older) => {
+      const rng = new SeededRng(1);
+      const ids = (entries: Entries) =>
+        [...new Set(entries.map(({ record }) => latin1Text(record.bytes)))].toSorted();
+      for (const share of [0.02, 0.2, 0.9]) {
+        const random = (): Entries =>
+          NAMES.filter(() => rng.fraction() >= share).map((name) =>
+            writeOf(name, rng.fraction() < share ? "w" : "v"),
+          );
+        const [n2, n3] = [random(), random()];
+        expect(ids((await copied({ n2, n3, older })).merged)).toEqual(ids([...n2, ...n3]));
+      }
+    },
+  );
+});
+
+describe("pace", () => {
+  test("without clients, the sources are read concurrently", async () => {
+    const { fetches, tookMs } = await copied();
+    expect(tookMs).toBeLessThan(0.7 * fetches * FETCH_MS);
+  });
+
+  test.each(["n1", "n2"])(
+    "while %s serves clients, the copy pauses most of the time",
+    async (busy) => {
+      const { fetches, tookMs } = await copied({ busy });
+      expect(tookMs).toBeGreaterThan(2.5 * fetches * FETCH_MS);
+    },
+  );
+
+  test("a replica is busy from 100 requests per second on", () => {
+    let now = 0;
+    const load = new ClientLoad({ now: () => now });
+    const verdicts = [99, 100, 0].map((requests) => {
+      for (let i = 0; i < requests; i++) load.onRequest();
+      now += 1_000;
+      return load.checkBusy();
+    });
+    expect(verdicts).toEqual([false, true, false]);
+  });
+
+  test("all partitions together keep to the limit, and the progress predicts the end", async () => {
+    const limit = BYTES / 30;
+    const { finish, progress, time } = await startCopy({ limit });
+    await time.advance(1_000);
+    expect(progress()).toMatchObject({ bytesTotal: null, leftMs: null });
+    await time.advance(21_000);
+    const { bytesDone = 0, bytesPerSecond = 0, bytesTotal, leftMs } = progress() ?? {};
+    const { tookMs } = await finish();
+    const ratios = [
+      bytesDone / (22 * limit),
+      bytesPerSecond / limit,
+      (bytesTotal ?? 0) / BYTES,
+      (22_000 + (leftMs ?? 0)) / 30_000,
+      (22_000 + tookMs) / 30_000,
+    ];
+    for (const ratio of ratios) expect(Math.abs(ratio - 1)).toBeLessThan(0.2);
+    expect(progress()).toBeUndefined();
+  });
+
+  test("a raised limit ends a long pause within a second", async () => {
+    const { finish, progress, state, time } = await startCopy({ limit: 1_024 });
+    await time.advance(15_000);
+    expect(progress()).toMatchObject({ bytesPerSecond: 0, limitBytesPerSecond: 1_024 });
+    state.config = { ...state.config, transferLimit: 1e9 };
+    expect((await finish()).tookMs).toBeLessThan(1_100 + (await copied()).tookMs);
+  });
+});

@@ -1,0 +1,49 @@
+import { expect, test } from "vitest";
+import { decodeRequest } from "../../../../src/core/messages/request.ts";
+import { FEATURES } from "../../../../src/core/releases/features.ts";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+
+const OPTIONS = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 };
+
+async function wipeFirst(cluster: VirtualCluster): Promise<void> {
+  const node = cluster.node(1);
+  await cluster.time.advance(1_000);
+  node.kill();
+  node.disk = new MemoryDisk();
+  await cluster.run(node.start());
+  await cluster.time.runUntil(() => node.resync?.progress !== undefined);
+}
+
+test("a source without the feature scan-digests is sent no hints", async () => {
+  const cluster = await VirtualCluster.open({ options: OPTIONS });
+  cluster.node(3).pretence = {
+    features: Object.keys(FEATURES).filter((name) => name !== "scan-digests"),
+  };
+  const scans = new Set<string>();
+  cluster.fate = (message) => {
+    const request = message.leg === "request" ? decodeRequest(message.request).request : undefined;
+    if (request?.kind === "scan")
+      scans.add(`${message.to} ${request.scan.hint === undefined ? "plain" : "hinted"}`);
+    return [1];
+  };
+  await wipeFirst(cluster);
+  await cluster.time.runUntil(() => cluster.node(1).isInSync);
+  expect([...scans].toSorted()).toEqual(["n2 hinted", "n3 plain"]);
+});
+
+test("a resync follows the cluster's limit as it changes, and yields to reads on its sources", async () => {
+  const cluster = await VirtualCluster.open({ options: OPTIONS });
+  const [n1, n2] = [cluster.node(1), cluster.node(2)];
+  const limit = (bytesPerSecond: number | null) =>
+    cluster.run(n2.change({ kind: "transfer-limit", bytesPerSecond }));
+  for (let i = 0; i < 100; i++) await cluster.run(n2.put(`key-${i}`, "v".repeat(1_000)));
+  await limit(4_096);
+  await wipeFirst(cluster);
+  await cluster.time.advance(5_000);
+  expect(n1.resync?.progress).toMatchObject({ limitBytesPerSecond: 4_096, yielding: false });
+  for (let i = 0; i < 800; i++) await cluster.run(n2.get("key-0"));
+  expect(n1.resync?.progress?.yielding).toBe(true);
+  await limit(null);
+  await cluster.time.runUntil(() => n1.isInSync, { withinMs: 5_000 });
+});
