@@ -149,13 +149,15 @@ export class Ownership {
     });
   }
 
-  /** Starts the change log maintenance, and the copying of missing partitions once peers respond. */
+  /** Starts the change log maintenance, tombstone GC, and the copying of missing partitions once peers respond. */
   start(): void {
     this.changes.start();
+    this.tombstoneGc.start();
     this.copying.wake();
   }
 
   async close(): Promise<void> {
+    await this.tombstoneGc.close();
     await this.changes.close();
     await this.handoffCleanup.close();
     await this.copying.close();

@@ -18,10 +18,6 @@ import type { TombstoneGc, TombstoneGcOptions } from "./tombstone-gc.ts";
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
-interface SweeperOptions extends TombstoneGcOptions {
-  readonly antiEntropyKeysPerSecond: number;
-}
-
 interface SweeperModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "maintain">;
@@ -37,7 +33,7 @@ interface SweeperModules {
 
 /** Deletes collectable tombstones, expired values and empty registers, and the records of removed buckets. */
 export class Sweeper {
-  readonly #options: SweeperOptions;
+  readonly #options: TombstoneGcOptions;
   readonly #modules: SweeperModules;
   readonly #pauses: Pauses;
   /**
@@ -48,7 +44,7 @@ export class Sweeper {
   #versionSwept = 0;
   #sweeping: Promise<void> | undefined;
 
-  constructor(options: SweeperOptions, modules: SweeperModules) {
+  constructor(options: TombstoneGcOptions, modules: SweeperModules) {
     this.#options = options;
     this.#modules = modules;
     this.#pauses = new Pauses(modules.clock);

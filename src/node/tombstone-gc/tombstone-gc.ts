@@ -8,12 +8,26 @@ import { awakeNow } from "../../ports/clock.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { GcWatermark } from "../store/gc-watermark.ts";
+
+/** The fence rises in this many steps per `forgetAfterMs`. Each costs every member an fsync, and ends idle mode. */
+const FENCE_STEPS = 12;
+/** The clock readings kept per `forgetAfterMs`. */
+const READINGS = 120;
+/** The interval at which a node checks whether it can advance. */
+const TICK_MS_MIN = 250;
+const TICK_MS_MAX = 1_000;
+/** The time for a copy that was sent just before its deadline to arrive, or to make its receiver suspect. */
+const DELIVERY_MS = 1_000;
 
 export interface TombstoneGcOptions {
   /** 0 disables tombstone garbage collection. */
   readonly forgetAfterMs: number;
+  /** 0 disables the key-by-key pass, without which a fence has no use. */
+  readonly antiEntropyKeysPerSecond: number;
+  readonly requestTimeoutMaxMs: number;
 }
 
 interface TombstoneGcModules {
@@ -50,16 +64,17 @@ const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, floor: NO_TIMESTA
  * no older version can reappear. Each member reports three timestamps in its heartbeats, and raises them in this order:
  *
  * 1. `fence`, the write fence: it rejects client writes and ballots up to this time, at least `forgetAfterMs` ago.
- * 2. `compared`: an anti-entropy pass has made the replicas of its keys equal up to the lowest fence of all members.
+ * 2. `compared`: a key-by-key pass has made the replicas of its keys equal up to the lowest fence of all members.
  * 3. `floor`, the local GC watermark: it has flushed to disk everything up to the lowest `compared` of all members.
  *
- * The lowest `floor` is the cluster GC watermark, up to which `Sweeper` deletes. Each anti-entropy pass advances this
- * by one step, unless a member is down or out of sync. See docs/design/005-forgetting.md.
+ * The lowest `floor` is the cluster GC watermark, up to which `Sweeper` deletes. Steps 1 and 3 run on a timer, so one
+ * complete pass suffices. Nothing advances while a member is down or out of sync. See docs/design/005-forgetting.md.
  */
 export class TombstoneGc {
   readonly #options: TombstoneGcOptions;
   readonly #modules: TombstoneGcModules;
   readonly #peerStates = new Map<NodeId, ReceivedHeartbeat>();
+  readonly #pauses: Pauses;
   #announced: Omit<WatermarkState, "highestFence"> = NOTHING;
   #clusterWatermark = NO_TIMESTAMP;
   #highestFence: HlcTimestamp;
@@ -68,15 +83,32 @@ export class TombstoneGc {
   /** The first write fence of this run. Data that was compared before it may have been lost since. */
   #since: HlcTimestamp | undefined;
   #generation: string;
+  /** The generation in which the current pass began. */
+  #passGeneration: string | undefined;
+  /** The next local watermark, and for how long older versions below it may still be in flight. */
+  #pending: { readonly compared: HlcTimestamp; leftMs: number } | undefined;
+  /** The work of the latest tick. */
+  #step: Promise<void> | undefined;
   /** The last fence that `adoptFence` has stored. One that is raised in memory may not be on disk. */
   #adoptedFence = NO_TIMESTAMP;
 
   constructor(options: TombstoneGcOptions, modules: TombstoneGcModules) {
     this.#options = options;
     this.#modules = modules;
+    this.#pauses = new Pauses(modules.clock);
     this.#generation = modules.generation();
     this.#highestFence = modules.floor.fence;
     this.#announce({ ...NOTHING, floor: modules.floor.floor });
+  }
+
+  start(): void {
+    const { antiEntropyKeysPerSecond, forgetAfterMs } = this.#options;
+    if (forgetAfterMs > 0 && antiEntropyKeysPerSecond > 0) void this.#run();
+  }
+
+  async close(): Promise<void> {
+    this.#pauses.end();
+    await this.#step;
   }
 
   get state(): WatermarkState {
@@ -157,34 +189,20 @@ export class TombstoneGc {
   }
 
   /**
-   * Call this before an anti-entropy pass.
+   * Call this before a key-by-key pass.
    * @returns the timestamp up to which all replicas reject new writes; {@link NO_TIMESTAMP} while that is not known for
    * all of them.
    */
   async begin(): Promise<HlcTimestamp> {
-    const { generation, isSteady, isInSync, isFullyInSync, peers } = this.#modules;
-    if (generation() !== this.#generation) {
-      this.#generation = generation();
-      this.#since = undefined;
-      this.#announce({ ...NOTHING, floor: this.#modules.floor.floor });
-    }
-    if (this.#options.forgetAfterMs === 0) return NO_TIMESTAMP;
-    // A member with a different layout would compare different keys, so some keys might not be compared at all.
-    if (!isFullyInSync() || !peers().every(isInSync) || !isSteady()) return NO_TIMESTAMP;
-    try {
-      await this.#includeRegisters();
-      await this.#raiseWatermark();
-      await this.#raiseFence();
-    } catch (error) {
-      this.#modules.telemetry.log.warn({ err: error }, "could not store the GC watermark");
-      return NO_TIMESTAMP;
-    }
-    return this.#lowest("fence");
+    this.#passGeneration = this.#modules.generation();
+    await this.#step;
+    const isCurrent = this.#passGeneration === this.#generation;
+    return isCurrent && this.#mayAdvance() ? this.#lowest("fence") : NO_TIMESTAMP;
   }
 
   /** Called when the pass since `begin` has found all of this node's keys equal on their replicas, or repaired them. */
   compared(fence: HlcTimestamp): void {
-    if (this.#modules.generation() !== this.#generation) return;
+    if (this.#modules.generation() !== this.#passGeneration) return;
     if (fence > this.#announced.compared) this.#announce({ compared: fence });
   }
 
@@ -220,6 +238,44 @@ export class TombstoneGc {
     }
   }
 
+  async #run(): Promise<void> {
+    const stepMs = this.#options.forgetAfterMs / FENCE_STEPS;
+    const tickMs = Math.min(Math.max(stepMs, TICK_MS_MIN), TICK_MS_MAX);
+    for (;;) {
+      await this.#pauses.pause(tickMs);
+      if (this.#pauses.ended) return;
+      // Counted in ticks, not by the clock: a process that was paused has yet to handle the messages of that time.
+      if (this.#pending !== undefined) this.#pending.leftMs -= tickMs;
+      this.#step = this.#advance();
+      await this.#step;
+    }
+  }
+
+  /** Raises the watermark and the fence if they are due. */
+  async #advance(): Promise<void> {
+    const { generation } = this.#modules;
+    if (generation() !== this.#generation) {
+      this.#generation = generation();
+      this.#since = undefined;
+      this.#pending = undefined;
+      this.#announce({ ...NOTHING, floor: this.#modules.floor.floor });
+    }
+    if (!this.#mayAdvance()) return;
+    try {
+      await this.#includeRegisters();
+      await this.#raiseWatermark();
+      await this.#raiseFence();
+    } catch (error) {
+      this.#modules.telemetry.log.warn({ err: error }, "could not store the GC watermark");
+    }
+  }
+
+  #mayAdvance(): boolean {
+    const { isSteady, isInSync, isFullyInSync, peers } = this.#modules;
+    // A member with a different layout would compare different keys, so some keys might not be compared at all.
+    return isFullyInSync() && peers().every(isInSync) && isSteady();
+  }
+
   /**
    * All members have just reported their highest fence, and know that the upgrade is finalised. So they raise any
    * higher fence, and compare up to it, under the rules for registers.
@@ -231,19 +287,30 @@ export class TombstoneGc {
   }
 
   async #raiseWatermark(): Promise<void> {
-    const { commits, floor, put } = this.#modules;
-    const compared = this.#lowest("compared");
-    if (this.#since === undefined || compared < this.#since || compared <= floor.floor) return;
+    const { commits, floor, generation, put } = this.#modules;
+    const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
+    const lowest = this.#lowest("compared");
+    if (this.#since === undefined || lowest < this.#since || lowest <= floor.floor) return;
+    // A read that fetched a value just before the pass replaced it may write it back until its deadline.
+    const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + DELIVERY_MS;
+    this.#pending ??= { compared: lowest, leftMs };
+    if (this.#pending.leftMs > 0) return;
+    const compared = Math.min(this.#pending.compared, lowest) as HlcTimestamp;
+    this.#pending = undefined;
     // A power loss would undo writes without fsync, and bring back the older versions that they replaced.
     await commits.flush();
+    if (generation() !== this.#generation || compared <= floor.floor) return;
     await put(floor.raise({ floor: compared }));
     this.#announce({ floor: compared });
   }
 
   async #raiseFence(): Promise<void> {
     const { floor, put } = this.#modules;
+    const reading = this.#earlierReading();
+    const aheadMs = msOfTimestamp(reading) - msOfTimestamp(this.#highestFence);
+    const isDue = aheadMs >= this.#options.forgetAfterMs / FENCE_STEPS;
     // Another member's higher fence is adopted immediately, because that member has already waited `forgetAfterMs`.
-    const fence = Math.max(this.#earlierReading(), this.#highestFence) as HlcTimestamp;
+    const fence = isDue ? reading : this.#highestFence;
     if (fence <= floor.fence) return;
     await put(floor.raise({ fence }));
     this.#since ??= fence;
@@ -259,7 +326,13 @@ export class TombstoneGc {
     const now = awakeNow(clock);
     const aheadMs = Math.min(0, ...peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0));
     const stamp = timestampOfMs(Math.max(0, clock.wallMs() + aheadMs));
-    const readings = [...this.#readings, { at: now, stamp }];
+    const last = this.#readings.at(-1);
+    // A reading that shows a clock going backwards is always kept.
+    const isRedundant =
+      last !== undefined &&
+      stamp >= last.stamp &&
+      now - last.at < this.#options.forgetAfterMs / READINGS;
+    const readings = isRedundant ? this.#readings : [...this.#readings, { at: now, stamp }];
     const isOld = ({ at }: { readonly at: Instant }): boolean =>
       now - at >= this.#options.forgetAfterMs;
     const old = readings.findLast(isOld);

@@ -99,8 +99,11 @@ export const FORGETTING: readonly Schedule[] = [
       await cluster.run(stage.delete(c, key, { w: 3, durability: "async" }));
       const deletedAt = a.clock.wallMs();
       a.disk.rotateLog();
-      const floor = (): number => 1_000 * (a.telemetry.gauge("floor") ?? 0);
-      await stage.until(() => floor() >= deletedAt, "A vouches for all that came before.");
+      const isPassed = (): boolean =>
+        cluster.nodes.every(
+          ({ telemetry }) => 1_000 * (telemetry.gauge("floor") ?? 0) >= deletedAt,
+        );
+      await stage.until(isPassed, "Every member's watermark has passed the delete.");
       a.losePower();
       await cluster.run(a.start());
       await cluster.connected();

@@ -35,6 +35,9 @@ function repairs({ nodes }: VirtualCluster): number {
   return nodes.reduce((sum, { telemetry }) => sum + telemetry.count("antiEntropyRepairs", "ok"), 0);
 }
 
+/** The node takes part in raising the watermark, but does not sweep during the test. */
+const LATE_SWEEPS = { forgetAfterMs: 600_000, requestTimeoutMaxMs: 2_000 };
+
 async function restart(
   cluster: VirtualCluster,
   node: VirtualNode,
@@ -50,7 +53,7 @@ async function restart(
 async function partlyCollected(): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await opened();
   const key = cluster.keyOf(...cluster.nodes);
-  await restart(cluster, cluster.node(1), { forgetAfterMs: 600_000 });
+  await restart(cluster, cluster.node(1), LATE_SWEEPS);
   await cluster.run(cluster.node(1).put(key, "v", { ttlSeconds: 5 }));
   await cluster.time.advance(20_000);
   expect(holders(cluster, key)).toBe(1);
@@ -114,7 +117,7 @@ test("anti-entropy does not recreate a register that only some replicas have col
 test("a value that a majority has collected stays expired when all clocks are set back", async () => {
   const { cluster, key } = await partlyCollected();
   // Otherwise the node's monotonic clock would end the TTL.
-  await restart(cluster, cluster.node(1), { forgetAfterMs: 600_000 });
+  await restart(cluster, cluster.node(1), LATE_SWEEPS);
   for (const { clock } of cluster.nodes) clock.wallOffsetMs -= 3_600_000;
   // The prepare phase must hear from the replica that still has the value.
   cluster.node(3).kill();

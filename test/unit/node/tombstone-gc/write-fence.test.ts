@@ -1,42 +1,111 @@
 import { expect, test } from "vitest";
-import { msOfTimestamp } from "../../../../src/core/hlc.ts";
+import { msOfTimestamp, NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
 import { TombstoneGc } from "../../../../src/node/tombstone-gc/tombstone-gc.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
-import { drain } from "../../../support/virtual/virtual-cluster.ts";
+import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import { addressOf } from "../../../support/virtual/virtual-node.ts";
 
-test("the write fence passes a reading of a clock that was set back only once it is old", async () => {
+/** A single member whose timer ticks once a second. */
+async function started() {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
+  const cluster = { generation: "1", isSteady: true };
   const gc = new TombstoneGc(
-    { forgetAfterMs: 1_000 },
+    { forgetAfterMs: 12_000, antiEntropyKeysPerSecond: 1, requestTimeoutMaxMs: 5_000 },
     {
       clock,
       commits: { flush: () => Promise.resolve() },
       floor: await GcWatermark.open(await new MemoryDisk().open()),
       peers: () => [],
-      isSteady: () => true,
+      isSteady: () => cluster.isSteady,
       isInSync: () => true,
-      generation: () => "",
+      generation: () => cluster.generation,
       isFullyInSync: () => true,
       isFinal: () => true,
       put: () => Promise.resolve(),
       telemetry: new RecordingTelemetry(),
     },
   );
+  gc.start();
+  return { clock, cluster, gc, time };
+}
+
+/** The same member, at the start of a pass that has a fence. */
+async function inPass() {
+  const member = await started();
+  await member.time.advance(20_000);
+  const fence = await member.gc.begin();
+  expect(fence).toBeGreaterThan(NO_TIMESTAMP);
+  return { ...member, fence };
+}
+
+test("the write fence passes a reading of a clock that was set back only once it is old", async () => {
+  const { clock, gc, time } = await started();
   const fenceMsAfter = async (ms: number): Promise<number> => {
     await time.advance(ms);
     return msOfTimestamp(await gc.begin());
   };
-  await gc.begin();
+  await time.advance(6_000);
   clock.wallOffsetMs = -3_600_000;
-  await fenceMsAfter(500);
+  await time.advance(1_000);
   const setBackMs = clock.wallMs();
   clock.wallOffsetMs = 0;
-  // The first reading is old now, but what was written under the second is only 500 ms old.
-  expect(await fenceMsAfter(500)).toBe(setBackMs);
+  // The first reading is old now, but what was written under the wrong clock is only 6 s old.
+  expect(await fenceMsAfter(6_000)).toBe(setBackMs);
   const correctedMs = clock.wallMs();
-  expect(await fenceMsAfter(1_000)).toBe(correctedMs);
+  expect(await fenceMsAfter(12_000)).toBe(correctedMs);
+});
+
+test("the watermark rises to the fence at the start of the pass, once requests in flight have ended", async () => {
+  const { fence, gc, time } = await inPass();
+  await time.advance(60_000);
+  expect(gc.state.fence).toBeGreaterThan(fence);
+  gc.compared(fence);
+  await time.advance(6_000);
+  expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
+  await time.advance(1_000);
+  expect(gc.clusterWatermark).toBe(fence);
+});
+
+test("a process pause does not count as waiting for requests in flight", async () => {
+  const { clock, fence, gc, time } = await inPass();
+  gc.compared(fence);
+  await time.advance(1_000);
+  clock.pause();
+  await time.advance(60_000);
+  clock.resume();
+  await time.advance(2_000);
+  expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
+});
+
+test("a pass during which the layout changed is not reported", async () => {
+  const { cluster, fence, gc, time } = await inPass();
+  cluster.generation = "2";
+  await time.advance(5_000);
+  gc.compared(fence);
+  expect(gc.state.compared).toBe(NO_TIMESTAMP);
+});
+
+test("nothing advances during a rebalance, and a pass that begins then has no fence", async () => {
+  const { cluster, fence, gc, time } = await inPass();
+  gc.compared(fence);
+  cluster.isSteady = false;
+  await time.advance(60_000);
+  expect(gc.state).toMatchObject({ fence, floor: NO_TIMESTAMP });
+  expect(await gc.begin()).toBe(NO_TIMESTAMP);
+});
+
+test("a tombstone is collected after one pass per member, and not before it", async () => {
+  const cluster = await VirtualCluster.open({
+    options: { antiEntropyKeysPerSecond: 1e5, antiEntropyEveryMs: 20_000, forgetAfterMs: 1_000 },
+  });
+  const passes = (): number[] => cluster.nodes.map((it) => it.telemetry.count("antiEntropyWalks"));
+  await cluster.time.advance(5_000);
+  await cluster.run(cluster.node(1).delete("k", { w: 3 }));
+  const before = passes();
+  await cluster.time.runUntil(() => cluster.nodes.every(({ disk }) => !disk.get(addressOf("k"))));
+  expect(passes()).toEqual(before.map((count) => count + 1));
 });
