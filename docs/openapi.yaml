@@ -1258,6 +1258,56 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+  /v1/repair:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      operationId: getRepair
+      tags: [operators]
+      summary: Show which members are behind, and when each was last verified
+      description: Needs no quorum, and responds within about 1.5 seconds.
+      responses:
+        "200": { $ref: "#/components/responses/Repair" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+    head:
+      operationId: headRepair
+      tags: [operators]
+      summary: Same as GET, without the body
+      responses:
+        "200": { $ref: "#/components/responses/Repair" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+    post:
+      operationId: startRepair
+      tags: [operators]
+      summary: Make every member compare and repair its replicas now
+      description: |
+        Requires the role `operator`, and is safe to repeat. The members whose `repair` is not null in the response have
+        started. The repair has succeeded if all have started, and GET later shows each of them as `verified` with
+        `repair.running` false.
+      responses:
+        "200": { $ref: "#/components/responses/Repair" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
   /livez:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -2004,6 +2054,16 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Usage" }
+    Repair:
+      description: The state of each member
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Repair" }
     Live:
       description: The process is running
       headers:
@@ -2830,6 +2890,34 @@ components:
               reason:
                 description: Why the member's figures are missing or incomplete.
                 type: [string, "null"]
+    Repair:
+      type: object
+      required: [members]
+      additionalProperties: false
+      properties:
+        members:
+          type: array
+          items:
+            type: object
+            required: [node, state, reason, verifiedAgoMs, repair]
+            additionalProperties: false
+            properties:
+              node: { type: string }
+              state: { type: string, enum: [verified, behind, unverified, unknown] }
+              reason: { type: [string, "null"], description: Why the member is not verified. }
+              verifiedAgoMs:
+                type: [integer, "null"]
+                description: The member has every write that its peers had this long ago.
+              repair:
+                type: [object, "null"]
+                description: The latest requested repair; null if there was none since the member started.
+                required: [running, done, total, repairedKeys]
+                additionalProperties: false
+                properties:
+                  running: { type: boolean }
+                  done: { type: integer, description: Comparisons of one partition with one peer. }
+                  total: { type: integer }
+                  repairedKeys: { type: integer }
     UsageFigures:
       description: Estimates; null if nothing could be counted.
       type: object

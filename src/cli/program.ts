@@ -24,6 +24,7 @@ import { addMemberCommands } from "./commands/member.ts";
 import { addPlanCommands } from "./commands/plan.ts";
 import { addProfileCommands } from "./commands/profile.ts";
 import { addPut } from "./commands/values/put.ts";
+import { addRepair } from "./commands/repair.ts";
 import { addServe } from "./commands/serve.ts";
 import { addStatus } from "./commands/status.ts";
 import { addTestCommands } from "./commands/test/test.ts";
@@ -106,6 +107,7 @@ const GROUPS = [
     [
       addStatus,
       addTop,
+      addRepair,
       addKeyCommands,
       addBucketCommands,
       addMemberCommands,

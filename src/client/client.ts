@@ -116,6 +116,8 @@ import type { Identity, WriteCall } from "./calls/write-call.ts";
 import { IncrementHistory } from "./calls/increment-history.ts";
 import { incrementCall, refundIncrement } from "./calls/increment-call.ts";
 import { touchCall } from "./calls/touch-call.ts";
+import { interpretRepairStatus, SHOW_REPAIR, START_REPAIR } from "./calls/repair-calls.ts";
+import type { RepairStatus } from "../core/convergence.ts";
 import { interpretUsage, SHOW_USAGE } from "./calls/usage-call.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 
@@ -140,7 +142,7 @@ export type { Merge, Merged, Value };
 export type { Absent, Conflict, Found, Reading, Sibling, SiblingContent };
 export type { ClientModules, ClientOptions, ClientSettings, Readiness, Written };
 export type { Change, ChangedValue, ChangesPage, Followed };
-export type { ClusterStatus, ClusterUsage, UpgradeStatus };
+export type { ClusterStatus, ClusterUsage, RepairStatus, UpgradeStatus };
 export type { Bucket, BucketExpectation, BucketGiven, BucketList };
 export type { Member, MemberList, MemberPlace };
 export type { Instance, Leader, Lease, LeaseOptions, LockOptions, ObserveOptions, Registration };
@@ -656,6 +658,24 @@ export class KvClient implements AsyncDisposable {
     if (endpoint === undefined) return this.#idempotent(SHOW_USAGE, options);
     return this.#runner.requestOnce(endpoint, SHOW_USAGE.target, options, (response) => {
       const interpreted = interpretUsage(response);
+      if ("error" in interpreted) throw interpreted.error;
+      return interpreted.value;
+    });
+  }
+
+  /** Makes all members compare and repair their replicas in the background. `repair` repairs a single key. */
+  async startRepair(options: RequestOptions = {}): Promise<RepairStatus> {
+    return this.#idempotent(START_REPAIR, options);
+  }
+
+  /** Reports which members are behind, and when each was last verified. `endpoint` works as in `usage`. */
+  async repairStatus({
+    endpoint,
+    ...options
+  }: RequestOptions & { readonly endpoint?: string } = {}): Promise<RepairStatus> {
+    if (endpoint === undefined) return this.#idempotent(SHOW_REPAIR, options);
+    return this.#runner.requestOnce(endpoint, SHOW_REPAIR.target, options, (response) => {
+      const interpreted = interpretRepairStatus(response);
       if ("error" in interpreted) throw interpreted.error;
       return interpreted.value;
     });

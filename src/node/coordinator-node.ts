@@ -28,6 +28,8 @@ import type { ServedNode } from "./served-node.ts";
 import { TimestampLease } from "./store/timestamp-lease.ts";
 import { UsageReports } from "./usage/usage-reports.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
+import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
+import { collectConvergence } from "./convergence/convergence-reports.ts";
 
 const NO_VOTE = { directory: undefined, claims: false } as const;
 const RUN_BYTES = 3;
@@ -129,6 +131,14 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       changes,
       heartbeats,
       missedWrites,
+    });
+  }
+
+  convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus> {
+    const { cluster, environment } = this.#parts;
+    return collectConvergence(action, timeoutMs, {
+      ...environment,
+      membership: cluster.membership,
     });
   }
 

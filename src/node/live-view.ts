@@ -70,6 +70,7 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     },
     member: (id) => node.member(id),
     reports: () => node.reports.others(),
+    convergence: (action, timeoutMs) => node.convergence(action, timeoutMs),
     usage: (timeoutMs) => node.usage(timeoutMs),
     bucket: (name) => node.clusterConfig.buckets.get(name),
   };

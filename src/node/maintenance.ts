@@ -32,6 +32,7 @@ import { Transfers } from "./transfer/transfers.ts";
 import { Finaliser } from "./cluster-config/finaliser.ts";
 import type { FinaliserOptions } from "./cluster-config/finaliser.ts";
 import { UsageCounter } from "./usage/usage-counter.ts";
+import { LocalConvergence } from "./convergence/local-convergence.ts";
 
 export interface MaintenanceOptions
   extends AntiEntropyOptions, TombstoneGcOptions, FinaliserOptions {
@@ -60,6 +61,7 @@ interface MaintenanceModules {
 export class Maintenance {
   readonly antiEntropy: AntiEntropy;
   readonly changeRecovery: ChangeRecovery;
+  readonly convergence: LocalConvergence;
   readonly enrolment: VoterEnrolment;
   readonly finaliser: Finaliser;
   readonly stage: Stage;
@@ -149,6 +151,7 @@ export class Maintenance {
     this.#damageRepair = createDamageRepair(options, modules);
     this.#leaseRevoker = new LeaseRevoker(options, { ...modules, repair });
     this.transfers = createTransfers(modules, this.stage, isUp);
+    this.convergence = createConvergence(options, modules, this);
     this.usage = createUsageCounter(options, modules);
   }
 
@@ -237,6 +240,21 @@ function createDamageRepair(
     running,
     telemetry,
   });
+}
+
+function createConvergence(
+  { id }: MaintenanceOptions,
+  { clock, configManager, ownership, store, telemetry }: MaintenanceModules,
+  { antiEntropy, treeExchange }: Pick<Maintenance, "antiEntropy" | "treeExchange">,
+): LocalConvergence {
+  const knownGap = (): string | undefined => {
+    if (!ownership.resync.isFullyInSync) return "it is resyncing";
+    if (!ownership.inboundTransfers.isFullyInSync) return "a rebalance is copying partitions to it";
+    if (configManager.isBehind) return "its cluster configuration may be out of date";
+    return store.quarantine.isEmpty ? undefined : "it has corrupt records in quarantine";
+  };
+  const startScrub = (): void => antiEntropy.returned();
+  return new LocalConvergence({ self: id, clock, knownGap, startScrub, telemetry, treeExchange });
 }
 
 function createUsageCounter(

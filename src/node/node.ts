@@ -37,6 +37,8 @@ import type { MaintenanceOptions } from "./maintenance.ts";
 import { UsageReports } from "./usage/usage-reports.ts";
 import { INCREMENT_WINDOW_MAX } from "../core/version/strong/increment-window.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
+import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
+import { collectConvergence } from "./convergence/convergence-reports.ts";
 
 export interface NodeOptions
   extends
@@ -188,11 +190,21 @@ export class Node extends BaseNode implements ServedNode {
     return this.#parts.control.maintenance.finaliser.view;
   }
 
+  convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus> {
+    const { cluster, control, environment } = this.#parts;
+    return collectConvergence(action, timeoutMs, {
+      ...environment,
+      membership: cluster.membership,
+      local: control.maintenance.convergence,
+    });
+  }
+
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]> {
     return this.#parts.control.usage.all(timeoutMs);
   }
 
   showState(): void {
+    this.#parts.control.maintenance.convergence.updateGauges();
     this.#parts.control.gauges.show();
   }
 

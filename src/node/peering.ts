@@ -79,6 +79,7 @@ export class Peering {
         for (const key of missed.keys) maintenance.missed(missed.replica, key);
       },
       onReport: () => reports.own(),
+      onConvergence: (action) => modules.maintenance.convergence.respond(action),
       onUsage: () => modules.usage.respond(),
       onTold: (report) => reports.told(report),
       isVouchedFor: () => resync.isVouchedFor,

@@ -10,6 +10,7 @@ import type { Reports } from "./peers/reports.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../core/usage/usage.ts";
 import type { StorageSpace } from "../ports/storage.ts";
+import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 
 /** What the HTTP layer and the process need from a node, whether it is a member or a coordinator-only node. */
 export interface ServedNode {
@@ -32,6 +33,8 @@ export interface ServedNode {
   member(node: NodeId): MemberView;
   /** How many keys and bytes each member stores. */
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]>;
+  /** Requests from all members whether they are behind. Takes at most 1.5 seconds. */
+  convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus>;
   /** Updates the gauges of the node's state before a scrape. */
   showState(): void;
   /** Resolves when the node has heard enough from its peers to serve clients safely. */

@@ -12,6 +12,8 @@ export interface ConvergenceView {
     readonly total: number;
     readonly repairedKeys: number;
   };
+  /** Since the process started. */
+  readonly repairedKeysTotal: number;
   /** This member has found writes that it missed, and may not have all of them yet. */
   readonly isBehind: boolean;
   readonly peers: readonly PeerConvergence[];

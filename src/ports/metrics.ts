@@ -203,6 +203,18 @@ export const METRICS = {
     help: "GC watermark: older tombstones and expired values can be garbage-collected; it does not advance while a member is down",
     labels: [],
   },
+  replicaBehind: {
+    kind: "gauge",
+    name: "kv_replica_behind",
+    help: "1 while this member is known to lack writes that its peers have",
+    labels: [],
+  },
+  replicaVerified: {
+    kind: "gauge",
+    name: "kv_replica_verified_timestamp_seconds",
+    help: "This member has every write that its peers had at this time; 0 if it was not verified against all of them since it started",
+    labels: [],
+  },
   certificateExpiry: {
     kind: "gauge",
     name: "kv_certificate_expiry_timestamp_seconds",

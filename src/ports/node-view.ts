@@ -10,6 +10,7 @@ import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import type { PeerState } from "./transport.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { CopyEstimate } from "../core/resync/copy-progress.ts";
+import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 
 export type MemberState =
   | PeerState
@@ -118,5 +119,7 @@ export interface NodeView {
   reports(): Promise<readonly PeerReport[]>;
   /** Requests the key counts and sizes of all members. Takes at most 1.5 seconds. */
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]>;
+  /** Requests from all members whether they are behind. Takes at most 1.5 seconds. */
+  convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus>;
   bucket(name: BucketName): BucketProperties | undefined;
 }

@@ -14,11 +14,18 @@ import { examine } from "../status/examine.ts";
 import { relayedStatuses } from "../status/peer-reports.ts";
 import type { EndpointReport, Health } from "../../health/report.ts";
 import { assessHealth } from "../../health/assess.ts";
-import type { ClusterUsage } from "../../client/client.ts";
-import { printUsage, usageIfAvailable } from "../status/usage.ts";
+import type { ClusterUsage, RepairStatus } from "../../client/client.ts";
+import { printConvergence } from "../status/convergence.ts";
+import { ifAvailable, printUsage, usageIfAvailable } from "../status/usage.ts";
 
 interface StatusFlags extends GlobalFlags {
   readonly timeout: number;
+}
+
+/** What one endpoint reports about all members; undefined if it is unavailable. */
+interface Supplements {
+  readonly usage: ClusterUsage | undefined;
+  readonly replicas: RepairStatus | undefined;
 }
 
 export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -28,7 +35,8 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
     .description(
       "Queries every endpoint in -e for its state and the members that it reaches. Prints what is wrong, " +
         "which buckets clients cannot read or write, and what to do. " +
-        "Also prints the estimated keys and size of the largest buckets and of each member. " +
+        "Also prints the estimated keys and size of the largest buckets and of each member, " +
+        "which members are behind, and when each was last verified. " +
         "A member that has been slow for under a minute is reported, but does not fail the check. " +
         "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint responded.",
     )
@@ -49,15 +57,18 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
           endpoints.map((endpoint) => examine(client, endpoint, options)),
         );
         const health = assessHealth(reports, await relayedStatuses(client, reports, options));
-        const endpoint = sizesEndpointOf(reports);
-        const usage =
+        const endpoint = newestEndpointOf(reports);
+        const [usage, replicas] =
           endpoint === undefined
-            ? undefined
-            : await usageIfAvailable(client, { ...options, endpoint });
+            ? []
+            : await Promise.all([
+                usageIfAvailable(client, { ...options, endpoint }),
+                ifAvailable(client.repairStatus({ ...options, endpoint }), options),
+              ]);
         await output.list(
-          { ...health, endpoints: reports, usage },
-          statusLines(reports, health, usage),
-          () => printTable(output, reports, health, usage),
+          { ...health, endpoints: reports, usage, replicas: replicas?.members },
+          statusLines(reports, health, { usage, replicas }),
+          () => printTable(output, reports, health, { usage, replicas }),
         );
         return { healthy: EXIT.ok, unhealthy: EXIT.checkFailed, unreachable: EXIT.unreachable }[
           health.verdict
@@ -66,8 +77,8 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
     );
 }
 
-/** The endpoint to ask for the sizes: one with the newest release, because releases before 0.6.0 do not report them. */
-function sizesEndpointOf(reports: readonly EndpointReport[]): string | undefined {
+/** The endpoint to ask for the supplements: one with the newest release, because earlier ones may not report them. */
+function newestEndpointOf(reports: readonly EndpointReport[]): string | undefined {
   return reports
     .flatMap(({ endpoint, status }) => (status === null ? [] : [{ endpoint, ...status }]))
     .toSorted((a, b) => b.version.localeCompare(a.version, "en", { numeric: true }))[0]?.endpoint;
@@ -77,7 +88,7 @@ async function printTable(
   output: Output,
   reports: readonly EndpointReport[],
   { verdict, summary, problems, notes, transfer }: Health,
-  usage: ClusterUsage | undefined,
+  { usage, replicas }: Supplements,
 ): Promise<void> {
   const head = ["ENDPOINT", "NODE", "STATE", "VERSION", "EPOCH", "REACHES"];
   const rows = reports.map(({ endpoint, state, status }) => {
@@ -90,6 +101,10 @@ async function printTable(
   const { green, red } = output.colors;
   await output.table(head, rows);
   if (usage !== undefined) await printUsage(output, usage);
+  if (replicas !== undefined) {
+    await output.data("\n");
+    await printConvergence(output, replicas);
+  }
   await printProblems(output, problems);
   for (const note of notes) await output.data(`\n${output.plain(note)}\n`);
   const statuses = reports.flatMap(({ status }) => status ?? []);
@@ -105,13 +120,13 @@ async function printTable(
 }
 
 /**
- * `-o jsonl`: one line for each endpoint, problem, note, rebalance and bucket, then one for the sizes and one for
+ * `-o jsonl`: one line for each endpoint, problem, note, rebalance, bucket and replica, then one for the sizes and one for
  * the verdict. `kind` identifies each line.
  */
 function statusLines(
   reports: readonly EndpointReport[],
   { verdict, summary, problems, notes, transfer, effects }: Health,
-  usage: ClusterUsage | undefined,
+  { usage, replicas }: Supplements,
 ): readonly object[] {
   return [
     ...reports.map((report) => ({ kind: "endpoint", ...report })),
@@ -119,6 +134,7 @@ function statusLines(
     ...notes.map((what) => ({ kind: "note", what })),
     ...(transfer === null ? [] : [{ kind: "transfer", what: transfer }]),
     ...effects.map((effect) => ({ kind: "bucket", ...effect })),
+    ...(replicas?.members ?? []).map((member) => ({ kind: "replica", ...member })),
     ...(usage === undefined ? [] : [{ kind: "usage", ...usage }]),
     { kind: "verdict", verdict, summary },
   ];

@@ -9,15 +9,22 @@ const BUCKETS_SHOWN_MAX = 10;
 
 export const USAGE_HEAD = ["KEYS (EST.)", "SIZE (EST.)", "TOMBSTONES (EST.)"] as const;
 
-/** Sizes only supplement a command's output, so a failure, such as an earlier release's 404, just leaves them out. */
-export async function usageIfAvailable(
+export function usageIfAvailable(
   client: KvClient,
   options: RequestOptions & { readonly endpoint?: string },
 ): Promise<ClusterUsage | undefined> {
+  return ifAvailable(client.usage(options), options);
+}
+
+/** For figures that only supplement a command's output: a failure, such as an earlier release's 404, leaves them out. */
+export async function ifAvailable<T>(
+  response: Promise<T>,
+  { signal }: RequestOptions,
+): Promise<T | undefined> {
   try {
-    return await client.usage(options);
+    return await response;
   } catch (error) {
-    options.signal?.throwIfAborted();
+    signal?.throwIfAborted();
     if (error instanceof KvError) return undefined;
     throw error;
   }

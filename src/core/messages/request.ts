@@ -1,4 +1,5 @@
 import type { Durability } from "../buckets/bucket.ts";
+import type { ConvergenceAction } from "../convergence.ts";
 import { copyBytes } from "../encoding/bytes.ts";
 import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
 import type { ByteWriter } from "../encoding/codec.ts";
@@ -89,6 +90,8 @@ export type PeerRequest =
   | { readonly kind: "report" }
   /** Requests the number of keys and bytes that the member stores. */
   | { readonly kind: "usage" }
+  /** Requests whether the member is behind, and may start a repair, on behalf of an operator. */
+  | { readonly kind: "convergence"; readonly action: ConvergenceAction }
   /** These three are sent by coordinator-only nodes. */
   | { readonly kind: "attend"; readonly attendance: CoordinatorHeartbeatMessage }
   | { readonly kind: "missed"; readonly missed: MissedWrites }
@@ -152,6 +155,8 @@ const REQUEST_PEER_REPORT = 0x2d;
 /** Followed by a trace id, a span id, and a request of any other kind. */
 const REQUEST_TRACED = 0x7e;
 const REQUEST_USAGE = 0x35;
+const REQUEST_CONVERGENCE = 0x6a;
+const REQUEST_START_REPAIR = 0x6c;
 const REQUEST_TURN = 0x3c;
 const REQUEST_TREE = 0x59;
 const REQUEST_READ_MANY = 0x41;
@@ -184,6 +189,7 @@ export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: P
     case "missed":
       return encodeMissed(writer, request.missed);
     case "report":
+    case "convergence":
     case "usage":
       return;
     case "tell":
@@ -262,6 +268,8 @@ function kindByte(request: PeerRequest): number {
       return REQUEST_MISSED;
     case "report":
       return REQUEST_REPORT;
+    case "convergence":
+      return request.action === "repair" ? REQUEST_START_REPAIR : REQUEST_CONVERGENCE;
     case "usage":
       return REQUEST_USAGE;
     case "tell":
@@ -299,12 +307,8 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       return { kind: "read", key: lastKey(reader) };
     case REQUEST_DIGEST:
       return { kind: "digest", key: lastKey(reader) };
-    case REQUEST_TIMESTAMP_QUERY: {
-      const key = decodeKey(reader);
-      const idHash = reader.hex(ID_HASH_BYTES) as WriteIdHash;
-      reader.finish();
-      return { kind: "learn", key, idHash };
-    }
+    case REQUEST_TIMESTAMP_QUERY:
+      return decodeTimestampQuery(reader);
     case REQUEST_WRITE_SYNC:
       return decodeWrite(reader, "sync");
     case REQUEST_WRITE_ASYNC:
@@ -344,11 +348,13 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
     case REQUEST_MISSED:
       return { kind: "missed", missed: decodeMissed(reader) };
     case REQUEST_REPORT:
-      reader.finish();
-      return { kind: "report" };
+      return withoutBody(reader, { kind: "report" });
+    case REQUEST_CONVERGENCE:
+      return withoutBody(reader, { kind: "convergence", action: "show" });
+    case REQUEST_START_REPAIR:
+      return withoutBody(reader, { kind: "convergence", action: "repair" });
     case REQUEST_USAGE:
-      reader.finish();
-      return { kind: "usage" };
+      return withoutBody(reader, { kind: "usage" });
     case REQUEST_PEER_REPORT:
       return { kind: "tell", told: decodePeerReport(reader) };
     case REQUEST_SCAN:
@@ -371,6 +377,18 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
     default:
       throw new NewerFormatError(`unknown request kind ${kind}`);
   }
+}
+
+function withoutBody(reader: ByteReader, request: PeerRequest): PeerRequest {
+  reader.finish();
+  return request;
+}
+
+function decodeTimestampQuery(reader: ByteReader): PeerRequest {
+  const key = decodeKey(reader);
+  const idHash = reader.hex(ID_HASH_BYTES) as WriteIdHash;
+  reader.finish();
+  return { kind: "learn", key, idHash };
 }
 
 function decodePromise(reader: ByteReader, purpose: WritePurpose): PeerRequest {

@@ -32,6 +32,8 @@ export const FEATURES = {
   "drain-reports": { since: "0.6.0", sent: "known" },
   /** Requests for the number of keys and bytes that a member stores: `usage/usage.ts`. */
   usage: { since: "0.6.0", sent: "known" },
+  /** Requests to report whether a member is behind, and to start a repair: `convergence.ts`. */
+  convergence: { since: "0.7.0", sent: "known" },
   /** Listings that include the size of each record's values: `withSizes` in `messages/list.ts`. */
   "list-sizes": { since: "0.6.0", sent: "known" },
   /** Reads, timestamp queries and writes of several keys in one request: `messages/key-group.ts`. */

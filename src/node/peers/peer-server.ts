@@ -30,7 +30,7 @@ import type { GroupRequest } from "../../core/messages/key-group.ts";
 import type { MissedWrites } from "../../core/messages/missed-writes.ts";
 import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
 import { decodeRequest } from "../../core/messages/request.ts";
-import type { Envelope, PeerRequest } from "../../core/messages/request.ts";
+import type { Envelope, PeerRequest, ReplicaRequest } from "../../core/messages/request.ts";
 import { encodeTreeResponse } from "../../core/messages/tree.ts";
 import type { TreeRequest, TreeResponse } from "../../core/messages/tree.ts";
 import type { ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
@@ -42,6 +42,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { spanNameOf } from "../../ports/tracing.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { FutureTimestamps } from "../membership/future-timestamps.ts";
+import type { ConvergenceAction } from "../../core/convergence.ts";
 
 interface PeerServerModules {
   readonly clock: Clock;
@@ -52,6 +53,7 @@ interface PeerServerModules {
   readonly onCoordinatorHeartbeat: (attendance: CoordinatorHeartbeatMessage) => HeartbeatResponse;
   readonly onMissed: (missed: MissedWrites) => void;
   readonly onReport: () => ReplicaResponse<Report>;
+  readonly onConvergence: (action: ConvergenceAction) => ReplicaResponse<Report>;
   readonly onUsage: () => ReplicaResponse<Report>;
   readonly onTold: (told: PeerReportMessage) => void;
   /**
@@ -215,6 +217,26 @@ export class PeerServer {
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to), to.span);
       }
       case "heartbeat":
+      case "attend":
+      case "missed":
+      case "report":
+      case "convergence":
+      case "usage":
+      case "tell":
+      case "scan":
+      case "tree":
+      case "document":
+        return this.#dispatchToNode(request, deadline, to);
+    }
+  }
+
+  #dispatchToNode(
+    request: Exclude<PeerRequest, ReplicaRequest>,
+    deadline: Instant,
+    to: Requester,
+  ): void {
+    switch (request.kind) {
+      case "heartbeat":
         return sendState(to, this.#modules.onHeartbeat(request.heartbeat));
       case "attend":
         return sendState(to, this.#modules.onCoordinatorHeartbeat(request.attendance));
@@ -223,6 +245,8 @@ export class PeerServer {
         return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
       case "report":
         return encodedBy(encodeReportResponse, to)(this.#modules.onReport());
+      case "convergence":
+        return encodedBy(encodeReportResponse, to)(this.#modules.onConvergence(request.action));
       case "usage":
         return encodedBy(encodeReportResponse, to)(this.#modules.onUsage());
       case "tell":

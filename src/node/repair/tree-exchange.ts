@@ -61,6 +61,7 @@ export class TreeExchange {
   #next: { readonly at: number; readonly cancel: () => void } | undefined;
   #begunRound = 0;
   #completedRound = 0;
+  #repairedKeysTotal = 0;
   #isDue = false;
   /** There is a reason to expect missed writes, or an operator is waiting. */
   #isUrgent = false;
@@ -91,6 +92,7 @@ export class TreeExchange {
     return {
       state: this.#state,
       completedRound: this.#completedRound,
+      repairedKeysTotal: this.#repairedKeysTotal,
       progress: { ...this.#progress },
       isBehind: peers.some((peer) => this.#ahead.has(peer)),
       peers: peers.map(
@@ -258,6 +260,7 @@ export class TreeExchange {
     this.#charge(differences.length / REPAIR_PACE);
     const failed = await this.#puller.pull(peer, differences);
     const repaired = Math.max(0, differences.filter(({ isNewer }) => isNewer).length - failed);
+    this.#repairedKeysTotal += repaired;
     this.#progress.repairedKeys += repaired;
     this.#streak += repaired;
     return failed === 0;

@@ -118,6 +118,10 @@ export class VirtualNode extends Machine {
     return this.#running.reports;
   }
 
+  convergence(...request: Parameters<Node["convergence"]>): ReturnType<Node["convergence"]> {
+    return this.#running.convergence(...request);
+  }
+
   usage(): ReturnType<Node["usage"]> {
     return this.#running.usage();
   }

@@ -181,7 +181,12 @@ const attend: fc.Arbitrary<PeerRequest> = fc
 const missed: fc.Arbitrary<PeerRequest> = fc
   .record({ replica: nodeId, keys: fc.array(recordKeys, { maxLength: 5 }) })
   .map((it) => ({ kind: "missed", missed: it }));
-const report: fc.Arbitrary<PeerRequest> = fc.constantFrom({ kind: "report" }, { kind: "usage" });
+const report: fc.Arbitrary<PeerRequest> = fc.constantFrom(
+  { kind: "report" },
+  { kind: "usage" },
+  { kind: "convergence", action: "show" },
+  { kind: "convergence", action: "repair" },
+);
 const TREE = { partition: 255, bucket: parseBucketName("a.b-c") };
 const tree: fc.Arbitrary<PeerRequest> = nodeId
   .chain((from) =>
@@ -242,6 +247,7 @@ export function plain({ envelope: around, request }: Message): unknown {
     case "heartbeat":
     case "attend":
     case "report":
+    case "convergence":
     case "usage":
     case "tree":
       return [around, request];

@@ -146,6 +146,7 @@ export function openApi(given: {
           },
         bucket: () => undefined,
         reports: () => Promise.resolve([]),
+        convergence: () => Promise.resolve({ members: [] }),
         usage: () => Promise.resolve([]),
         ...given.view,
         get clusterConfig() {

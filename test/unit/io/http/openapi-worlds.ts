@@ -108,6 +108,7 @@ export async function failing(error: unknown, clockProblem?: string): Promise<Wo
       state: clockProblem === undefined ? (broken as never) : "ready",
       clockProblem,
       clusterId: broken as never,
+      convergence: fail,
       usage: fail,
       bucket: () => defaultBucketProperties(1),
     },

@@ -548,6 +548,15 @@ describe("a real node", () => {
     }
   });
 
+  test("starts a repair and reports it, also while members are down", async () => {
+    for (const id of ["startRepair", "getRepair", "headRepair"]) {
+      await expectAnswer(named(id), 200);
+      await expectAnswer(named(id), 200, { on: lonely });
+    }
+    await expectAnswer(named("startRepair"), 400, { body: '{"bucket": "default"}' });
+    await expectAnswer(named("startRepair"), 413, { body: " ".repeat(17 * 1024) });
+  });
+
   test("makes an upgrade final when all members run the release", async () => {
     const operation = named("finaliseUpgrade");
     const { body } = await expectAnswer(operation, 200);

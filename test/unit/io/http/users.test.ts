@@ -184,6 +184,13 @@ describe("who asks a node with users", () => {
     expect(await ask(token, "GET /v1/buckets/default")).toBe(200);
   });
 
+  test("may see the repair status in any role, but start a repair only as an operator", async () => {
+    const writer = await add("w", "--role", "writer");
+    expect(await ask(writer, "GET /v1/repair")).toBe(200);
+    expect(await ask(writer, "POST /v1/repair")).toBe(403);
+    expect(await ask(await add("o", "--role", "operator"), "POST /v1/repair")).toBe(200);
+  });
+
   test("as a writer writes them, too; as an operator may do anything", async () => {
     expect(await refused(await add("w", "--role", "writer"))).toEqual([
       "GET /v1/kv/carts/k?explain",

@@ -18,6 +18,7 @@ import { showNodes } from "./nodes-route.ts";
 import type { NodesRouteModules } from "./nodes-route.ts";
 import { isListTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
+import { handleRepair } from "./repair-route.ts";
 import { handleUpgrade } from "./upgrade-route.ts";
 import { showUsage } from "./usage-route.ts";
 
@@ -77,6 +78,7 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/debug/activity", methods: ["GET"], handle: showActivity },
   { path: "/v1/debug/state", methods: ["GET"], handle: showDebugState },
   { path: "/v1/usage", methods: READ, handle: showUsage },
+  { path: "/v1/repair", methods: ["GET", "HEAD", "POST"], handle: handleRepair },
   { path: "/livez", methods: READ, handle: livez, isOpen: true },
   { path: "/readyz", methods: READ, handle: readyz, isOpen: true },
   { path: "/metrics", methods: READ, handle: metrics },

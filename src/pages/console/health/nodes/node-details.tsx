@@ -1,16 +1,30 @@
+import type { RepairStatus } from "../../../../core/convergence.ts";
+import { convergenceCells, convergenceReasons } from "../../../../health/convergence/text.ts";
 import { bytesText, usageCells } from "../../../../health/usage-text.ts";
 import type { ProcessView } from "../../../../ports/node-view.ts";
 import { Card } from "../../../parts/card.tsx";
 import { spanText } from "../../keys/value/format.ts";
 import { nodes } from "../../node/nodes.ts";
 import { UsageCaveats } from "../../node/usage-caveats.tsx";
+import { usePolled } from "../../node/use-polled.ts";
 import { useUsage } from "../../node/use-usage.ts";
 
-const COLUMNS = ["Address", "Uptime", "Memory", "Disk free", "Keys (est.)", "Size (est.)"];
+const COLUMNS = [
+  "Address",
+  "Uptime",
+  "Memory",
+  "Disk free",
+  "Keys (est.)",
+  "Size (est.)",
+  "Data",
+  "Last verified",
+];
 
 /** Each node's process, disk and stored data. */
 export function NodeDetails() {
   const usage = useUsage();
+  const replicas = usePolled<RepairStatus>("v1/repair")?.members ?? [];
+  const reasons = convergenceReasons(replicas);
   const reports = nodes.value?.nodes;
   if (reports === undefined) return null;
   return (
@@ -29,7 +43,8 @@ export function NodeDetails() {
           <tbody>
             {reports.map(({ node, process }) => {
               const [keys, size] = usageCells(usage?.nodes.find((one) => one.node === node));
-              const cells = [...processCells(process), keys, size];
+              const replica = replicas.find((one) => one.node === node);
+              const cells = [...processCells(process), keys, size, ...convergenceCells(replica)];
               return (
                 <tr key={node}>
                   <th scope="row">{node}</th>
@@ -45,6 +60,7 @@ export function NodeDetails() {
         </table>
       </div>
       <UsageCaveats usage={usage} />
+      {reasons.length > 0 && <p class="small soft">{reasons.join(" ")}</p>}
     </Card>
   );
 }

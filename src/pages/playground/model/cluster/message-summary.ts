@@ -78,6 +78,7 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
     case "missed":
     case "report":
     case "usage":
+    case "convergence":
     case "tell":
     case "tree":
     case "turn":
@@ -125,6 +126,7 @@ function responseOf(
     case "missed":
     case "report":
     case "usage":
+    case "convergence":
     case "scan":
     case "tell":
     case "tree":

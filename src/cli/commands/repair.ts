@@ -1,0 +1,98 @@
+import type { Command } from "commander";
+import type { RepairStatus } from "../../core/convergence.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import { isEarlier } from "../../core/releases/release.ts";
+import type { ActionWrapper } from "../action-wrapper.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { wholeNumber } from "../key-options.ts";
+import type { KvCommand } from "../kv-command.ts";
+import { openClient } from "../open-client.ts";
+import type { Output } from "../output/output.ts";
+import { givenTimeout } from "../settings/apply.ts";
+import { endpointsOf } from "../settings/global-flags.ts";
+import type { GlobalFlags } from "../settings/global-flags.ts";
+import type { Shell } from "../shell.ts";
+import { printConvergence } from "../status/convergence.ts";
+import { queryStatuses } from "../status/wait-for-rebalance.ts";
+import { repairAndWait, repairedText } from "../status/wait-for-repair.ts";
+
+const ADVICE = "`kv status` shows what is wrong. Fix that, then run `kv repair` again.";
+
+interface RepairFlags extends GlobalFlags {
+  readonly wait?: boolean;
+}
+
+export function addRepair(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+  program
+    .command("repair")
+    .summary("compare and repair all replicas now")
+    .description(
+      "For operators: every member compares its Merkle trees with its peers now, and fetches the writes that it " +
+        "has missed. Exit code 0: all members have started or, with --wait, are verified. 9: some member has " +
+        "not, as printed. To repair a single key, use `kv key repair`.",
+    )
+    .option("--wait", "print the progress until the repair has ended")
+    .option("--timeout <MS>", "stop waiting after this long; the repair continues", wholeNumber)
+    .examples("kv repair", "kv repair --wait", "kv repair --wait --timeout 600000 -o json")
+    .action(
+      wrapAction(async (output, _flags: unknown, self: Command) => {
+        const flags = self.optsWithGlobals<RepairFlags>();
+        const { signal } = shell;
+        const timeoutMs = givenTimeout(self);
+        const deadline = performance.now() + (timeoutMs ?? Infinity);
+        const endpoints = await supportingEndpoints(flags, signal);
+        await using client = await openClient({ ...flags, endpoints: endpoints.join() });
+        if (flags.wait === true) {
+          await showResult(output, await repairAndWait(client, output, { deadline, signal }));
+        } else await showStart(output, await client.startRepair({ signal, timeoutMs }));
+        return EXIT.ok;
+      }),
+    );
+}
+
+/** The endpoints whose release has the route. If none responds, all of them, so that the request reports why. */
+async function supportingEndpoints(
+  flags: GlobalFlags,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  await using client = await openClient(flags);
+  const endpoints = endpointsOf(flags);
+  const found = await Promise.all(endpoints.map((one) => queryStatuses(client, [one], signal)));
+  if (found.flat().length === 0) return endpoints;
+  const { since } = FEATURES.convergence;
+  const supporting = endpoints.filter((_, at) =>
+    found[at]?.some(({ version }) => !isEarlier(version, since)),
+  );
+  if (supporting.length > 0) return supporting;
+  throw new CliError(
+    EXIT.conflict,
+    `\`kv repair\` needs release ${since}, but the nodes that responded run an earlier one`,
+    "Upgrade them first. Until then, anti-entropy repairs replicas in the background.",
+  );
+}
+
+async function showStart(output: Output, status: RepairStatus): Promise<void> {
+  await output.list(status, status.members, () => Promise.resolve());
+  const failed = status.members.filter(({ repair }) => repair === null);
+  if (failed.length > 0) {
+    const who = failed.map(({ node, reason }) => `${node} (${reason})`).join(", ");
+    throw new CliError(EXIT.checkFailed, `the repair did not start on ${who}`, ADVICE);
+  }
+  await output.note(
+    "the repair has started on all members; `kv status` shows when each is verified",
+  );
+}
+
+async function showResult(output: Output, status: RepairStatus): Promise<void> {
+  const { members } = status;
+  await output.list(status, members, () => printConvergence(output, status));
+  const repaired = repairedText(
+    members.reduce((sum, { repair }) => sum + (repair?.repairedKeys ?? 0), 0),
+  );
+  const failed = members.filter(({ state }) => state !== "verified").map(({ node }) => node);
+  if (failed.length > 0) {
+    const message = `the repair is incomplete: ${failed.join(", ")} could not be verified; ${repaired}`;
+    throw new CliError(EXIT.checkFailed, message, ADVICE);
+  }
+  await output.note(`all members are verified; ${repaired}`);
+}

@@ -1,0 +1,99 @@
+import type { ConvergenceAction, MemberConvergence } from "../../core/convergence.ts";
+import { utf8 } from "../../core/encoding/bytes.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { Report } from "../../core/messages/report.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { ConvergenceView } from "../../ports/convergence.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { TreeExchange } from "../repair/tree-exchange.ts";
+
+const NOT_VERIFIED = {
+  unknown: "not compared yet",
+  unreachable: "unreachable",
+  unsupported: "earlier release",
+  incomplete: "comparison incomplete",
+} as const;
+
+interface LocalConvergenceModules {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  /** Why this member lacks data that a comparison of trees does not cover; undefined if it lacks none. */
+  readonly knownGap: () => string | undefined;
+  readonly startScrub: () => void;
+  readonly telemetry: Telemetry;
+  readonly treeExchange: Pick<TreeExchange, "runNow" | "view">;
+}
+
+/** Reports whether this member has all writes of its peers, and starts a repair on an operator's request. */
+export class LocalConvergence {
+  readonly #modules: LocalConvergenceModules;
+  #requestedRound: number | undefined;
+  #repairedBeforeRequest = 0;
+
+  constructor(modules: LocalConvergenceModules) {
+    this.#modules = modules;
+  }
+
+  handle(action: ConvergenceAction): MemberConvergence {
+    if (action === "repair") this.#startRepair();
+    const { clock, self, treeExchange } = this.#modules;
+    const { view } = treeExchange;
+    const verifiedAtMs = this.#verifiedAtMs(view);
+    const repairedKeys = view.repairedKeysTotal - this.#repairedBeforeRequest;
+    const round = this.#requestedRound;
+    return {
+      node: self,
+      ...this.#stateOf(view),
+      verifiedAgoMs: verifiedAtMs === 0 ? null : Math.round(clock.wallMs() - verifiedAtMs),
+      repair:
+        round === undefined
+          ? null
+          : { running: view.completedRound < round, ...view.progress, repairedKeys },
+    };
+  }
+
+  /** Handles a peer's request. */
+  respond(action: ConvergenceAction): ReplicaResponse<Report> {
+    return { kind: "ok", value: utf8(JSON.stringify(this.handle(action))) };
+  }
+
+  updateGauges(): void {
+    const { metrics } = this.#modules.telemetry;
+    const { view } = this.#modules.treeExchange;
+    metrics.replicaBehind.with().set(this.#stateOf(view).state === "behind" ? 1 : 0);
+    metrics.replicaVerified.with().set(this.#verifiedAtMs(view) / 1_000);
+  }
+
+  #startRepair(): void {
+    const { startScrub, telemetry, treeExchange } = this.#modules;
+    telemetry.log.info({}, "an operator requested a repair");
+    // Only the scrub reaches a peer without Merkle trees.
+    if (treeExchange.view.peers.some(({ result }) => result === "unsupported")) startScrub();
+    this.#repairedBeforeRequest = treeExchange.view.repairedKeysTotal;
+    this.#requestedRound = treeExchange.runNow();
+  }
+
+  /** 0 if a peer was never verified. A member without peers has nothing to miss. */
+  #verifiedAtMs({ peers }: ConvergenceView): number {
+    return Math.min(this.#modules.clock.wallMs(), ...peers.map((peer) => peer.verifiedAtMs ?? 0));
+  }
+
+  #stateOf({
+    isBehind,
+    peers,
+    state,
+  }: ConvergenceView): Pick<MemberConvergence, "reason" | "state"> {
+    const gap = this.#modules.knownGap();
+    if (gap !== undefined) return { state: "behind", reason: gap };
+    if (isBehind) return { state: "behind", reason: "it lacks writes that its peers have" };
+    const missing = peers.flatMap(({ id, result }) =>
+      result === "verified" ? [] : `${id} (${NOT_VERIFIED[result]})`,
+    );
+    if (missing.length === 0) return { state: "verified", reason: null };
+    if (state === "building")
+      return { state: "unverified", reason: "it is building its Merkle trees" };
+    const cause = state === "disabled" ? "; anti-entropy is disabled" : "";
+    return { state: "unverified", reason: `not verified against ${missing.join(", ")}${cause}` };
+  }
+}

@@ -1,0 +1,101 @@
+import { expect, onTestFinished, test } from "vitest";
+import type { MemberConvergence } from "../../../../src/core/convergence.ts";
+import { startStubNode } from "../../../support/fakes/stub-node.ts";
+import { statusOf } from "../../../support/processes/cluster-status.ts";
+import { kv } from "../../../support/processes/shell.ts";
+
+const ENDED = { running: false, done: 8, total: 8, repairedKeys: 3 };
+const DONE: MemberConvergence = {
+  node: "n1",
+  state: "verified",
+  reason: null,
+  verifiedAgoMs: 2_000,
+  repair: ENDED,
+};
+const RUNNING: MemberConvergence = { ...DONE, repair: { ...ENDED, running: true, done: 2 } };
+const BEHIND: MemberConvergence = { ...DONE, state: "behind", reason: "it is resyncing" };
+const DOWN: MemberConvergence = {
+  node: "n1",
+  state: "unknown",
+  reason: "it is unreachable",
+  verifiedAgoMs: null,
+  repair: null,
+};
+
+type Reports = readonly (readonly MemberConvergence[])[];
+
+/** A node whose `/v1/repair` returns these reports in turn, and then repeats the last. */
+async function endpoint(reports: Reports, version = "0.7.0"): Promise<string> {
+  let next = 0;
+  const node = await startStubNode(({ target }) => {
+    if (target.startsWith("/v1/usage")) return { status: 404 };
+    const body = target.startsWith("/v1/repair")
+      ? { members: reports[next++] ?? reports.at(-1) }
+      : statusOf("n1", { version });
+    return {
+      status: 200,
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(body),
+    };
+  });
+  onTestFinished(() => node.close());
+  return `http://${node.address}`;
+}
+
+async function repair(reports: Reports, ...flags: string[]): ReturnType<typeof kv> {
+  return kv(["repair", "-e", await endpoint(reports), ...flags]);
+}
+
+test("--wait prints the progress, outlasts a missed poll, and exits with 0", async () => {
+  const { exitCode, stderr } = await repair([[RUNNING], [DOWN], [DONE]], "--wait");
+  expect(stderr).toContain("repairing: n1 25% (3 keys repaired)");
+  expect(stderr).toContain("all members are verified");
+  expect(exitCode).toBe(0);
+});
+
+test("--wait repeats an incomplete repair, and adds up the repaired keys", async () => {
+  const { exitCode, stderr } = await repair([[BEHIND], [DONE]], "--wait");
+  expect(stderr).toContain("all members are verified; 6 keys repaired");
+  expect(exitCode).toBe(0);
+});
+
+test.each<[string, Reports]>([
+  ["stays behind", [[RUNNING], [BEHIND]]],
+  ["restarts", [[RUNNING], [{ ...DONE, repair: null }]]],
+  ["joins meanwhile", [[{ ...RUNNING, node: "n2" }], [DONE, { ...DONE, node: "n2" }]]],
+  [
+    "misses the request and reports an earlier repair",
+    [
+      [DOWN, { ...RUNNING, node: "n2" }],
+      [DONE, { ...DONE, node: "n2" }],
+    ],
+  ],
+])("--wait exits with 9 if a member %s", async (_, reports) => {
+  const { exitCode, stderr } = await repair(reports, "--wait");
+  expect(stderr).toContain("incomplete: n1 could not be verified");
+  expect(exitCode).toBe(9);
+});
+
+test("--timeout ends the wait with exit code 6", async () => {
+  const { exitCode, stderr } = await repair([[RUNNING]], "--wait", "--timeout", "1");
+  expect(stderr).toContain("The repair continues");
+  expect(exitCode).toBe(6);
+});
+
+test("without --wait, the exit code says whether all members have started", async () => {
+  expect((await repair([[RUNNING]])).exitCode).toBe(0);
+  const { exitCode, stderr } = await repair([[DOWN]]);
+  expect(stderr).toContain("did not start on n1 (it is unreachable)");
+  expect(exitCode).toBe(9);
+});
+
+test("endpoints of release 0.6.0 are skipped, and named as the cause if there is no other", async () => {
+  const former = await endpoint([], "0.6.0");
+  expect((await kv(["repair", "-e", former])).stderr).toContain("needs release 0.7.0");
+  expect((await kv(["repair", "-e", `${former},${await endpoint([[RUNNING]])}`])).exitCode).toBe(0);
+});
+
+test("kv status shows which replica is behind, why, and when it was last verified", async () => {
+  const { stdout } = await kv(["status", "-e", await endpoint([[BEHIND]])]);
+  expect(stdout.toString()).toMatch(/n1 +behind +2 s ago\nn1: it is resyncing\./);
+});

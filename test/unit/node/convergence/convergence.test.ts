@@ -1,0 +1,89 @@
+import { expect, test } from "vitest";
+import type { MemberConvergence } from "../../../../src/core/convergence.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+
+/** Without hints and background rounds, only a requested repair changes a replica. */
+const options = { antiEntropyKeysPerSecond: 0 };
+
+async function repaired(
+  cluster: VirtualCluster,
+  via = cluster.node(1),
+): Promise<readonly MemberConvergence[]> {
+  let { members } = await cluster.run(via.convergence("repair"));
+  for (let poll = 0; members.some(({ repair }) => repair?.running === true); poll++) {
+    expect(poll).toBeLessThan(100);
+    await cluster.time.advance(200);
+    ({ members } = await cluster.run(via.convergence("show")));
+  }
+  return members;
+}
+
+function states(members: readonly MemberConvergence[]): string {
+  return members.map(({ state }) => state).join(" ");
+}
+
+async function missWrite(cluster: VirtualCluster): Promise<void> {
+  await cluster.run(cluster.node(3).stop());
+  await cluster.run(cluster.node(1).put("k", "v"));
+  await cluster.run(cluster.node(3).start());
+  await cluster.connected();
+  await cluster.time.advance(2_000);
+  expect(cluster.differing(["k"])).toEqual(["k"]);
+}
+
+test.each(["lww", "siblings", "strong"] as const)(
+  "a repair copies a missed write and verifies all members (%s)",
+  async (mode) => {
+    const cluster = await VirtualCluster.open({ options, bucket: { mode } });
+    await missWrite(cluster);
+    const node = cluster.node(3);
+    const { members } = await cluster.run(node.convergence("show"));
+    expect(members[2]).toMatchObject({ state: "unverified", verifiedAgoMs: null, repair: null });
+    const begunMs = node.clock.wallMs();
+    expect(states(await repaired(cluster))).toBe("verified verified verified");
+    expect(cluster.differing(["k"])).toEqual([]);
+    node.showState();
+    expect(node.telemetry.gauge("replicaBehind")).toBe(0);
+    expect(node.telemetry.gauge("replicaVerified")).toBeGreaterThanOrEqual(begunMs / 1_000);
+  },
+);
+
+test("a member that cannot store a missed write is behind", async () => {
+  const cluster = await VirtualCluster.open({ options });
+  await missWrite(cluster);
+  const node = cluster.node(3);
+  node.disk.capacityBytes -= node.disk.freeBytes;
+  await cluster.time.advance(10_000);
+  expect(states(await repaired(cluster))).toBe("verified verified behind");
+  node.showState();
+  expect(node.telemetry.gauge("replicaBehind")).toBe(1);
+});
+
+test("with a dead member nobody is verified, although an earlier repair succeeded", async () => {
+  const cluster = await VirtualCluster.open({ options });
+  await repaired(cluster);
+  cluster.node(3).kill();
+  await cluster.time.advance(5_000);
+  const members = await repaired(cluster);
+  expect(states(members)).toBe("unverified unverified unknown");
+  expect(members[0]?.reason).toContain("n3 (unreachable)");
+  expect(members[0]?.verifiedAgoMs).toBeGreaterThanOrEqual(5_000);
+});
+
+test("a member without the feature is not sent the request, and is unknown", async () => {
+  const cluster = await VirtualCluster.open({ options });
+  cluster.node(3).pretence = { features: [] };
+  await missWrite(cluster);
+  const members = await repaired(cluster);
+  expect(states(members)).toBe("unverified unverified unknown");
+  expect(members[2]?.reason).toContain("does not report or start repairs");
+});
+
+test.each([1, 3])("a coordinator-only node relays a repair to %i members", async (nodes) => {
+  const cluster = await VirtualCluster.open({ nodes, options });
+  await cluster.final();
+  const members = await repaired(cluster, await cluster.coordinator());
+  expect(members).toMatchObject(
+    Array.from({ length: nodes }, () => ({ state: "verified", repair: { running: false } })),
+  );
+});
