@@ -17,6 +17,8 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 /** systemd rates exposure from 0 to 100. A network service with a JIT compiler cannot get much below this. */
 const EXPOSURE_MAX = 15;
+/** The minimum, which gives LevelDB a write buffer of 4 MiB. */
+const STORAGE_MEMORY_BYTES = 16 * 1024 * 1024;
 /** More than LevelDB's write buffer, so that it writes tables too. */
 const LARGE_VALUES = 24;
 
@@ -132,6 +134,7 @@ async function environment(folder: string): Promise<NodeJS.ProcessEnv> {
     KV_LISTEN: `127.0.0.1:${client}`,
     KV_PEER_LISTEN: `localhost:${peer}`,
     KV_PEERS: `n1=localhost:${peer}`,
+    KV_STORAGE_MEMORY_BYTES: String(STORAGE_MEMORY_BYTES),
   };
 }
 

@@ -23,6 +23,8 @@ import type { RunOptions } from "./run-options.ts";
 
 /** Short, so that a resync after data loss starts soon. */
 const REQUEST_TIMEOUT_MAX_MS = 5_000;
+/** The minimum, so that a short run writes and compacts tables. Without a table, `bit-rot` has nothing to corrupt. */
+const STORAGE_MEMORY_BYTES = 16 * 1024 * 1024;
 const WHOLE_MS_MAX = 60_000;
 const WHOLE_POLL_MS = 100;
 const ASK_TIMEOUT_MS = 1_000;
@@ -92,7 +94,11 @@ async function open(
     nodes: members.length,
     joiners: ids.length - members.length,
     coordinators: passingIds.length,
-    nodeOptions: { requestTimeoutMaxMs: String(REQUEST_TIMEOUT_MAX_MS) },
+    nodeOptions: {
+      requestTimeoutMaxMs: String(REQUEST_TIMEOUT_MAX_MS),
+      // Releases before 0.7.0 reject this option.
+      ...(releases === undefined && { storageMemoryBytes: String(STORAGE_MEMORY_BYTES) }),
+    },
     mutant: options.mutant,
     main: releases && ((id) => releases.next(id)),
     execArgv: clocks.execArgv,
