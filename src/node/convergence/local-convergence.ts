@@ -90,9 +90,10 @@ export class LocalConvergence {
     const missing = peers.flatMap(({ id, result }) =>
       result === "verified" ? [] : `${id} (${NOT_VERIFIED[result]})`,
     );
-    if (missing.length === 0) return { state: "verified", reason: null };
-    if (state === "building")
+    // Earlier results may rest on a tree that has since been discarded as wrong.
+    if (state === "building" && peers.length > 0)
       return { state: "unverified", reason: "it is building its Merkle trees" };
+    if (missing.length === 0) return { state: "verified", reason: null };
     const cause = state === "disabled" ? "; anti-entropy is disabled" : "";
     return { state: "unverified", reason: `not verified against ${missing.join(", ")}${cause}` };
   }

@@ -68,9 +68,14 @@ export class TreeReader {
   /** As in `TreeResponse`. */
   partitionHashes(peer: NodeId): ReadonlyMap<number, number | undefined> {
     const hashes = new Map<number, number | undefined>();
+    const { buckets } = this.#modules.clusterConfig();
+    // Buckets with the same N have the same replicas.
+    const onePerN = [...new Map([...buckets].map(([name, { n }]) => [n, name])).values()];
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       const trees = this.treesOf(partition);
       if (trees?.size === 0) continue;
+      // An unavailable partition must not fail the exchanges of peers that do not replicate it.
+      if (!onePerN.some((bucket) => this.isShared(peer, { partition, bucket }))) continue;
       const hash = trees && this.#sharedHash(peer, partition, trees);
       if (hash !== 0) hashes.set(partition, hash);
     }

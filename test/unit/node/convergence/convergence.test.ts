@@ -1,5 +1,6 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import type { MemberConvergence } from "../../../../src/core/convergence.ts";
+import { TreeStore } from "../../../../src/node/store/trees/tree-store.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 /** Without hints and background rounds, only a requested repair changes a replica. */
@@ -86,4 +87,31 @@ test.each([1, 3])("a coordinator-only node relays a repair to %i members", async
   expect(members).toMatchObject(
     Array.from({ length: nodes }, () => ({ state: "verified", repair: { running: false } })),
   );
+});
+
+/** One member's trees of partition 0 are stale after `invalidate`, and are never rebuilt. */
+async function withoutTreeBuilder(
+  nodes: number,
+): Promise<{ cluster: VirtualCluster; invalidate: () => void }> {
+  const watch = vi.spyOn(TreeStore.prototype, "watch").mockReturnValue();
+  onTestFinished(() => watch.mockRestore());
+  const cluster = await VirtualCluster.open({ nodes, options });
+  const [trees] = watch.mock.contexts as TreeStore[];
+  return { cluster, invalidate: () => trees?.invalidate(0) };
+}
+
+test("a stale partition does not affect members that do not replicate it", async () => {
+  const { cluster, invalidate } = await withoutTreeBuilder(5);
+  invalidate();
+  const verified = (await repaired(cluster)).filter(({ state }) => state === "verified");
+  expect(verified.length).toBeGreaterThanOrEqual(2);
+});
+
+test("a member that has discarded a tree is no longer verified, nor are its replicas after a repair", async () => {
+  const { cluster, invalidate } = await withoutTreeBuilder(3);
+  await repaired(cluster);
+  invalidate();
+  const { members } = await cluster.run(cluster.node(1).convergence("show"));
+  expect(members.map(({ reason }) => reason)).toContain("it is building its Merkle trees");
+  expect(states(await repaired(cluster))).toBe("unverified unverified unverified");
 });

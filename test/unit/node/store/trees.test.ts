@@ -165,3 +165,19 @@ test("the scrub finds a tree that does not match the records, and only that one"
   await bench.time.advance(3_601_000);
   expect([bench.telemetry.count("treeMismatches"), treeOf(bench)?.keys]).toEqual([1, 2]);
 });
+
+test("an indexed tree that grows to 4,096 segments is exact after a crash", async () => {
+  const bench = await open();
+  for (const key of KEYS) bench.write(writeOf(key, "v"));
+  await bench.time.advance(2_000);
+  expect(treeOf(bench)?.segmentCount).toBe(256);
+  // Only the count triggers growth, and storing that many keys would be slow.
+  treeOf(bench)?.update(0, 0, 65_536);
+  purge(bench, KEY);
+  await bench.time.advance(2_000);
+  bench.write(writeOf(OTHER, "changed", 2));
+  await bench.settle();
+  const tree = treeOf(await open(bench.disk));
+  expect([tree?.segmentCount, tree?.keys]).toEqual([4_096, KEYS.length - 1]);
+  expect(await wrongTrees(bench.disk)).toEqual([]);
+});
