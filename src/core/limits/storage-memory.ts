@@ -5,10 +5,16 @@ export interface StorageMemory {
   /** LevelDB holds two write buffers while it writes one of them to a table. */
   readonly writeBufferBytes: number;
   readonly blockCacheBytes: number;
+  readonly keyFilterBytes: number;
 }
 
 /** Divides `--storage-memory-bytes`. An eighth is left for the indexes of open tables. */
 export function divideStorageMemory(bytes: number): StorageMemory {
-  const eighth = Math.floor(bytes / 8);
-  return { recordCacheBytes: 2 * eighth, writeBufferBytes: 2 * eighth, blockCacheBytes: eighth };
+  const sixteenth = Math.floor(bytes / 16);
+  return {
+    recordCacheBytes: 4 * sixteenth,
+    writeBufferBytes: 4 * sixteenth,
+    blockCacheBytes: sixteenth,
+    keyFilterBytes: sixteenth,
+  };
 }

@@ -6,6 +6,8 @@ const MiB = 1024 * 1024;
 const WRITE_BUFFER_BYTES_MIN = 4 * MiB;
 /** A start after a crash replays up to two write buffers from the log. */
 const WRITE_BUFFER_BYTES_MAX = 128 * MiB;
+/** A larger filter gains little from 32-bit hashes. */
+const KEY_FILTER_BYTES_MAX = 1024 * MiB;
 /**
  * The size of a large compaction, in write buffers: 12 tables of level 0, or 25 half-size tables of other levels. Its
  * input is deleted only when its output is complete.
@@ -23,6 +25,7 @@ export interface LevelOptions {
   readonly writeBufferSize: number;
   readonly maxFileSize: number;
   readonly cacheSize: number;
+  readonly keyFilterBytes: number;
 }
 
 /**
@@ -33,7 +36,8 @@ export function levelOptions(
   { storageMemoryBytes = STORAGE_MEMORY_BYTES, diskFreeBytesMin = 0 }: StorageLimits,
   diskBytes: number,
 ): LevelOptions {
-  const { writeBufferBytes, blockCacheBytes } = divideStorageMemory(storageMemoryBytes);
+  const { writeBufferBytes, blockCacheBytes, keyFilterBytes } =
+    divideStorageMemory(storageMemoryBytes);
   const headroom = diskFreeBytesMin > 0 ? diskFreeBytesMin : diskBytes * WATERMARK_FRACTION;
   const allowed = Math.min(writeBufferBytes, headroom / HEADROOM_BUFFERS, WRITE_BUFFER_BYTES_MAX);
   const writeBufferSize = Math.max(WRITE_BUFFER_BYTES_MIN, Math.floor(allowed / MiB) * MiB);
@@ -41,5 +45,6 @@ export function levelOptions(
     writeBufferSize,
     maxFileSize: writeBufferSize / 2,
     cacheSize: blockCacheBytes,
+    keyFilterBytes: Math.min(keyFilterBytes, KEY_FILTER_BYTES_MAX),
   };
 }

@@ -16,13 +16,15 @@ import type {
 } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { systemClock } from "../system-clock.ts";
+import { KeyFilter } from "./key-filter.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
 import { COMPACTION_BUFFERS, HEADROOM_BUFFERS, levelOptions } from "./level-options.ts";
-import type { StorageLimits } from "./level-options.ts";
+import type { LevelOptions, StorageLimits } from "./level-options.ts";
 import { parseLevelStats } from "./level-stats.ts";
 import type { LevelStats } from "./level-stats.ts";
 import { RangeCompactor } from "./range-compactor.ts";
+import type { KeyRange } from "./range-compactor.ts";
 import { WriteThrottle } from "./write-throttle.ts";
 import { makePrivateFolder } from "../files/private-folder.ts";
 import { sizeOfFiles } from "../files/size-of-files.ts";
@@ -65,6 +67,7 @@ export class LevelStorage implements Storage {
   readonly #writeBufferBytes: number;
   readonly #throttle: WriteThrottle;
   readonly #compactor: RangeCompactor;
+  readonly #filter: KeyFilter;
   #stats = parseLevelStats("");
   #hasFailedWrite = false;
   #reopening: Promise<void> | undefined;
@@ -73,21 +76,23 @@ export class LevelStorage implements Storage {
   private constructor(
     path: string,
     db: Level<Uint8Array, Uint8Array>,
-    writeBufferBytes: number,
+    { writeBufferSize, keyFilterBytes }: LevelOptions,
     { clock = systemClock, telemetry }: LevelStorageModules,
   ) {
     this.#path = path;
     this.#db = db;
-    this.#writeBufferBytes = writeBufferBytes;
+    this.#writeBufferBytes = writeBufferSize;
     const stalled = telemetry?.metrics.writeStall.with();
     this.#throttle = new WriteThrottle({
       clock,
       level0Tables: () => this.stats().level0Tables,
       onStall: (ms) => stalled?.add(ms / 1_000),
     });
+    const sizeOf = ({ start, end }: KeyRange): Promise<number> => db.approximateSize(start, end);
+    this.#filter = new KeyFilter(keyFilterBytes, { storage: this, sizeOf });
     this.#compactor = new RangeCompactor({
       clock,
-      sizeOf: ({ start, end }) => db.approximateSize(start, end),
+      sizeOf,
       canCompact: () => this.#canCompact(),
       compact: ({ start, end }) => db.compactRange(start, end),
       onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),
@@ -115,7 +120,7 @@ export class LevelStorage implements Storage {
         await db.close();
         throw error;
       });
-      return new LevelStorage(path, db, options.writeBufferSize, modules);
+      return new LevelStorage(path, db, options, modules);
     } catch (error) {
       const cause = storageError(error);
       const code = isLocked(error) ? "directory-in-use" : ENDING_CODES[cause.kind];
@@ -149,7 +154,15 @@ export class LevelStorage implements Storage {
   async getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
     if (this.#reopening !== undefined) await this.#reopened();
     try {
-      return await this.#db.getMany([...keys]);
+      const wanted = keys.filter((key) => this.#filter.mayHave(key));
+      const values: readonly (Uint8Array | undefined)[] = await this.#db.getMany(wanted);
+      let next = 0;
+      return keys.map((key) => {
+        if (key !== wanted[next]) return undefined;
+        const value = values[next++];
+        if (value === undefined) this.#filter.missed(key);
+        return value;
+      });
     } catch (error) {
       throw storageError(error);
     }
@@ -185,7 +198,10 @@ export class LevelStorage implements Storage {
       const batch = this.#db.batch();
       for (const { key, value } of writes) {
         if (value === undefined) batch.del(key);
-        else batch.put(key, value);
+        else {
+          this.#filter.add(key);
+          batch.put(key, value);
+        }
       }
       await this.#throttle.run(sizeOfBatch(writes), () => batch.write({ sync }));
       this.#compactor.written(writes);
@@ -240,7 +256,7 @@ export class LevelStorage implements Storage {
   }
 
   async close(): Promise<void> {
-    await this.#compactor.stop();
+    await Promise.all([this.#compactor.stop(), this.#filter.stop()]);
     await this.#reopened();
     await this.#db.close();
   }
