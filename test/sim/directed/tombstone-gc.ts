@@ -92,24 +92,37 @@ export const FORGETTING: readonly Schedule[] = [
   {
     name: "a delete that was not synced is on the disk before the others forget it",
     catches: ["floor-before-the-disk"],
-    play: async () => {
-      const stage = await Stage.open({ options: SOON });
-      const { cluster, a, b, c, key } = stage;
-      await cluster.run(stage.put(b, key, "value", { w: 3 }));
-      await cluster.run(stage.delete(c, key, { w: 3, durability: "async" }));
-      const deletedAt = a.clock.wallMs();
-      a.disk.rotateLog();
-      const isPassed = (): boolean =>
-        cluster.nodes.every(
-          ({ telemetry }) => 1_000 * (telemetry.gauge("floor") ?? 0) >= deletedAt,
-        );
-      await stage.until(isPassed, "Every member's watermark has passed the delete.");
-      a.losePower();
-      await cluster.run(a.start());
-      await cluster.connected();
-      await stage.advance(5_000);
-      await expectGone(stage);
-      return stage.end();
-    },
+    play: () => losePowerAfterWatermark("cluster"),
+  },
+  {
+    name: "an unsynced delete is on a member's disk as soon as its own watermark has passed it",
+    catches: ["floor-before-the-disk"],
+    play: () => losePowerAfterWatermark("local"),
   },
 ];
+
+/** A member loses power as soon as this GC watermark has passed a delete without fsync. */
+async function losePowerAfterWatermark(
+  watermark: "cluster" | "local",
+): ReturnType<Schedule["play"]> {
+  const stage = await Stage.open({ options: SOON });
+  const { cluster, a, b, c, key } = stage;
+  await cluster.run(stage.put(b, key, "value", { w: 3 }));
+  const stored = (): string | undefined => a.disk.get(addressOf(key))?.join();
+  const value = stored();
+  await cluster.run(stage.delete(c, key, { w: 3, durability: "async" }));
+  const deletedAt = a.clock.wallMs();
+  a.disk.rotateLog();
+  const members = watermark === "local" ? [a] : cluster.nodes;
+  const isPassed = (): boolean =>
+    members.every(({ telemetry }) => 1_000 * (telemetry.gauge("floor") ?? 0) >= deletedAt);
+  await stage.until(isPassed, `The ${watermark} watermark has passed the delete.`);
+  a.losePower();
+  await cluster.run(a.start());
+  // A repair may hide the loss from clients while the peers still have the tombstone.
+  stage.expect(stored() !== value, "The delete has survived the power loss.");
+  await cluster.connected();
+  await stage.advance(5_000);
+  await expectGone(stage);
+  return stage.end();
+}

@@ -240,6 +240,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: Strike) => void>> = {
     const at = rng.below(rotten.byteLength);
     rotten[at] = (rotten[at] ?? 0) ^ (1 << rng.below(8));
     rotting.disk.rot(key, rotten);
+    world.bitRot.push({ member: rotting.id, key });
   },
   "slow-node"({ world, rng, machine, later }) {
     const ms = rng.fraction() * SLOW_NODE_MS_MAX;

@@ -2,12 +2,12 @@ import { wrongTrees } from "../../support/virtual/stored-trees.ts";
 import type { World } from "../world/world.ts";
 
 /** After all faults of a run, each member's stored Merkle trees match its records or are marked as stale. */
-export async function checkTrees({ liveness, now, scenario }: World): Promise<void> {
-  // Bit rot changes records without a commit, and a run ends before the scrub checks the trees.
-  if (scenario.faults.includes("bit-rot")) return;
+export async function checkTrees({ bitRot, liveness, now }: World): Promise<void> {
   for (const { disk, id, isFormer } of now.members) {
     if (isFormer) continue;
-    for (const tree of await wrongTrees(disk)) {
+    // Bit rot changes records without a commit, and a run ends before the scrub checks the trees.
+    const corrupted = bitRot.filter(({ member }) => member === id).map(({ key }) => key);
+    for (const tree of await wrongTrees(disk, corrupted)) {
       liveness.violation(id, [], () => `Its Merkle tree ${tree} does not match its records.`);
     }
   }

@@ -81,6 +81,8 @@ export class World {
   readonly forgotten = new Forgotten();
   /** Keys whose causal context is full. */
   readonly crowdedKeys = new Set<string>();
+  /** The storage keys of the records and separate values that bit rot has changed. */
+  readonly bitRot: { readonly member: NodeId; readonly key: Uint8Array }[] = [];
   /** The configuration as if all machines were initial members. */
   readonly #all: ClusterConfig;
   readonly #groupStates = new GroupStates(this.sometimes);

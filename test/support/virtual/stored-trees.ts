@@ -1,7 +1,11 @@
 import { hex } from "../../../src/core/encoding/bytes.ts";
 import { MerkleTree, slotOf } from "../../../src/core/merkle/merkle-tree.ts";
 import { indexKey } from "../../../src/core/merkle/segment-index.ts";
-import { bucketOfRecordKey, partitionOfRecordKey } from "../../../src/core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  isRecordKey,
+  partitionOfRecordKey,
+} from "../../../src/core/record-key.ts";
 import type { Forest } from "../../../src/node/store/trees/partition-trees.ts";
 import { loadForest } from "../../../src/node/store/trees/tree-journal.ts";
 import { hashRecords } from "../../../src/node/store/trees/tree-scan.ts";
@@ -15,8 +19,14 @@ function storedForest(all: Entries): Promise<Forest> {
   return loadForest({ scan: async () => page, batch: async () => {} });
 }
 
-/** The trees, as `partition/bucket`, that a node would trust although they or their index contradict its records. */
-export async function wrongTrees(disk: MemoryDisk): Promise<readonly string[]> {
+/**
+ * The trees, as `partition/bucket`, that a node would trust although they or their index contradict its records.
+ * @param corrupted storage keys of records or separate values, whose trees are exempt
+ */
+export async function wrongTrees(
+  disk: MemoryDisk,
+  corrupted: readonly Uint8Array[] = [],
+): Promise<readonly string[]> {
   const all = disk.entries();
   const forest = await storedForest(all);
   const index = new Set(withPrefix(all, "i").map(({ key }) => hex(key)));
@@ -35,6 +45,10 @@ export async function wrongTrees(disk: MemoryDisk): Promise<readonly string[]> {
       const left = tree.differences(new MerkleTree(tree.segmentCount));
       if (tree.keys > 0 || left.length > 0) wrong.add(`${partition}/${bucket}`);
     }
+  }
+  for (const stored of corrupted) {
+    const key = isRecordKey(stored) ? stored : stored.subarray(1);
+    if (isRecordKey(key)) wrong.delete(`${partitionOfRecordKey(key)}/${bucketOfRecordKey(key)}`);
   }
   return [...wrong];
 }
