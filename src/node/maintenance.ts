@@ -96,7 +96,7 @@ export class Maintenance {
       tombstoneGc,
     });
     this.treeExchange = createTreeExchange(options, modules);
-    this.#treeBuilder = createTreeBuilder(modules);
+    this.#treeBuilder = createTreeBuilder(modules, this.treeExchange);
     this.#treeCheck = new TreeCheck(options, { clock, rng, store, telemetry });
     this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
     this.enrolment = new VoterEnrolment({
@@ -214,15 +214,14 @@ function createTreeExchange(
   });
 }
 
-function createTreeBuilder({
-  clock,
-  ownership,
-  store,
-  telemetry,
-}: MaintenanceModules): TreeBuilder {
+function createTreeBuilder(
+  { clock, ownership, store, telemetry }: MaintenanceModules,
+  treeExchange: TreeExchange,
+): TreeBuilder {
   const { inboundTransfers, resync } = ownership;
   const isCopying = (): boolean => !resync.isFullyInSync || !inboundTransfers.isFullyInSync;
-  return new TreeBuilder({ clock, isCopying, store, telemetry });
+  const onRebuilt = (): void => treeExchange.onRebuilt();
+  return new TreeBuilder({ clock, isCopying, onRebuilt, store, telemetry });
 }
 
 function createDamageRepair(

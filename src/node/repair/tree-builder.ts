@@ -15,11 +15,17 @@ import { scanTrees, TREE_PAGE } from "../store/trees/tree-scan.ts";
 const START_AFTER_MS = 100;
 const RETRY_MS = 5_000;
 const PAUSE_MS_MAX = 1_000;
+/** The limit of the delay between two rebuilds of a partition, which starts at `RETRY_MS` and doubles. */
+const BACKOFF_MS_MAX = 300_000;
+/** The delay is reset if the trees have stayed valid for this long after it. */
+const BACKOFF_RESET_MS = 60_000;
 
 interface TreeBuilderModules {
   readonly clock: Clock;
   /** Whether partitions are being copied to this node. Maintaining their index meanwhile would slow the copy down. */
   readonly isCopying: () => boolean;
+  /** Called when partitions that were stale can be compared again. */
+  readonly onRebuilt: () => void;
   readonly store: Pick<Store, "commits" | "space" | "storage" | "trees">;
   readonly telemetry: Telemetry;
 }
@@ -28,6 +34,9 @@ interface TreeBuilderModules {
 export class TreeBuilder {
   readonly #modules: TreeBuilderModules;
   readonly #pauses: Pauses;
+  /** By partition. */
+  readonly #backoffs = new Map<number, { readonly delayMs: number; readonly until: Instant }>();
+  #hasRebuilt = false;
   #running: Promise<void> | undefined;
   #resumedAt: Instant = 0;
 
@@ -51,15 +60,18 @@ export class TreeBuilder {
   }
 
   async #run(): Promise<void> {
-    const { store, telemetry } = this.#modules;
+    const { onRebuilt, store, telemetry } = this.#modules;
     do {
       await this.#pauses.pause(START_AFTER_MS);
+      let isComplete = false;
       try {
-        if (!(await this.#buildAll())) await this.#pauses.pause(RETRY_MS);
+        isComplete = await this.#buildAll();
       } catch (error) {
         telemetry.log.warn({ err: error }, "could not build a Merkle tree; will retry");
-        await this.#pauses.pause(RETRY_MS);
       }
+      if (this.#hasRebuilt) onRebuilt();
+      this.#hasRebuilt = false;
+      if (!isComplete) await this.#pauses.pause(RETRY_MS);
     } while (!this.#pauses.ended && store.trees.unbuilt.length > 0);
     this.#running = undefined;
   }
@@ -72,7 +84,8 @@ export class TreeBuilder {
     this.#resumedAt = clock.now();
     for (const partition of trees.unbuilt) {
       if (this.#pauses.ended || !space.admits("repair")) return false;
-      if (trees.of(partition) === undefined) await this.#rebuild(partition);
+      if (trees.of(partition) === undefined && !(await this.#rebuildWithBackoff(partition)))
+        isComplete = false;
       const overfull = [...(trees.of(partition) ?? [])].filter(([, tree]) => tree.isOverfull);
       for (const [bucket, tree] of overfull) {
         if (isCopying() || space.readOnly) isComplete = false;
@@ -81,6 +94,21 @@ export class TreeBuilder {
     }
     if (trees.hasUnsaved) await commits.put({ kind: "local", writes: [] });
     return isComplete;
+  }
+
+  /**
+   * Each repair of a quarantined record makes its partition stale again, and one bad disk block holds many records.
+   * @returns false if the rebuild was postponed.
+   */
+  async #rebuildWithBackoff(partition: number): Promise<boolean> {
+    const { clock } = this.#modules;
+    const last = this.#backoffs.get(partition);
+    const isRecent = last !== undefined && clock.now() < last.until + BACKOFF_RESET_MS;
+    if (isRecent && clock.now() < last.until) return false;
+    await this.#rebuild(partition);
+    const delayMs = isRecent ? Math.min(2 * last.delayMs, BACKOFF_MS_MAX) : RETRY_MS;
+    this.#backoffs.set(partition, { delayMs, until: clock.now() + delayMs });
+    return true;
   }
 
   /** Gives every bucket a tree of one segment, because its number of keys is not known yet. */
@@ -95,7 +123,10 @@ export class TreeBuilder {
         segmentCountOf: () => 1,
         isEnded: () => this.#pauses.ended,
         onPage: () => this.#finishPage([]),
-        onDone: (built) => store.trees.install(partition, built),
+        onDone: (built) => {
+          store.trees.install(partition, built);
+          this.#hasRebuilt = true;
+        },
       },
       store,
     );

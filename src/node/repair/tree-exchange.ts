@@ -108,6 +108,15 @@ export class TreeExchange {
     this.#schedule(SETTLE_MS);
   }
 
+  /** Schedules a round here and, once no tree is stale, on the peers. Their retries may have backed off for minutes. */
+  onRebuilt(): void {
+    if (!this.#isEnabled || this.#pauses.ended) return;
+    this.wake();
+    for (const peer of this.#others()) {
+      if (this.#modules.replicas.isConnected(peer)) void this.notifyBehind(peer);
+    }
+  }
+
   /** Starts a round now, or after the running one. @returns its number */
   runNow(): number {
     const round = this.#begunRound + 1;
@@ -122,7 +131,7 @@ export class TreeExchange {
     this.#next?.cancel();
   }
 
-  /** Reports to a peer that it has missed writes. @returns whether it will pull them. */
+  /** Reports to a peer that it may have missed writes. @returns whether it will pull them. */
   async notifyBehind(peer: NodeId): Promise<boolean> {
     if (!this.#modules.replicas.knows(peer, "merkle-trees") || this.#state === "building")
       return false;

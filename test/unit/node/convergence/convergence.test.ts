@@ -2,6 +2,8 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import type { MemberConvergence } from "../../../../src/core/convergence.ts";
 import { TreeStore } from "../../../../src/node/store/trees/tree-store.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import { keysOfPartitionZero } from "../support.ts";
 
 /** Without hints and background rounds, only a requested repair changes a replica. */
 const options = { antiEntropyKeysPerSecond: 0 };
@@ -89,15 +91,20 @@ test.each([1, 3])("a coordinator-only node relays a repair to %i members", async
   );
 });
 
-/** One member's trees of partition 0 are stale after `invalidate`, and are never rebuilt. */
+/** One member's trees of partition 0 are stale after `invalidate`, and are not rebuilt until `build`. */
 async function withoutTreeBuilder(
   nodes: number,
-): Promise<{ cluster: VirtualCluster; invalidate: () => void }> {
+  nodeOptions: VirtualClusterOptions["options"] = options,
+): Promise<{ cluster: VirtualCluster; invalidate: () => void; build: () => void }> {
   const watch = vi.spyOn(TreeStore.prototype, "watch").mockReturnValue();
   onTestFinished(() => watch.mockRestore());
-  const cluster = await VirtualCluster.open({ nodes, options });
+  const cluster = await VirtualCluster.open({ nodes, options: nodeOptions });
   const [trees] = watch.mock.contexts as TreeStore[];
-  return { cluster, invalidate: () => trees?.invalidate(0) };
+  return {
+    cluster,
+    invalidate: () => trees?.invalidate(0),
+    build: () => watch.mock.calls[0]?.[0](),
+  };
 }
 
 test("a stale partition does not affect members that do not replicate it", async () => {
@@ -114,4 +121,19 @@ test("a member that has discarded a tree is no longer verified, nor are its repl
   const { members } = await cluster.run(cluster.node(1).convergence("show"));
   expect(members.map(({ reason }) => reason)).toContain("it is building its Merkle trees");
   expect(states(await repaired(cluster))).toBe("unverified unverified unverified");
+});
+
+test("after a long rebuild, the member and its peers are verified within seconds", async () => {
+  const { cluster, invalidate, build } = await withoutTreeBuilder(3, {
+    antiEntropyKeysPerSecond: 1_000,
+    antiEntropyEveryMs: 600_000,
+  });
+  await cluster.run(cluster.node(1).put(keysOfPartitionZero(1).join(), "v"));
+  invalidate();
+  expect(states(await repaired(cluster))).toBe("unverified unverified unverified");
+  await cluster.time.advance(80_000);
+  build();
+  await cluster.time.advance(3_000);
+  const { members } = await cluster.run(cluster.node(1).convergence("show"));
+  expect(states(members)).toBe("verified verified verified");
 });

@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { MerkleTree, slotOf } from "../../../../src/core/merkle/merkle-tree.ts";
 import { recordHash } from "../../../../src/core/merkle/record-hash.ts";
@@ -21,6 +21,7 @@ async function open(disk = new MemoryDisk()): Promise<ReplicaBench> {
   const modules = {
     clock: time.clock(),
     isCopying: () => false,
+    onRebuilt: () => {},
     rng: new SeededRng(1),
     store,
     telemetry,
@@ -180,4 +181,32 @@ test("an indexed tree that grows to 4,096 segments is exact after a crash", asyn
   const tree = treeOf(await open(bench.disk));
   expect([tree?.segmentCount, tree?.keys]).toEqual([4_096, KEYS.length - 1]);
   expect(await wrongTrees(bench.disk)).toEqual([]);
+});
+
+test("100 corrupt records that are repaired over 50 s cost at most 5 rebuilds", async () => {
+  const bench = await withOneKey();
+  const scans = vi.spyOn(bench.store.trees, "observe");
+  const repair = async (key: string): Promise<void> => {
+    bench.rot(key);
+    bench.prove(key, writeOf(key, "v").record);
+    await bench.time.advance(500);
+  };
+  for (const key of KEYS.slice(2, 102)) await repair(key);
+  await bench.time.advance(50_000);
+  expect(scans.mock.calls.length).toBeLessThanOrEqual(5);
+  expect(treeOf(bench)?.keys).toBe(101);
+  expect(await wrongTrees(bench.disk)).toEqual([]);
+
+  // The backoff starts again after a quiet period.
+  await bench.time.advance(600_000);
+  for (const key of KEYS.slice(102, 104)) await repair(key);
+  await bench.time.advance(6_000);
+  expect(treeOf(bench)?.keys).toBe(103);
+});
+
+test("the simulator's check exempts only the tree of a corrupted record", async () => {
+  const bench = await withOneKey();
+  bench.rot(KEY);
+  expect(await wrongTrees(bench.disk, [addressOf(KEY)])).toEqual([]);
+  expect(await wrongTrees(bench.disk, [addressOf("elsewhere")])).toEqual([`0/${DEFAULT_BUCKET}`]);
 });
