@@ -1293,11 +1293,11 @@ paths:
     post:
       operationId: startRepair
       tags: [operators]
-      summary: Make every member compare and repair its replicas now
+      summary: Make every member fetch the writes that it has missed
       description: |
         Requires the role `operator`, and is safe to repeat. The members whose `repair` is not null in the response have
         started. The repair has succeeded if all have started, and GET later shows each of them as `verified` with
-        `repair.running` false.
+        `repair.running` false. It compares Merkle trees, so it does not detect bit rot.
       responses:
         "200": { $ref: "#/components/responses/Repair" }
         "400": { $ref: "#/components/responses/Problem400" }

@@ -663,7 +663,7 @@ export class KvClient implements AsyncDisposable {
     });
   }
 
-  /** Makes all members compare and repair their replicas in the background. `repair` repairs a single key. */
+  /** Makes all members fetch missed writes in the background. It does not detect bit rot. `repair` repairs a single key. */
   async startRepair(options: RequestOptions = {}): Promise<RepairStatus> {
     return this.#idempotent(START_REPAIR, options);
   }

@@ -25,11 +25,12 @@ interface RepairFlags extends GlobalFlags {
 export function addRepair(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   program
     .command("repair")
-    .summary("compare and repair all replicas now")
+    .summary("make all members fetch missed writes now")
     .description(
       "For operators: every member compares its Merkle trees with its peers now, and fetches the writes that it " +
         "has missed. Exit code 0: all members have started or, with --wait, are verified. 9: some member has " +
-        "not, as printed. To repair a single key, use `kv key repair`.",
+        "not, as printed. It does not detect bit rot, which the background scrub finds. " +
+        "To repair a single key, use `kv key repair`.",
     )
     .option("--wait", "print the progress until the repair has ended")
     .option("--timeout <MS>", "stop waiting after this long; the repair continues", wholeNumber)
