@@ -76,5 +76,7 @@ test.each([
     table[Math.min(...positions.filter((at) => at > 0)) + offset] = 0x7f;
   });
   const filter = await filterAfterMisses(storage);
-  expect([...STORED.map(({ key }) => key), ...ABSENT].every((key) => filter.mayHave(key))).toBe(true);
+  expect([...STORED.map(({ key }) => key), ...ABSENT].every((key) => filter.mayHave(key))).toBe(
+    true,
+  );
 });

@@ -11,7 +11,7 @@ import { diesCompacting } from "./level-child.ts";
 import { ENDING_CODES, storageError } from "./level-errors.ts";
 import { levelOptions } from "./level-options.ts";
 import type { StorageLimits } from "./level-options.ts";
-import { diskBytesAt, LevelStorage } from "./level-storage.ts";
+import { diskUsageAt, LevelStorage } from "./level-storage.ts";
 import { sizeOfFiles } from "../files/size-of-files.ts";
 import { closeToOthers, makePrivateFolder } from "../files/private-folder.ts";
 import { syncDirectory } from "../files/sync-directory.ts";
@@ -173,7 +173,7 @@ async function crashesLevelDb(
     {},
     "the last run ended during a compaction; testing the compaction in a child process first",
   );
-  return diesCompacting(path, levelOptions(limits, await diskBytesAt(path)));
+  return diesCompacting(path, levelOptions(limits, await diskUsageAt(path)));
 }
 
 /** Makes the next start salvage the database before it uses it. */

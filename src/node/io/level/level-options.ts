@@ -16,6 +16,19 @@ export const COMPACTION_BUFFERS = 13;
 /** The free space to keep, in write buffers. Repairs may use three quarters of it, and a compaction must still fit. */
 export const HEADROOM_BUFFERS = 64;
 
+/** LevelDB makes one system call per block that it writes, and keeps one index entry per block in memory. */
+const BLOCK_BYTES = 16 * 1024;
+/** LevelDB keeps 990 tables open. With this many at the start, the database can double before it must reopen any. */
+const TABLES_WANTED = 500;
+/** Below the 10 MiB that level 1 holds. */
+const TABLE_BYTES_MIN = 8 * MiB;
+
+export interface DiskUsage {
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+  readonly databaseBytes: number;
+}
+
 export interface StorageLimits {
   readonly storageMemoryBytes?: number;
   readonly diskFreeBytesMin?: number | undefined;
@@ -24,6 +37,7 @@ export interface StorageLimits {
 export interface LevelOptions {
   readonly writeBufferSize: number;
   readonly maxFileSize: number;
+  readonly blockSize: number;
   readonly cacheSize: number;
   readonly keyFilterBytes: number;
 }
@@ -34,16 +48,21 @@ export interface LevelOptions {
  */
 export function levelOptions(
   { storageMemoryBytes = STORAGE_MEMORY_BYTES, diskFreeBytesMin = 0 }: StorageLimits,
-  diskBytes: number,
+  { totalBytes, freeBytes, databaseBytes }: DiskUsage,
 ): LevelOptions {
   const { writeBufferBytes, blockCacheBytes, keyFilterBytes } =
     divideStorageMemory(storageMemoryBytes);
-  const headroom = diskFreeBytesMin > 0 ? diskFreeBytesMin : diskBytes * WATERMARK_FRACTION;
+  // The default watermark follows the buffer, and must not make a node read-only that starts with little free space.
+  const defaultHeadroom = Math.min(totalBytes * WATERMARK_FRACTION, freeBytes / 2);
+  const headroom = diskFreeBytesMin > 0 ? diskFreeBytesMin : defaultHeadroom;
   const allowed = Math.min(writeBufferBytes, headroom / HEADROOM_BUFFERS, WRITE_BUFFER_BYTES_MAX);
   const writeBufferSize = Math.max(WRITE_BUFFER_BYTES_MIN, Math.floor(allowed / MiB) * MiB);
+  // Small tables make LevelDB collect four buffers in level 0 and merge them together, instead of one at a time.
+  const tableBytes = Math.max(TABLE_BYTES_MIN, Math.ceil(databaseBytes / TABLES_WANTED));
   return {
     writeBufferSize,
-    maxFileSize: writeBufferSize / 2,
+    maxFileSize: Math.min(tableBytes, writeBufferSize / 2),
+    blockSize: BLOCK_BYTES,
     cacheSize: blockCacheBytes,
     keyFilterBytes: Math.min(keyFilterBytes, KEY_FILTER_BYTES_MAX),
   };

@@ -20,7 +20,7 @@ import { KeyFilter } from "./key-filter.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
 import { COMPACTION_BUFFERS, HEADROOM_BUFFERS, levelOptions } from "./level-options.ts";
-import type { LevelOptions, StorageLimits } from "./level-options.ts";
+import type { DiskUsage, LevelOptions, StorageLimits } from "./level-options.ts";
 import { parseLevelStats } from "./level-stats.ts";
 import type { LevelStats } from "./level-stats.ts";
 import { RangeCompactor } from "./range-compactor.ts";
@@ -108,7 +108,7 @@ export class LevelStorage implements Storage {
     try {
       await makePrivateFolder(path);
       await checkCurrentFile(path);
-      const options = levelOptions(limits, await diskBytesAt(path));
+      const options = levelOptions(limits, await diskUsageAt(path));
       const db = new Level<Uint8Array, Uint8Array>(path, {
         ...options,
         keyEncoding: "buffer",
@@ -310,12 +310,10 @@ export class LevelStorage implements Storage {
   }
 }
 
-/** 0 if the file system does not report its size, which selects the smallest buffers. */
-export function diskBytesAt(path: string): Promise<number> {
-  return statfs(path).then(
-    (disk) => spaceOf(disk).totalBytes,
-    () => 0,
-  );
+export async function diskUsageAt(path: string): Promise<DiskUsage> {
+  // A file system that does not report its size gets the smallest buffers.
+  const space = await statfs(path).then(spaceOf, () => ({ totalBytes: 0, freeBytes: 0 }));
+  return { ...space, databaseBytes: await sizeOfFiles(path, await readdir(path)) };
 }
 
 async function logsIn(path: string): Promise<readonly string[]> {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { levelOptions } from "../../../../src/node/io/level/level-options.ts";
+import { HEADROOM_BUFFERS, levelOptions } from "../../../../src/node/io/level/level-options.ts";
 
 const MiB = 1024 * 1024;
 const GiB = 1024 * MiB;
@@ -13,5 +13,23 @@ test.each([
   [{ diskFreeBytesMin: 512 * MiB }, 100, 8],
   [{ diskFreeBytesMin: 0 }, 100, 64],
 ])("with %j on a disk of %i GiB, the write buffer has %i MiB", (limits, disk, buffer) => {
-  expect(levelOptions(limits, disk * GiB).writeBufferSize).toBe(buffer * MiB);
+  const empty = { totalBytes: disk * GiB, freeBytes: disk * GiB, databaseBytes: 0 };
+  expect(levelOptions(limits, empty).writeBufferSize).toBe(buffer * MiB);
+});
+
+test.each([300, 1_000, 4_000])(
+  "a large node that starts with %i MiB free stays above its default watermark",
+  (free) => {
+    const disk = { totalBytes: 100 * GiB, freeBytes: free * MiB, databaseBytes: 90 * GiB };
+    expect(HEADROOM_BUFFERS * levelOptions({}, disk).writeBufferSize).toBeLessThan(disk.freeBytes);
+  },
+);
+
+test.each([
+  [0, 8],
+  [8_000, 16],
+  [100_000, 32],
+])("a database of %i MiB gets tables of %i MiB", (database, table) => {
+  const disk = { totalBytes: 500 * GiB, freeBytes: 300 * GiB, databaseBytes: database * MiB };
+  expect(levelOptions({}, disk).maxFileSize).toBe(table * MiB);
 });
