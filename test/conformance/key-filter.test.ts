@@ -6,44 +6,48 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { compareBytes } from "../../src/core/encoding/bytes.ts";
 import { KeyFilter } from "../../src/node/io/level/key-filter.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
+import type { StorageWrite } from "../../src/ports/storage.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { addressOf, keysOfPartitionZero, writeOf } from "../unit/node/support.ts";
 
 const NAMES = keysOfPartitionZero(400);
 const ABSENT = NAMES.slice(300).map((name) => addressOf(name));
-/** More than one page. Random values keep LevelDB from compressing the blocks. */
+/** Random values keep LevelDB from compressing the blocks. */
 const STORED = NAMES.slice(0, 300)
   .map((name) => writeOf(name, randomBytes(900).toString("base64")))
   .map(({ key, record }) => ({ key, value: record.bytes }))
   .toSorted((a, b) => compareBytes(a.key, b.key));
 
-async function restarted(corrupt?: (table: Buffer) => void): Promise<LevelStorage> {
+async function storedIn(
+  writes: readonly StorageWrite[],
+  corrupt?: (table: Buffer) => void,
+): Promise<string> {
   const path = temporaryFolder();
   const first = await LevelStorage.open(path);
-  await first.batch(STORED, { sync: false });
+  await first.batch(writes, { sync: false });
   await first.flush();
   await first.close();
   const file = join(path, (await readdir(path)).find((name) => name.endsWith(".ldb")) ?? "");
   const table = await readFile(file);
   corrupt?.(table);
   await writeFile(file, table);
-  const storage = await LevelStorage.open(path);
-  onTestFinished(() => storage.close());
-  return storage;
+  return path;
 }
 
-async function filterAfterMisses(storage: LevelStorage, partitionBytes = 0): Promise<KeyFilter> {
-  const filter = new KeyFilter(1024 * 1024, {
-    storage,
-    sizeOf: () => Promise.resolve(partitionBytes),
-  });
+async function filterAfterMisses(path: string, partitionBytes = 0): Promise<KeyFilter> {
+  const db = new Level<Uint8Array, Uint8Array>(path, { keyEncoding: "buffer" });
+  await db.open();
+  onTestFinished(() => db.close());
+  db.approximateSize = () => Promise.resolve(partitionBytes);
+  const filter = new KeyFilter(1024 * 1024, db);
   for (const key of ABSENT) filter.missed(key);
   await filter.idle();
   return filter;
 }
 
 test("after many misses, absent keys skip LevelDB, and old and new keys are still found", async () => {
-  const storage = await restarted();
+  const storage = await LevelStorage.open(await storedIn(STORED));
+  onTestFinished(() => storage.close());
   const lookups = vi.spyOn(Level.prototype, "getMany");
   onTestFinished(() => lookups.mockRestore());
   await expect
@@ -62,21 +66,27 @@ test("after many misses, absent keys skip LevelDB, and old and new keys are stil
 });
 
 test("a few misses do not cause a scan of a large partition", async () => {
-  const filter = await filterAfterMisses(await restarted(), 100e6);
+  const filter = await filterAfterMisses(await storedIn(STORED), 100e6);
   expect(ABSENT.every((key) => filter.mayHave(key))).toBe(true);
 });
 
 test.each([
-  ["after its partition", 1],
-  ["at the end of its partition", 3],
-])("a corrupt key that sorts %s hides no intact key", async (_, offset) => {
-  const storage = await restarted((table) => {
-    // Only the first key of a block is stored in full.
+  ["record", "after its partition", 1, 0x7f],
+  ["record", "at the end of its partition", 3, 0x7f],
+  ["record", "at the start of its partition", 3, 0x01],
+  ["deletion marker", "after its partition", 1, 0x7f],
+  ["deletion marker", "at the end of its partition", 3, 0x7f],
+])("a %s whose corrupt key sorts %s hides no intact key", async (kind, _, offset, byte) => {
+  const writes = STORED.map(({ key, value }, at) => ({
+    key,
+    value: kind !== "record" && at >= 100 && at < 150 ? undefined : value,
+  }));
+  const path = await storedIn(writes, (table) => {
+    // Only every 16th key of a block is stored in full, and the keys after it share its prefix.
     const positions = STORED.slice(100).map(({ key }) => table.indexOf(key));
-    table[Math.min(...positions.filter((at) => at > 0)) + offset] = 0x7f;
+    table[Math.min(...positions.filter((at) => at > 0)) + offset] = byte;
   });
-  const filter = await filterAfterMisses(storage);
-  expect([...STORED.map(({ key }) => key), ...ABSENT].every((key) => filter.mayHave(key))).toBe(
-    true,
-  );
+  const filter = await filterAfterMisses(path);
+  const intact = [...STORED.slice(0, 100), ...STORED.slice(150)];
+  expect(intact.filter(({ key }) => !filter.mayHave(key))).toHaveLength(0);
 });

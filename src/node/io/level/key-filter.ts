@@ -1,22 +1,15 @@
-import { compareBytes } from "../../../core/encoding/bytes.ts";
+import type { KeyIteratorOptions, Level } from "level";
 import { hash32, mix32 } from "../../../core/encoding/hash.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../core/record-key.ts";
-import { decodeMetadataRecord } from "../../../core/version/metadata-record.ts";
-import type { Storage } from "../../../ports/storage.ts";
 import type { KeyRange } from "./range-compactor.ts";
 
 /** LevelDB compacts a table after one wasted lookup per this many bytes of it. A scan of that much costs far less. */
 const BYTES_PER_MISS = 16 * 1024;
 const MISSES_PER_CHECK = 32;
-const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
-const END_OF_KEYS = Uint8Array.of(0xff);
+const KEYS_AT_ONCE = 1_000;
 
-interface KeyFilterModules {
-  readonly storage: Pick<Storage, "scan" | "scanKeys">;
-  /** The size of the range in tables. */
-  readonly sizeOf: (range: KeyRange) => Promise<number>;
-}
+type Database = Level<Uint8Array, Uint8Array>;
 
 /**
  * A Bloom filter of the record keys, which saves the read before the first write of a key. LevelDB has filters of its
@@ -26,7 +19,7 @@ interface KeyFilterModules {
  * which happens when lookups of absent keys have cost more than the scan. An overfull filter only saves fewer reads.
  */
 export class KeyFilter {
-  readonly #modules: KeyFilterModules;
+  readonly #db: Database;
   /** All bits of a key are in one word, so that it costs one cache miss. */
   readonly #words: Int32Array;
   readonly #isComplete = new Uint8Array(PARTITION_COUNT);
@@ -35,9 +28,9 @@ export class KeyFilter {
   #running: Promise<void> | undefined;
   #isStopped = false;
 
-  constructor(bytes: number, modules: KeyFilterModules) {
+  constructor(bytes: number, db: Database) {
     this.#words = new Int32Array(Math.ceil(bytes / Int32Array.BYTES_PER_ELEMENT));
-    this.#modules = modules;
+    this.#db = db;
   }
 
   /** Call this before the key is written. */
@@ -86,36 +79,45 @@ export class KeyFilter {
 
   async #scanIfDue(partition: number): Promise<boolean> {
     const range = { start: recordKeyPrefix(partition), end: recordKeyPrefix(partition + 1) };
-    const bytes = await this.#modules.sizeOf(range);
+    const bytes = await this.#db.approximateSize(range.start, range.end);
     if ((this.#misses[partition] ?? 0) * BYTES_PER_MISS < bytes) return false;
     this.#misses[partition] = 0;
     return this.#addStored(range);
   }
 
   /**
-   * A corrupt key can make an iterator skip intact ones, so this verifies each record's checksum.
+   * A corrupt key, even that of a deletion marker, can make an iterator silently skip intact keys. It skips different
+   * ones in the other direction, so both must find the same keys.
    * @returns whether all keys of the range were added
    */
   async #addStored({ start, end }: KeyRange): Promise<boolean> {
-    let after = start;
-    while (!this.#isStopped) {
-      const page = await this.#modules.storage.scan({ after, before: end }, PAGE);
-      if (page.damaged) return false;
-      for (const { key, value } of page.entries) {
-        if (!isRecordKey(key) || decodeMetadataRecord(key, value).kind === "damaged") return false;
-        this.add(key);
-        after = key;
-      }
-      // A corrupt key that sorts after the range also ends a scan. A seek to the range's end finds another key then.
-      if (page.ended)
-        return compareBytes(await this.#keyAfter(after), await this.#keyAfter(end)) === 0;
+    const snapshot = this.#db.snapshot();
+    try {
+      const range = { gt: start, lt: end, snapshot };
+      const forward = await this.#addAll(range);
+      return forward === (await this.#addAll({ ...range, reverse: true })) && !this.#isStopped;
+    } finally {
+      await snapshot.close();
     }
-    return false;
   }
 
-  async #keyAfter(after: Uint8Array): Promise<Uint8Array> {
-    const { keys } = await this.#modules.storage.scanKeys({ after, before: END_OF_KEYS }, 1);
-    return keys[0] ?? END_OF_KEYS;
+  /** @returns a checksum of the keys that does not depend on their order */
+  async #addAll(range: KeyIteratorOptions<Uint8Array>): Promise<number> {
+    const iterator = this.#db.keys(range);
+    let checksum = 0;
+    try {
+      while (!this.#isStopped) {
+        const keys = await iterator.nextv(KEYS_AT_ONCE);
+        if (keys.length === 0) break;
+        for (const key of keys) {
+          this.add(key);
+          checksum = (checksum + hash32(key)) | 0;
+        }
+      }
+      return checksum;
+    } finally {
+      await iterator.close();
+    }
   }
 }
 

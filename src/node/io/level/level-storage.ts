@@ -24,7 +24,6 @@ import type { DiskUsage, LevelOptions, StorageLimits } from "./level-options.ts"
 import { parseLevelStats } from "./level-stats.ts";
 import type { LevelStats } from "./level-stats.ts";
 import { RangeCompactor } from "./range-compactor.ts";
-import type { KeyRange } from "./range-compactor.ts";
 import { WriteThrottle } from "./write-throttle.ts";
 import { makePrivateFolder } from "../files/private-folder.ts";
 import { sizeOfFiles } from "../files/size-of-files.ts";
@@ -88,11 +87,10 @@ export class LevelStorage implements Storage {
       level0Tables: () => this.stats().level0Tables,
       onStall: (ms) => stalled?.add(ms / 1_000),
     });
-    const sizeOf = ({ start, end }: KeyRange): Promise<number> => db.approximateSize(start, end);
-    this.#filter = new KeyFilter(keyFilterBytes, { storage: this, sizeOf });
+    this.#filter = new KeyFilter(keyFilterBytes, db);
     this.#compactor = new RangeCompactor({
       clock,
-      sizeOf,
+      sizeOf: ({ start, end }) => db.approximateSize(start, end),
       canCompact: () => this.#canCompact(),
       compact: ({ start, end }) => db.compactRange(start, end),
       onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),
@@ -279,6 +277,7 @@ export class LevelStorage implements Storage {
       await this.#checkCapacity();
       await this.#db.close();
       await this.#db.open();
+      await syncDirectory(this.#path);
       this.#hasFailedWrite = false;
     } catch (error) {
       throw storageError(error);
