@@ -49,7 +49,11 @@ export class LocalConvergence {
       repair:
         round === undefined
           ? null
-          : { running: view.completedRound < round, ...view.progress, repairedKeys },
+          : {
+              running: view.completedRound < round || view.state === "building",
+              ...view.progress,
+              repairedKeys,
+            },
     };
   }
 

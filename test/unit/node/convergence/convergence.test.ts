@@ -13,12 +13,16 @@ async function repaired(
   via = cluster.node(1),
 ): Promise<readonly MemberConvergence[]> {
   let { members } = await cluster.run(via.convergence("repair"));
-  for (let poll = 0; members.some(({ repair }) => repair?.running === true); poll++) {
+  for (let poll = 0; members.some(isComparing); poll++) {
     expect(poll).toBeLessThan(100);
     await cluster.time.advance(200);
     ({ members } = await cluster.run(via.convergence("show")));
   }
   return members;
+}
+
+function isComparing({ reason, repair }: MemberConvergence): boolean {
+  return repair?.running === true && reason !== "it is building its Merkle trees";
 }
 
 function states(members: readonly MemberConvergence[]): string {
@@ -121,6 +125,15 @@ test("a member that has discarded a tree is no longer verified, nor are its repl
   const { members } = await cluster.run(cluster.node(1).convergence("show"));
   expect(members.map(({ reason }) => reason)).toContain("it is building its Merkle trees");
   expect(states(await repaired(cluster))).toBe("unverified unverified unverified");
+});
+
+test("a requested repair keeps running while the member builds its trees", async () => {
+  const { cluster, invalidate } = await withoutTreeBuilder(3);
+  invalidate();
+  await repaired(cluster);
+  await cluster.time.advance(30_000);
+  const { members } = await cluster.run(cluster.node(1).convergence("show"));
+  expect(members.filter(({ repair }) => repair?.running === true)).toHaveLength(1);
 });
 
 test("after a long rebuild, the member and its peers are verified within seconds", async () => {
