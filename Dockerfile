@@ -32,5 +32,5 @@ RUN install -d -o node -g node /data
 USER node
 EXPOSE 7080 7180
 # The same flags as in the script `kv`, which explains them.
-ENTRYPOINT ["node", "--max-semi-space-size=32", "--no-allocation-site-pretenuring", "dist/kv/main.js"]
+ENTRYPOINT ["node", "--max-semi-space-size=32", "--no-allocation-site-pretenuring", "--heap-growing-percent=200", "dist/kv/main.js"]
 CMD ["serve"]

@@ -157,7 +157,11 @@ export const COMMANDS: readonly BenchCommand[] = [
     summary: "CPU time per operation of three nodes in one process, without HTTP or disk",
     options: ["--seconds 3", "--only TEXT", "--leveldb"],
     // The nodes run in the benchmark's own process, so it needs the flags of the script `kv`.
-    nodeFlags: ["--max-semi-space-size=32", "--no-allocation-site-pretenuring"],
+    nodeFlags: [
+      "--max-semi-space-size=32",
+      "--no-allocation-site-pretenuring",
+      "--heap-growing-percent=200",
+    ],
   },
   {
     name: "values",

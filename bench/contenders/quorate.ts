@@ -9,7 +9,11 @@ import type { Contender, Service } from "./contender.ts";
 
 export const NODES = 3;
 /** The Node flags that the `kv` script sets; the script explains them. */
-export const KV_FLAGS = ["--max-semi-space-size=32", "--no-allocation-site-pretenuring"];
+export const KV_FLAGS = [
+  "--max-semi-space-size=32",
+  "--no-allocation-site-pretenuring",
+  "--heap-growing-percent=200",
+];
 /** The unbundled build, so that a profile shows module names. */
 export const KV_MODULES = join(ROOT, "dist", "src", "cli", "main.js");
 

@@ -62,7 +62,8 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   commitBatchBytesMax:
     "maximum bytes of records in one commit; a commit always includes at least one record",
   readQueueMax: "maximum reads waiting for this replica's storage; more are rejected",
-  storageMemoryBytes: "memory for the record cache, the Bloom filter, and LevelDB's write buffers and block cache",
+  storageMemoryBytes:
+    "memory for the record cache, the Bloom filter, and LevelDB's write buffers and block cache",
   recordCacheBytes:
     "memory for the cache of recently used records; unless set, a quarter of --storage-memory-bytes",
   diskFreeBytesMin:

@@ -97,9 +97,13 @@ export function pageBytes({ entries }: ScanPage): number {
   return entries.reduce((sum, { key, record }) => sum + scanEntryBytes(key, record.bytes), 0);
 }
 
+/** Reused, because a buffer per page causes frequent full garbage collections. */
+let digestWriter: ByteWriter | undefined;
+
 /** SHA-256, not a CRC: each record ends in its own CRC, so the CRC of the page would not depend on the values. */
 export function pageDigest(page: ScanPage): string {
-  const writer = new ByteWriter(1 + pageBytes(page));
+  const writer = (digestWriter ??= new ByteWriter());
+  writer.clear();
   encodeScanPage(writer, page);
   return digestOfBytes(writer.written());
 }

@@ -132,7 +132,7 @@ async function isIntact(
   db: Database,
   range: { readonly gt: Uint8Array; readonly lte: Uint8Array },
 ): Promise<boolean> {
-  const iterator = db.iterator({ ...range, values: false });
+  const iterator = db.iterator({ ...range, keys: false, values: false });
   try {
     while ((await iterator.nextv(KEYS_AT_ONCE)).length > 0);
     return true;
