@@ -16,8 +16,6 @@ export const COMPACTION_BUFFERS = 13;
 /** The free space to keep, in write buffers. Repairs may use three quarters of it, and a compaction must still fit. */
 export const HEADROOM_BUFFERS = 64;
 
-/** LevelDB makes one system call per block that it writes, and keeps one index entry per block in memory. */
-const BLOCK_BYTES = 16 * 1024;
 /** LevelDB keeps 990 tables open. With this many at the start, the database can double before it must reopen any. */
 const TABLES_WANTED = 500;
 /** Below the 10 MiB that level 1 holds. */
@@ -37,7 +35,6 @@ export interface StorageLimits {
 export interface LevelOptions {
   readonly writeBufferSize: number;
   readonly maxFileSize: number;
-  readonly blockSize: number;
   readonly cacheSize: number;
   readonly keyFilterBytes: number;
 }
@@ -62,7 +59,6 @@ export function levelOptions(
   return {
     writeBufferSize,
     maxFileSize: Math.min(tableBytes, writeBufferSize / 2),
-    blockSize: BLOCK_BYTES,
     cacheSize: blockCacheBytes,
     keyFilterBytes: Math.min(keyFilterBytes, KEY_FILTER_BYTES_MAX),
   };
