@@ -58,7 +58,9 @@ async function run(name: string, bug?: Bug): Promise<readonly Finding[]> {
   const memory = new MemoryStore(() => recorder.time / 1e6, bug);
   const store = { connections: [memory.connection("n1"), memory.connection("n2")] };
   requireSupport(workload, store);
-  const load = new Load(workload, OPTIONS, { store, recorder, rng: new SeededRng(name) });
+  // Reading the previous count is legal while the last increment is in flight, as it nearly always is with many clients.
+  const options = name === "counter" && bug === "stale read" ? { ...OPTIONS, clients: 4 } : OPTIONS;
+  const load = new Load(workload, options, { store, recorder, rng: new SeededRng(name) });
   while (recorder.operations.length < OPERATIONS) await sleep(10);
   await load.stop();
   memory.isReliable = true;
