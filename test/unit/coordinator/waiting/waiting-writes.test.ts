@@ -240,11 +240,12 @@ describe("writes that wait for a key to have no value", () => {
     await cluster.time.runUntil(() => watermark() > 0);
     await enqueue([n2, n2, n2]);
     const before = watermark();
-    for (let i = 0; i < 100; i++) {
+    // The watermark rises in steps of seconds, so a shorter period would mostly measure where the last step falls.
+    for (let i = 0; i < 150; i++) {
       await cluster.time.advance(100);
       expect(n2.member(n1).state.kind).toBe("connected");
     }
-    expect(watermark() - before).toBeGreaterThan(8);
+    expect(watermark() - before).toBeGreaterThan(12);
     expect(valueOf(await cluster.run(n2.get(key)))).toBe("first");
   });
 
