@@ -16,6 +16,7 @@ import type {
 } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { systemClock } from "../system-clock.ts";
+import { readGarbage, writeGarbage } from "./garbage-file.ts";
 import { KeyFilter } from "./key-filter.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
@@ -93,6 +94,7 @@ export class LevelStorage implements Storage {
       sizeOf: ({ start, end }) => db.approximateSize(start, end),
       canCompact: () => this.#canCompact(),
       compact: ({ start, end }) => db.compactRange(start, end),
+      save: (counts) => writeGarbage(path, counts),
       onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),
     });
   }
@@ -118,7 +120,9 @@ export class LevelStorage implements Storage {
         await db.close();
         throw error;
       });
-      return new LevelStorage(path, db, options, modules);
+      const storage = new LevelStorage(path, db, options, modules);
+      storage.#compactor.restore(await readGarbage(path));
+      return storage;
     } catch (error) {
       const cause = storageError(error);
       const code = isLocked(error) ? "directory-in-use" : ENDING_CODES[cause.kind];

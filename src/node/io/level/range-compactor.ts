@@ -3,6 +3,7 @@ import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../cor
 import { VALUE_RANGE } from "../../../core/value-key.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
+import type { GarbageCounts } from "./garbage-file.ts";
 
 const MiB = 1024 * 1024;
 const CHECK_EVERY_MS = 5_000;
@@ -29,6 +30,7 @@ interface RangeCompactorModules {
   readonly sizeOf: (range: KeyRange) => Promise<number>;
   readonly canCompact: () => Promise<boolean>;
   readonly compact: (range: KeyRange) => Promise<void>;
+  readonly save: (counts: GarbageCounts) => Promise<void>;
   readonly onError: (error: unknown) => void;
 }
 
@@ -59,18 +61,27 @@ export class RangeCompactor {
   #bytesSinceCheck = 0;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
+  #saving: Promise<void> = Promise.resolve();
+  #savedJson = "[]";
+  #hasUncheckedCounts = false;
   #isStopped = false;
 
   constructor(modules: RangeCompactorModules) {
     this.#modules = modules;
   }
 
+  /** Adds saved counts. They take effect at the next write, so a salvage does not compact the database that it reads. */
+  restore(counts: GarbageCounts): void {
+    for (const [range, bytes] of counts) this.#changesOf(range).garbage += bytes;
+    this.#savedJson = JSON.stringify(counts);
+    this.#hasUncheckedCounts = counts.length > 0;
+  }
+
   written(writes: readonly StorageWrite[]): void {
     for (const { key, value, replacedBytes = 0 } of writes) {
       const range = rangeOf(key);
       if (range === undefined) continue;
-      let changes = this.#changes.get(range);
-      if (changes === undefined) this.#changes.set(range, (changes = { garbage: 0, written: 0 }));
+      const changes = this.#changesOf(range);
       const bytes = key.length + (value?.length ?? 0);
       changes.written += bytes;
       this.#bytesSinceCheck += bytes;
@@ -78,20 +89,43 @@ export class RangeCompactor {
       // A tombstone replaces a record with a much smaller one. Other overwrites make the levels grow.
       else if (2 * value.length < replacedBytes) changes.garbage += replacedBytes - value.length;
     }
-    if (this.#bytesSinceCheck > 0) this.#schedule();
+    if (this.#bytesSinceCheck > 0 || this.#hasUncheckedCounts) this.#schedule();
   }
 
-  /** Waits for the step in progress. */
+  /** Waits for the step in progress, and saves the counts. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();
     await this.#running;
+    await this.#save();
+  }
+
+  #changesOf(range: number): Changes {
+    let changes = this.#changes.get(range);
+    if (changes === undefined) this.#changes.set(range, (changes = { garbage: 0, written: 0 }));
+    return changes;
+  }
+
+  /** Saves the garbage counts if they have changed, one save at a time. Never rejects. */
+  #save(): Promise<void> {
+    const save = async (): Promise<void> => {
+      const counts: GarbageCounts = [...this.#changes]
+        .filter(([, { garbage }]) => garbage > 0)
+        .map(([range, { garbage }]) => [range, garbage]);
+      const json = JSON.stringify(counts);
+      if (json === this.#savedJson) return;
+      await this.#modules.save(counts);
+      this.#savedJson = json;
+    };
+    this.#saving = this.#saving.then(save).catch(this.#modules.onError);
+    return this.#saving;
   }
 
   #schedule(): void {
     if (this.#timer !== undefined || this.#isStopped) return;
     this.#timer = this.#modules.clock.after(CHECK_EVERY_MS, () => {
       this.#timer = undefined;
+      void this.#save();
       if (this.#running !== undefined) return this.#schedule();
       this.#running = this.#run()
         .catch(this.#modules.onError)
@@ -102,6 +136,7 @@ export class RangeCompactor {
   async #run(): Promise<void> {
     const wasIdle = this.#isIdle();
     this.#bytesSinceCheck = 0;
+    this.#hasUncheckedCounts = false;
     await this.#compact(await this.#due("garbage", GARBAGE_SHARE, GARBAGE_BYTES_MIN), () => true);
     if (!wasIdle) return this.#schedule();
     await this.#compact(await this.#due("written", LOAD_SHARE, LOAD_BYTES_MIN), () =>
@@ -132,6 +167,8 @@ export class RangeCompactor {
     for (const { first, last } of await this.#stepsFor(ranges)) {
       if (!(await canCompact()) || !isWanted() || this.#isStopped) return this.#schedule();
       for (let range = first; range <= last; range++) this.#changes.delete(range);
+      // Saved first: if LevelDB aborts on a corrupt table, the next start must not repeat the step.
+      await this.#save();
       await compact(keysOf(first, last));
     }
   }

@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from "vitest";
 import { recordKeyPrefix } from "../../../../src/core/record-key.ts";
+import type { GarbageCounts } from "../../../../src/node/io/level/garbage-file.ts";
 import { RangeCompactor } from "../../../../src/node/io/level/range-compactor.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
@@ -13,11 +14,13 @@ let time: VirtualTime;
 let compactor: RangeCompactor;
 let compacted: string[];
 let hasSpace: boolean;
+let saved: GarbageCounts;
 
 beforeEach(() => {
   time = new VirtualTime({ drain });
   compacted = [];
   hasSpace = true;
+  saved = [];
   const clock = time.clock();
   compactor = new RangeCompactor({
     clock,
@@ -28,6 +31,7 @@ beforeEach(() => {
       compacted.push(`${start[2]}-${end[2]}`);
       return sleep(clock, 1_000);
     },
+    save: async (counts) => void (saved = counts),
     onError: (error) => expect.unreachable(String(error)),
   });
 });
@@ -83,4 +87,20 @@ test("stopping waits for one step and starts no other", async () => {
   await time.settled(compactor.stop());
   await time.advance(60_000);
   expect(compacted).toEqual(["1-1"]);
+});
+
+test("a crash keeps the counts of the last check, except those of the step in progress", async () => {
+  hasSpace = false;
+  change([1, 10], 50);
+  await time.advance(6_000);
+  expect(saved.map(([range]) => range)).toEqual([1, 10]);
+  hasSpace = true;
+  await time.runUntil(() => compacted.length > 0);
+  expect(saved.map(([range]) => range)).toEqual([10]);
+});
+
+test("restored counts start no compaction in a database that is only read", async () => {
+  compactor.restore([[1, 50 * MiB]]);
+  await time.advance(60_000);
+  expect(compacted).toEqual([]);
 });

@@ -1,0 +1,29 @@
+import { readFile, rename, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+
+/** LevelDB ignores files with names that it does not know, and so do earlier releases. */
+const NAME = "garbage.json";
+
+/** The deleted bytes that await compaction, by range number. */
+export type GarbageCounts = readonly (readonly [range: number, bytes: number])[];
+
+/** The counts only schedule compactions, so a missing or corrupt file counts as empty. */
+export async function readGarbage(database: string): Promise<GarbageCounts> {
+  try {
+    const counts: unknown = JSON.parse(await readFile(join(database, NAME), "utf8"));
+    return Array.isArray(counts) ? counts.filter(isCount) : [];
+  } catch {
+    return [];
+  }
+}
+
+export async function writeGarbage(database: string, counts: GarbageCounts): Promise<void> {
+  const path = join(database, NAME);
+  await writeFile(`${path}.new`, JSON.stringify(counts), { flush: true });
+  await rename(`${path}.new`, path);
+}
+
+function isCount(value: unknown): value is GarbageCounts[number] {
+  if (!Array.isArray(value) || value.length !== 2) return false;
+  return value.every((part: unknown) => Number.isSafeInteger(part) && Number(part) >= 0);
+}

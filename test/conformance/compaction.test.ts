@@ -1,0 +1,42 @@
+import { randomBytes } from "node:crypto";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { utf8 } from "../../src/core/encoding/bytes.ts";
+import { readGarbage } from "../../src/node/io/level/garbage-file.ts";
+import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
+import { VirtualTime } from "../../src/testing/virtual-clock.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
+import { drain } from "../support/virtual/virtual-cluster.ts";
+import { addressOf } from "../unit/node/support.ts";
+
+const MiB = 1024 * 1024;
+
+test("the space of data deleted just before a restart is reclaimed after it", async () => {
+  const path = temporaryFolder();
+  const time = new VirtualTime({ drain });
+  const open = (): Promise<LevelStorage> => LevelStorage.open(path, {}, { clock: time.clock() });
+  const key = addressOf("k");
+  const before = await open();
+  await before.batch([{ key, value: randomBytes(8 * MiB) }], { sync: false });
+  await before.flush();
+  await before.batch([{ key, value: undefined, replacedBytes: 8 * MiB }], { sync: false });
+  await before.close();
+
+  const after = await open();
+  await after.batch([{ key: utf8("midentity"), value: utf8("{}") }], { sync: false });
+  expect(after.stats().tableBytes).toBeGreaterThan(7 * MiB);
+  await time.advance(6_000);
+  await expect.poll(() => after.stats().tableBytes, { timeout: 20_000 }).toBeLessThan(MiB);
+  await after.close();
+  expect(await readGarbage(path)).toEqual([]);
+});
+
+test.each(["[[1,", "{}", '[null,[1],[1,"2"],[-1,2]]'])(
+  "the corrupt counts %s are ignored",
+  async (text) => {
+    const path = temporaryFolder();
+    await writeFile(join(path, "garbage.json"), text);
+    expect(await readGarbage(path)).toEqual([]);
+  },
+);
