@@ -2,7 +2,7 @@ import type { KeyIteratorOptions, Level } from "level";
 import { hash32, mix32 } from "../../../core/encoding/hash.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../core/record-key.ts";
-import type { KeyRange } from "./range-compactor.ts";
+import type { KeyRange } from "./split-range.ts";
 
 /** LevelDB compacts a table after one wasted lookup per this many bytes of it. A scan of that much costs far less. */
 const BYTES_PER_MISS = 16 * 1024;

@@ -4,6 +4,8 @@ import { VALUE_RANGE } from "../../../core/value-key.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import type { GarbageCounts } from "./garbage-file.ts";
+import { splitRange } from "./split-range.ts";
+import type { KeyRange } from "./split-range.ts";
 
 const MiB = 1024 * 1024;
 const CHECK_EVERY_MS = 5_000;
@@ -16,13 +18,8 @@ const LOAD_SHARE = 1 / 2;
 const LOAD_BYTES_MIN = 256 * MiB;
 /** The storage is idle if less was written since the last check. */
 const IDLE_BYTES_MAX = 1 * MiB;
-/** A manual compaction cannot be cancelled, and delays automatic ones and closing. So ranges are joined up to this size. */
+/** A manual compaction cannot be cancelled, and delays automatic ones and closing. So it covers at most this much. */
 const STEP_BYTES = 256 * MiB;
-
-export interface KeyRange {
-  readonly start: Uint8Array;
-  readonly end: Uint8Array;
-}
 
 interface RangeCompactorModules {
   readonly clock: Clock;
@@ -92,7 +89,7 @@ export class RangeCompactor {
     if (this.#bytesSinceCheck > 0 || this.#hasUncheckedCounts) this.#schedule();
   }
 
-  /** Waits for the step in progress, and saves the counts. */
+  /** Waits for the compaction in progress, and saves the counts. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -163,13 +160,33 @@ export class RangeCompactor {
   }
 
   async #compact(ranges: readonly number[], isWanted: () => boolean): Promise<void> {
-    const { canCompact, compact } = this.#modules;
-    for (const { first, last } of await this.#stepsFor(ranges)) {
-      if (!(await canCompact()) || !isWanted() || this.#isStopped) return this.#schedule();
-      for (let range = first; range <= last; range++) this.#changes.delete(range);
-      // Saved first: if LevelDB aborts on a corrupt table, the next start must not repeat the step.
-      await this.#save();
-      await compact(keysOf(first, last));
+    const { canCompact, compact, sizeOf } = this.#modules;
+    for (const step of await this.#stepsFor(ranges)) {
+      let taken: ReadonlyMap<number, Changes> | undefined;
+      for (const part of await splitRange(keysOf(step.first, step.last), STEP_BYTES, sizeOf)) {
+        if (!(await canCompact()) || !isWanted() || this.#isStopped) {
+          this.#putBack(taken);
+          return this.#schedule();
+        }
+        taken ??= this.#take(step);
+        // Saved first: if LevelDB aborts on a corrupt table, the next start must not repeat the step.
+        await this.#save();
+        await compact(part);
+      }
+    }
+  }
+
+  #take({ first, last }: Step): ReadonlyMap<number, Changes> {
+    const taken = new Map([...this.#changes].filter(([range]) => range >= first && range <= last));
+    for (const range of taken.keys()) this.#changes.delete(range);
+    return taken;
+  }
+
+  #putBack(taken: ReadonlyMap<number, Changes> | undefined): void {
+    for (const [range, { garbage, written }] of taken ?? []) {
+      const changes = this.#changesOf(range);
+      changes.garbage += garbage;
+      changes.written += written;
     }
   }
 

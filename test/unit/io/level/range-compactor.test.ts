@@ -1,7 +1,9 @@
 import { beforeEach, expect, test } from "vitest";
+import { compareBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { recordKeyPrefix } from "../../../../src/core/record-key.ts";
 import type { GarbageCounts } from "../../../../src/node/io/level/garbage-file.ts";
 import { RangeCompactor } from "../../../../src/node/io/level/range-compactor.ts";
+import type { KeyRange } from "../../../../src/node/io/level/split-range.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -104,3 +106,36 @@ test("restored counts start no compaction in a database that is only read", asyn
   await time.advance(60_000);
   expect(compacted).toEqual([]);
 });
+
+test.each([false, true])(
+  "a large partition is compacted in parts (stopped: %s)",
+  async (isStopped) => {
+    const keys = Array.from({ length: 100 }, (_, i) =>
+      Uint8Array.of(...recordKeyPrefix(1), ...utf8(`default\0a/common/prefix/${i}`)),
+    );
+    const sizeOf = ({ start, end }: KeyRange): number =>
+      10 *
+      MiB *
+      keys.filter((key) => compareBytes(start, key) <= 0 && compareBytes(key, end) < 0).length;
+    const sizes: number[] = [];
+    const clock = time.clock();
+    compactor = new RangeCompactor({
+      clock,
+      sizeOf: (range) => Promise.resolve(sizeOf(range)),
+      canCompact: () => Promise.resolve(true),
+      compact(range) {
+        sizes.push(sizeOf(range));
+        return sleep(clock, 1_000);
+      },
+      save: async (counts) => void (saved = counts),
+      onError: (error) => expect.unreachable(String(error)),
+    });
+    change([1], 500);
+    await time.runUntil(() => sizes.length > 0);
+    if (isStopped) await time.settled(compactor.stop());
+    await time.advance(60_000);
+    expect(Math.max(...sizes)).toBeLessThanOrEqual(256 * MiB);
+    expect(sizes.reduce((sum, bytes) => sum + bytes)).toBe(isStopped ? sizes[0] : 1_000 * MiB);
+    expect(saved).toHaveLength(isStopped ? 1 : 0);
+  },
+);
