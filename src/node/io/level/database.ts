@@ -168,7 +168,7 @@ async function crashesLevelDb(
   limits: StorageLimits,
   { telemetry }: DatabaseModules,
 ): Promise<boolean> {
-  // With a large database this takes up to a minute, during which the node logs nothing else.
+  // With a large database this takes about a minute, during which the node logs nothing else.
   telemetry.log.info(
     {},
     "the last run ended during a compaction; testing the compaction in a child process first",

@@ -15,10 +15,15 @@ process.stdin.on("end", () => process.kill(process.pid, "SIGKILL")).resume().unr
 `;
 
 const COMPACT = `
-const [binding, path, options] = process.argv.slice(1);
+const [binding, path, options, trialMs] = process.argv.slice(1);
+const { readFileSync } = await import("node:fs");
 const { Level } = await import(binding);
 const db = new Level(path, { ...JSON.parse(options), keyEncoding: "buffer", createIfMissing: false });
 await db.open();
+setTimeout(function stop() {
+  if (readFileSync(path + "/LOG").includes("compacted to: ")) process.kill(process.pid, "SIGKILL");
+  else setTimeout(stop, 100).unref();
+}, Number(trialMs)).unref();
 await db.compactRange(Buffer.of(0), Buffer.of(255, 255));
 await db.close();
 `;
@@ -32,8 +37,12 @@ for (const path of paths) {
 }
 `;
 
-/** When the compaction takes longer than this it is stopped, and the database counts as harmless. */
-const COMPACT_MS_MAX = 60_000;
+/**
+ * After this time a trial stops and the database counts as harmless, but not before LevelDB has completed one
+ * compaction. Otherwise, on a slow disk, every trial could stop short of the same corrupt key.
+ */
+const TRIAL_MS = 60_000;
+const COMPACT_MS_MAX = 600_000;
 const REPAIR_MS_MAX = 600_000;
 /** How many folders one child repairs: their names must fit on a command line. */
 const FOLDERS_AT_ONCE = 200;
@@ -57,8 +66,13 @@ interface Ended {
 export async function diesCompacting(
   path: string,
   options: Partial<LevelOptions> = {},
+  trialMs: number = TRIAL_MS,
 ): Promise<boolean> {
-  const { signal } = await run(COMPACT, [path, JSON.stringify(options)], COMPACT_MS_MAX);
+  const { signal } = await run(
+    COMPACT,
+    [path, JSON.stringify(options), String(trialMs)],
+    COMPACT_MS_MAX,
+  );
   return signal !== null && CRASH_SIGNALS.has(signal);
 }
 
