@@ -23,7 +23,7 @@ import type { RunOptions } from "./run-options.ts";
 
 /** Short, so that a resync after data loss starts soon. */
 const REQUEST_TIMEOUT_MAX_MS = 5_000;
-/** The minimum, so that a short run writes and compacts tables. Without a table, `bit-rot` has nothing to corrupt. */
+/** The minimum, so that a short run writes and compacts tables. */
 const STORAGE_MEMORY_BYTES = 16 * 1024 * 1024;
 const WHOLE_MS_MAX = 60_000;
 const WHOLE_POLL_MS = 100;

@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Level } from "level";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 
 interface Flip {
@@ -8,7 +9,13 @@ interface Flip {
 }
 
 /** Flips one bit in each table of a database that no process has open. */
-export function flipOneBitInEachTable(database: string, rng: SeededRng): void {
+export async function flipOneBitInEachTable(database: string, rng: SeededRng): Promise<void> {
+  if (tablesOf(database).length === 0) {
+    // The write buffer has never filled. Opening the database writes its log to a table.
+    const db = new Level(database, { createIfMissing: false });
+    await db.open();
+    await db.close();
+  }
   flipInTables(database, ({ byteLength }) => ({ byte: rng.below(byteLength), bit: rng.below(8) }));
 }
 
@@ -27,9 +34,12 @@ export function putKeysOutOfOrder(database: string, name: string): readonly Flip
   });
 }
 
+function tablesOf(database: string): readonly string[] {
+  return readdirSync(database).filter((name) => name.endsWith(".ldb"));
+}
+
 function flipInTables(database: string, choose: (table: Buffer) => Flip): readonly Flip[] {
-  const tables = readdirSync(database).filter((name) => name.endsWith(".ldb"));
-  return tables.map((name) => {
+  return tablesOf(database).map((name) => {
     const path = join(database, name);
     const table = readFileSync(path);
     const flip = choose(table);

@@ -173,7 +173,7 @@ export const NODE_FAULTS: readonly Fault[] = [
     async begin(context) {
       const fault = await onALostDisk(context, {
         what: "bits flipped",
-        lose: async (data) => flipOneBitInEachTable(join(data, "db"), context.rng),
+        lose: (data) => flipOneBitInEachTable(join(data, "db"), context.rng),
       });
       const [node] = fault.down ?? [];
       if (node === undefined) return fault;
