@@ -1,9 +1,11 @@
 import { randomBytes } from "node:crypto";
-import { writeFile } from "node:fs/promises";
+import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { Level } from "level";
 import { expect, test } from "vitest";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
 import { readGarbage } from "../../src/node/io/level/garbage-file.ts";
+import { diesCompacting } from "../../src/node/io/level/level-child.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { VirtualTime } from "../../src/testing/virtual-clock.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
@@ -40,3 +42,25 @@ test.each(["[[1,", "{}", '[null,[1],[1,"2"],[-1,2]]'])(
     expect(await readGarbage(path)).toEqual([]);
   },
 );
+
+test("trials that run out of time make progress, until one reaches the corrupt table", async () => {
+  const path = temporaryFolder();
+  const ranges = 6;
+  const db = new Level<string, Uint8Array>(path, { valueEncoding: "buffer" });
+  // Each range gets a table in level 2 and one in level 1, and so needs a compaction of its own.
+  for (let table = 0; table < 2 * ranges; table++) {
+    const keys = Array.from({ length: 150 }, (_, i) => `${table % ranges}/key-${i}`);
+    await db.batch(keys.map((key) => ({ type: "put", key, value: randomBytes(8_192) })));
+    await db.compactRange("!", "!");
+  }
+  await db.close();
+  const tables = (await readdir(path)).filter((name) => name.endsWith(".ldb")).toSorted();
+  const last = join(path, tables.at(-1) ?? "");
+  const bytes = await readFile(last);
+  bytes.write("/z", bytes.indexOf("/key-", bytes.length / 2));
+  await writeFile(last, bytes);
+
+  let trials = 1;
+  while (trials <= ranges && !(await diesCompacting(path, { maxFileSize: MiB }, 0))) trials += 1;
+  expect(trials).toBeLessThanOrEqual(ranges);
+});

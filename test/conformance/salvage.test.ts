@@ -463,11 +463,6 @@ describe("a database whose keys have rotted out of order, at which LevelDB abort
     await (await opened()).close();
   });
 
-  test("is detected by a trial whose time ends before its first compaction does", async () => {
-    await fillAndAbort();
-    expect(await diesCompacting(join(data, "db"), {}, 0)).toBe(true);
-  });
-
   test("is salvaged so also when the start that began it was interrupted", async () => {
     const { length: rotten } = await fillAndAbort();
     await markForSalvage(data, "in parts");
