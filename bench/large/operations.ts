@@ -17,7 +17,7 @@ import { clientFigures, labelled } from "./report.ts";
 import type { Figures } from "./report.ts";
 import { TIMEOUT_MS } from "./systems.ts";
 import type { QuorateSystem } from "./systems.ts";
-import { WORKLOADS } from "./ycsb.ts";
+import { WARM_UP_SECONDS, WORKLOADS } from "./ycsb.ts";
 
 const MEMBERS = ["n1", "n2", "n3"];
 const POLL_MS = 100;
@@ -52,7 +52,7 @@ export async function joinLoaded(
 ): Promise<Figures> {
   const { session } = system;
   const load = { ...WORKLOADS.A, keySet, connections: CALLERS, seconds };
-  await saturate(session, { ...load, seconds: seconds / 3 });
+  await saturate(session, { ...load, seconds: WARM_UP_SECONDS });
   const rate = (await saturate(session, load)).perSecond / 3;
   const usual = await offer(session, load, rate);
   const [during, joined] = await underLoad(session, { keySet, rate }, () =>

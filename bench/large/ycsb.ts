@@ -16,6 +16,8 @@ export const WORKLOADS = {
   "C uniform": { keys: "uniform", getShare: 1 },
 } as const;
 
+/** On shared cores, the JIT needs this long to bring restarted nodes to a steady rate. */
+export const WARM_UP_SECONDS = 20;
 const SAMPLE_MS = 1_000;
 /** A system that writes less between two samples is not compacting. */
 const IDLE_BYTES_MAX = 500_000;
@@ -34,8 +36,7 @@ export async function ycsb(
   { seconds, waitSeconds }: LargeOptions,
 ): Promise<Figures> {
   const common = { keySet, connections: CALLERS, seconds };
-  // Warms up the JIT and the caches.
-  await saturate(system.session, { ...common, ...WORKLOADS.B, seconds: seconds / 3 });
+  await saturate(system.session, { ...common, ...WORKLOADS.A, seconds: WARM_UP_SECONDS });
   const figures: Figures = {};
   for (const [name, workload] of Object.entries(WORKLOADS)) {
     const run = (): Promise<LoadResult> => saturate(system.session, { ...common, ...workload });
