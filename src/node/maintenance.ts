@@ -198,7 +198,7 @@ function createTreeExchange(
 ): TreeExchange {
   const { clock, clusterConfig, coordinator, membership, ownership } = modules;
   const { replicas, running, store, telemetry } = modules;
-  return new TreeExchange(options, {
+  const treeExchange = new TreeExchange(options, {
     self: options.id,
     clock,
     clusterConfig,
@@ -212,6 +212,8 @@ function createTreeExchange(
     tombstoneGc: ownership.tombstoneGc,
     transport: membership.transport,
   });
+  modules.configManager.watch(() => treeExchange.onConfigChanged());
+  return treeExchange;
 }
 
 function createTreeBuilder(
@@ -250,6 +252,8 @@ function createConvergence(
     if (!ownership.resync.isFullyInSync) return "it is resyncing";
     if (!ownership.inboundTransfers.isFullyInSync) return "a rebalance is copying partitions to it";
     if (configManager.isBehind) return "its cluster configuration may be out of date";
+    if (store.space.readOnly && treeExchange.view.isBehind)
+      return "it has missed writes, and has too little disk space to fetch them";
     return store.quarantine.isEmpty ? undefined : "it has corrupt records in quarantine";
   };
   const startScrub = (): void => antiEntropy.returned();

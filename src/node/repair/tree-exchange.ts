@@ -65,6 +65,8 @@ export class TreeExchange {
   #isDue = false;
   /** There is a reason to expect missed writes, or an operator is waiting. */
   #isUrgent = false;
+  /** A rebalance has kept an exchange from covering all of this node's partitions. */
+  #awaitsRebalance = false;
   #retryMs = SETTLE_MS;
   #progress = { done: 0, total: 0, repairedKeys: 0 };
   /** Keys repaired since this node last had to wait for a peer. So two nodes never wait for each other. */
@@ -115,6 +117,13 @@ export class TreeExchange {
     for (const peer of this.#others()) {
       if (this.#modules.replicas.isConnected(peer)) void this.notifyBehind(peer);
     }
+  }
+
+  /** Schedules a round when the partitions that a rebalance has moved to this node can be compared. */
+  onConfigChanged(): void {
+    if (!this.#awaitsRebalance || this.#isGaining()) return;
+    this.#awaitsRebalance = false;
+    this.wake();
   }
 
   /** Starts a round now, or after the running one. @returns its number */
@@ -170,6 +179,19 @@ export class TreeExchange {
   #others(): readonly NodeId[] {
     const { layout } = this.#modules.clusterConfig();
     return layout.others(this.#modules.self).filter((peer) => !layout.isDead(peer));
+  }
+
+  /** Whether this node is joining, or a rebalance is moving partitions to it. Exchanges leave those out. */
+  #isGaining(): boolean {
+    const { clusterConfig, self } = this.#modules;
+    const { buckets, layout } = clusterConfig();
+    if (layout.transfer === undefined) return false;
+    for (const bucket of new Set(buckets.values())) {
+      for (let partition = 0; partition < PARTITION_COUNT; partition++) {
+        if (layout.gaining(partition, bucket).includes(self)) return true;
+      }
+    }
+    return false;
   }
 
   /** Keeps an earlier schedule. */
@@ -237,6 +259,8 @@ export class TreeExchange {
     const { replicas, self, store } = this.#modules;
     if (!replicas.isPrompt(peer)) return "unreachable";
     if (!replicas.knows(peer, "merkle-trees")) return "unsupported";
+    const isGaining = this.#isGaining();
+    this.#awaitsRebalance ||= isGaining;
     let isAbandoned = false;
     const descent = new TreeDescent(peer, this.#known.get(peer), {
       reader: this.#reader,
@@ -261,7 +285,7 @@ export class TreeExchange {
     });
     const isComplete = await descent.run(self);
     this.#known.set(peer, descent.known);
-    return isComplete && !this.#pauses.ended ? "verified" : "incomplete";
+    return isComplete && !isGaining && !this.#pauses.ended ? "verified" : "incomplete";
   }
 
   async #repair(peer: NodeId, differences: readonly Difference[]): Promise<boolean> {

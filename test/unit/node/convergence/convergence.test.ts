@@ -61,7 +61,9 @@ test("a member that cannot store a missed write is behind", async () => {
   const node = cluster.node(3);
   node.disk.capacityBytes -= node.disk.freeBytes;
   await cluster.time.advance(10_000);
-  expect(states(await repaired(cluster))).toBe("verified verified behind");
+  const members = await repaired(cluster);
+  expect(states(members)).toBe("verified verified behind");
+  expect(members[2]?.reason).toContain("too little disk space");
   node.showState();
   expect(node.telemetry.gauge("replicaBehind")).toBe(1);
 });
@@ -149,4 +151,24 @@ test("after a long rebuild, the member and its peers are verified within seconds
   await cluster.time.advance(3_000);
   const { members } = await cluster.run(cluster.node(1).convergence("show"));
   expect(states(members)).toBe("verified verified verified");
+});
+
+test("a joining member is verified only after the rebalance, and then within seconds", async () => {
+  const cluster = await VirtualCluster.open({
+    options: { antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: 600_000 },
+  });
+  await cluster.final();
+  const n1 = cluster.node(1);
+  const limit = (bytesPerSecond: number | null) =>
+    cluster.run(n1.change({ kind: "transfer-limit", bytesPerSecond }));
+  for (let i = 0; i < 30; i++) await cluster.run(n1.put(`key-${i}`, "v".repeat(10_000)));
+  await limit(1_024);
+  await cluster.join();
+  await cluster.time.advance(70_000);
+  const during = await cluster.run(n1.convergence("show"));
+  expect(during.members[3]).toMatchObject({ state: "behind", verifiedAgoMs: null });
+  await limit(null);
+  await cluster.time.advance(20_000);
+  const after = await cluster.run(n1.convergence("show"));
+  expect(states(after.members)).toBe("verified verified verified verified");
 });
