@@ -101,7 +101,7 @@ const WHY: ReadonlyMap<string, string> = new Map([
   ["unreachable", "not reachable"],
   ["outdated", "has not received the change"],
   ["resynchronising", "resynchronising"],
-  ["dropping", "cleaning up after the previous rebalance"],
+  ["dropping", "removing any data that it no longer owns"],
   ["copying", "copying"],
   ["requests", "still running"],
   ["older-release", "its release cannot report them"],
@@ -151,6 +151,8 @@ export function resyncProgressText(progress: CopyStatus | undefined): string {
 
 /** From this share of its limit on, a copy is reported as limited by it. */
 const AT_LIMIT_SHARE = 0.8;
+/** Under a lower limit, pages arrive so rarely that the measured rate is often 0. */
+const LOW_LIMIT_BYTES_PER_SECOND = 256 * 1024;
 
 /** `; 1.0 GiB of about 4.2 GiB done at 80.0 MiB/s`, for these copies together. Empty if they have copied nothing. */
 function copiedText(copies: readonly CopyStatus[]): string {
@@ -165,7 +167,8 @@ function copiedText(copies: readonly CopyStatus[]): string {
 
 function throttleText(copies: readonly CopyStatus[]): string {
   const limited = copies.find(
-    (copy) => copy.bytesPerSecond >= AT_LIMIT_SHARE * copy.limitBytesPerSecond,
+    ({ bytesPerSecond, limitBytesPerSecond: limit }) =>
+      limit < LOW_LIMIT_BYTES_PER_SECOND || bytesPerSecond >= AT_LIMIT_SHARE * limit,
   );
   if (limited !== undefined)
     return ` (limit: ${bytesText(limited.limitBytesPerSecond)}/s per member)`;

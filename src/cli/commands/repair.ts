@@ -16,7 +16,8 @@ import { printConvergence } from "../status/convergence.ts";
 import { queryStatuses } from "../status/wait-for-rebalance.ts";
 import { repairAndWait, repairedText } from "../status/wait-for-repair.ts";
 
-const ADVICE = "`kv status` shows what is wrong. Fix that, then run `kv repair` again.";
+const ADVICE =
+  "Check `kv status`: wait for a resync or rebalance to end, or fix what it reports. Then run `kv repair` again.";
 
 interface RepairFlags extends GlobalFlags {
   readonly wait?: boolean;

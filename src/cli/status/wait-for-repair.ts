@@ -44,6 +44,9 @@ export async function repairAndWait(
       const members = (await repairOnce(client, output, options)).members.map(accumulate);
       const mayRetry = attempt < ATTEMPTS_MAX && members.every(({ repair }) => repair !== null);
       if (!mayRetry || members.every(({ state }) => state === "verified")) return { members };
+      await output.note(
+        `some members are not verified; starting attempt ${attempt + 1} of ${ATTEMPTS_MAX}`,
+      );
       await sleep(RETRY_MS, undefined, { signal: options.signal });
     }
   } catch (error) {

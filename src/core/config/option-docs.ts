@@ -90,7 +90,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   resyncBytesPerSecond:
     "rate limit, in bytes per second, for copying missing data from other replicas; `kv plan limit` overrides it",
   antiEntropyKeysPerSecond:
-    "keys per second that the anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three",
+    "keys per second that the anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three, but not `kv repair`",
   antiEntropyEveryMs:
     "pause between anti-entropy passes, and between Merkle-tree exchanges; it ends early when a peer reconnects",
   forgetAfterMs:

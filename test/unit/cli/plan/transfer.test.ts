@@ -58,3 +58,12 @@ test("kv status says when a resync runs at its limit", async () => {
     "done at 10.0 MiB/s (limit: 10.0 MiB/s per member), about 30 s left",
   );
 });
+
+test("kv status names a very low limit while the copy waits for its next page", async () => {
+  const progress = { ...PROGRESS, bytesPerSecond: 0, leftMs: null, limitBytesPerSecond: 1_024 };
+  const resync = { cause: "lost", partitions: 9, awaited: [], progress };
+  await using node = await nodeWith({ "/v1/cluster": statusOf("n1", { resync }) });
+  expect((await kv(["status", "-e", node.url])).stdout.toString()).toContain(
+    "done at 0 B/s (limit: 1.0 KiB/s per member)",
+  );
+});

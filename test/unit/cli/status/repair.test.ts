@@ -55,6 +55,7 @@ test("--wait prints the progress, outlasts a missed poll, and exits with 0", asy
 
 test("--wait repeats an incomplete repair, and adds up the repaired keys", async () => {
   const { exitCode, stderr } = await repair([[BEHIND], [DONE]], "--wait");
+  expect(stderr).toContain("starting attempt 2 of 3");
   expect(stderr).toContain("all members are verified; 6 keys repaired");
   expect(exitCode).toBe(0);
 });

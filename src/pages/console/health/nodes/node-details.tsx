@@ -2,6 +2,7 @@ import type { RepairStatus } from "../../../../core/convergence.ts";
 import { convergenceCells, convergenceReasons } from "../../../../health/convergence/text.ts";
 import { bytesText, usageCells } from "../../../../health/usage-text.ts";
 import type { ProcessView } from "../../../../ports/node-view.ts";
+import { Badge } from "../../../parts/badge.tsx";
 import { Card } from "../../../parts/card.tsx";
 import { spanText } from "../../keys/value/format.ts";
 import { nodes } from "../../node/nodes.ts";
@@ -44,7 +45,9 @@ export function NodeDetails() {
             {reports.map(({ node, process }) => {
               const [keys, size] = usageCells(usage?.nodes.find((one) => one.node === node));
               const replica = replicas.find((one) => one.node === node);
-              const cells = [...processCells(process), keys, size, ...convergenceCells(replica)];
+              const [state, verified] = convergenceCells(replica);
+              const data = state === "behind" ? <Badge tone="warn">{state}</Badge> : state;
+              const cells = [...processCells(process), keys, size, data, verified];
               return (
                 <tr key={node}>
                   <th scope="row">{node}</th>
