@@ -17,12 +17,12 @@ const UNIT_CI = [
   "test/unit/core/layout/{replica-set,weights}.test.ts",
   "test/unit/deploy/alerts.test.ts",
   "test/unit/io/http/openapi.test.ts",
-  "test/unit/node/{cluster-config,membership,repair,resync,tombstone-gc,transfer,upgrade,usage}/*.test.ts",
+  "test/unit/node/{cluster-config,convergence,membership,repair,resync,tombstone-gc,transfer,upgrade,usage}/*.test.ts",
   "test/unit/node/stopping.test.ts",
 ];
 
 const CONFORMANCE_CI = [
-  "test/conformance/{salvage,value-separation}.test.ts",
+  "test/conformance/{compaction,salvage,value-separation}.test.ts",
   "test/conformance/peer/peer-transport.test.ts",
 ];
 
