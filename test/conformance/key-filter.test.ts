@@ -70,6 +70,11 @@ test("a few misses do not cause a scan of a large partition", async () => {
   expect(ABSENT.every((key) => filter.mayHave(key))).toBe(true);
 });
 
+test("a hundred misses cause a scan of a partition of a 3 GB node", async () => {
+  const filter = await filterAfterMisses(await storedIn(STORED), 12e6);
+  expect(ABSENT.some((key) => filter.mayHave(key))).toBe(false);
+});
+
 test.each([
   ["record", "after its partition", 1, 0x7f],
   ["record", "at the end of its partition", 3, 0x7f],

@@ -4,8 +4,11 @@ import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../core/record-key.ts";
 import type { KeyRange } from "./split-range.ts";
 
-/** LevelDB compacts a table after one wasted lookup per this many bytes of it. A scan of that much costs far less. */
-const BYTES_PER_MISS = 16 * 1024;
+/**
+ * A miss costs about as much as a scan of this many bytes: LevelDB compacts a table after one wasted lookup per 16 KiB
+ * of it, the compaction rewrites ten times as much of the next level, and rewriting is slower than scanning.
+ */
+const BYTES_PER_MISS = 512 * 1024;
 const MISSES_PER_CHECK = 32;
 const KEYS_AT_ONCE = 1_000;
 
