@@ -58,10 +58,12 @@ export async function joinLoaded(
   const [during, joined] = await underLoad(session, { keySet, rate }, () =>
     addNode(system, keySet),
   );
+  const after = await offer(session, load, rate);
   return {
     ...joined,
     ...labelled("usual", clientFigures(usual)),
     ...labelled("during", clientFigures(during)),
+    ...labelled("after", clientFigures(after)),
     "p99 during/usual": during.p99Ms / usual.p99Ms,
   };
 }
