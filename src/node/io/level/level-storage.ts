@@ -16,6 +16,7 @@ import type {
 } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { systemClock } from "../system-clock.ts";
+import { FileReaper } from "./file-reaper.ts";
 import { readGarbage, writeGarbage } from "./garbage-file.ts";
 import { KeyFilter } from "./key-filter.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
@@ -68,6 +69,7 @@ export class LevelStorage implements Storage {
   readonly #throttle: WriteThrottle;
   readonly #compactor: RangeCompactor;
   readonly #filter: KeyFilter;
+  readonly #reaper: FileReaper;
   #stats = parseLevelStats("");
   #hasFailedWrite = false;
   #reopening: Promise<void> | undefined;
@@ -89,6 +91,7 @@ export class LevelStorage implements Storage {
       onStall: (ms) => stalled?.add(ms / 1_000),
     });
     this.#filter = new KeyFilter(keyFilterBytes, db);
+    this.#reaper = new FileReaper(path, clock);
     this.#compactor = new RangeCompactor({
       clock,
       sizeOf: ({ start, end }) => db.approximateSize(start, end),
@@ -205,7 +208,9 @@ export class LevelStorage implements Storage {
           batch.put(key, value);
         }
       }
-      await this.#throttle.run(sizeOfBatch(writes), () => batch.write({ sync }));
+      const bytes = sizeOfBatch(writes);
+      await this.#throttle.run(bytes, () => batch.write({ sync }));
+      this.#reaper.written(bytes);
       this.#compactor.written(writes);
     } catch (error) {
       this.#hasFailedWrite = true;
@@ -258,7 +263,7 @@ export class LevelStorage implements Storage {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#compactor.stop(), this.#filter.stop()]);
+    await Promise.all([this.#compactor.stop(), this.#filter.stop(), this.#reaper.stop()]);
     await this.#reopened();
     await this.#db.close();
   }

@@ -1,0 +1,72 @@
+import { open, readdir } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
+import { join } from "node:path";
+import type { Clock } from "../../../ports/clock.ts";
+import { Pauses } from "../../pauses.ts";
+
+/** The newest files are held. They include the logs and the tables of level 0, which are by far the largest. */
+export const HELD_FILES_MAX = 128;
+const POLL_MS = 500;
+/** Files are held for this many polls after each {@link ACTIVE_BYTES} written, so an idle node has no timer. */
+const ACTIVE_POLLS = 60;
+const ACTIVE_BYTES = 4 * 1024 * 1024;
+const DATA_FILE = /^\d+\.(ldb|log)$/;
+
+/**
+ * Moves the cost of deleting files out of LevelDB's mutex. LevelDB blocks all reads and writes while it deletes a
+ * compaction's input, and a file system can take a second to free that much. Deleting an open file is instant, so this
+ * class keeps the files open, and frees their space by closing them in the thread pool.
+ */
+export class FileReaper {
+  readonly #path: string;
+  readonly #pauses: Pauses;
+  readonly #held = new Map<string, FileHandle>();
+  #bytes = 0;
+  #pollsLeft = 0;
+  #running: Promise<void> | undefined;
+
+  constructor(path: string, clock: Clock) {
+    this.#path = path;
+    this.#pauses = new Pauses(clock);
+  }
+
+  written(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes < ACTIVE_BYTES) return;
+    this.#bytes = 0;
+    this.#pollsLeft = ACTIVE_POLLS;
+    this.#running ??= this.#run();
+  }
+
+  async stop(): Promise<void> {
+    this.#pauses.end();
+    await this.#running;
+  }
+
+  /** Errors are ignored: a file that is not held only takes LevelDB longer to delete. */
+  async #run(): Promise<void> {
+    while (this.#pollsLeft-- > 0 && !this.#pauses.ended) {
+      const names = await readdir(this.#path).catch(() => []);
+      const files = names.filter((name) => DATA_FILE.test(name));
+      files.sort((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10));
+      await this.#holdOnly(new Set(files.slice(0, HELD_FILES_MAX)));
+      await this.#pauses.pause(POLL_MS);
+    }
+    await this.#holdOnly(new Set());
+    this.#running = undefined;
+  }
+
+  /** Handles one file at a time, because LevelDB's reads and writes share the thread pool. */
+  async #holdOnly(names: ReadonlySet<string>): Promise<void> {
+    for (const [name, file] of this.#held) {
+      if (names.has(name)) continue;
+      this.#held.delete(name);
+      await file.close().catch(() => {});
+    }
+    for (const name of names) {
+      if (this.#held.has(name)) continue;
+      const file = await open(join(this.#path, name), "r").catch(() => undefined);
+      if (file !== undefined) this.#held.set(name, file);
+    }
+  }
+}

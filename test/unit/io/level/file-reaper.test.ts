@@ -1,0 +1,52 @@
+import { randomBytes } from "node:crypto";
+import { readdir, readlink, writeFile } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { FileReaper, HELD_FILES_MAX } from "../../../../src/node/io/level/file-reaper.ts";
+import { LevelStorage } from "../../../../src/node/io/level/level-storage.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+import { addressOf } from "../../node/support.ts";
+
+const BYTES = 4 * 1024 * 1024;
+const POLL = { timeout: 60_000, interval: 5 };
+
+async function openFiles(directory: string, suffix = ""): Promise<string[]> {
+  const descriptors = await readdir("/proc/self/fd");
+  const paths = await Promise.all(
+    descriptors.map((fd) => readlink(`/proc/self/fd/${fd}`).catch(() => "")),
+  );
+  const matching = paths.filter((path) => path.startsWith(directory) && path.endsWith(suffix));
+  return matching.map((path) => basename(path)).toSorted();
+}
+
+describe.runIf(process.platform === "linux")("FileReaper", () => {
+  test("a file that LevelDB deletes is freed afterwards, and closing releases all files", async () => {
+    const path = temporaryFolder();
+    const time = new VirtualTime({ drain });
+    const storage = await LevelStorage.open(path, {}, { clock: time.clock() });
+    onTestFinished(() => storage.close());
+    await storage.batch([{ key: addressOf("k"), value: randomBytes(BYTES) }], { sync: false });
+    await expect.poll(() => openFiles(path, ".log"), POLL).toHaveLength(2);
+    await storage.flush();
+    expect(await openFiles(path, "(deleted)")).toHaveLength(1);
+    await time.advance(500);
+    await expect.poll(() => openFiles(path, "(deleted)"), POLL).toEqual([]);
+    await storage.close();
+    expect(await openFiles(path)).toEqual([]);
+  });
+
+  test("only the newest data files are held, and none once writes have ended", async () => {
+    const path = temporaryFolder();
+    const time = new VirtualTime({ drain });
+    const tables = Array.from({ length: HELD_FILES_MAX + 9 }, (_, at) => `${999_990 + at}.ldb`);
+    // Closing any descriptor of LOCK would release LevelDB's lock.
+    for (const name of ["LOCK", ...tables]) await writeFile(join(path, name), "");
+    const reaper = new FileReaper(path, time.clock());
+    onTestFinished(() => reaper.stop());
+    reaper.written(BYTES);
+    await expect.poll(() => openFiles(path), POLL).toEqual(tables.slice(9).toSorted());
+    await expect.poll(() => time.advance(500).then(() => openFiles(path)), POLL).toEqual([]);
+  });
+});
