@@ -19,7 +19,7 @@ import { labelled, table } from "./report.ts";
 import type { Figures } from "./report.ts";
 import { openEtcd, openLevelDb, openQuorate } from "./systems.ts";
 import type { System } from "./systems.ts";
-import { load, ycsb } from "./ycsb.ts";
+import { load, untilCompacted, ycsb } from "./ycsb.ts";
 
 const OPERATIONS = { join: joinIdle, "join-loaded": joinLoaded, "catch-up": catchUp, upgrade };
 
@@ -78,6 +78,8 @@ async function runParts(
       }
       await using system = await openQuorate(copy, main);
       await system.operator.untilHealthy();
+      // A restart adds a table to level 0, which can start a compaction.
+      await untilCompacted(system.pids, options.waitSeconds);
       return labelled(part, await OPERATIONS[part](system, records, options));
     }).then(save, fail);
   }

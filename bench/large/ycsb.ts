@@ -21,6 +21,8 @@ export const WARM_UP_SECONDS = 20;
 const SAMPLE_MS = 1_000;
 /** A system that writes less between two samples is not compacting. */
 const IDLE_BYTES_MAX = 500_000;
+/** A node begins to compact a bulk load up to 10 s after the last write. */
+const IDLE_SECONDS = 12;
 
 export function load(
   system: System,
@@ -80,11 +82,14 @@ async function measure(
   }
 }
 
-async function untilCompacted(pids: readonly number[], secondsMax: number): Promise<number> {
-  for (let seconds = 0; seconds < secondsMax; seconds += SAMPLE_MS / 1_000) {
+/** @returns the seconds until the last compaction ended, at most `secondsMax` */
+export async function untilCompacted(pids: readonly number[], secondsMax: number): Promise<number> {
+  let busySeconds = 0;
+  for (let seconds = 0; seconds < Math.min(secondsMax, busySeconds + IDLE_SECONDS);) {
     const { writtenBytes } = usageOf(pids);
     await sleep(SAMPLE_MS);
-    if (usageOf(pids).writtenBytes - writtenBytes < IDLE_BYTES_MAX) return seconds;
+    seconds += SAMPLE_MS / 1_000;
+    if (usageOf(pids).writtenBytes - writtenBytes >= IDLE_BYTES_MAX) busySeconds = seconds;
   }
-  return secondsMax;
+  return busySeconds;
 }
