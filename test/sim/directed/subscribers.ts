@@ -4,7 +4,7 @@ import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import { Copy } from "../../support/virtual/copy.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
-import { Stage } from "./stage.ts";
+import { Stage, valueIn } from "./stage.ts";
 
 /** Watermarks advance quickly, and tombstones are garbage-collected as early as allowed. */
 const SOON = {
@@ -20,8 +20,8 @@ interface Followed {
 }
 
 /** A subscriber that has received the value "1", which all replicas store. */
-async function followed(): Promise<Followed> {
-  const stage = await Stage.open({ options: SOON });
+async function followed(antiEntropyEveryMs: number = SOON.antiEntropyEveryMs): Promise<Followed> {
+  const stage = await Stage.open({ options: { ...SOON, antiEntropyEveryMs } });
   const { a, cluster, key } = stage;
   const on = {
     kind: "put",
@@ -112,6 +112,26 @@ export const FOLLOWERS: readonly Schedule[] = [
       await expectTold({ stage, copy }, c, "2");
       fromC.release();
       toC.release();
+      return stage.end();
+    },
+  },
+  {
+    name: "a delivered change survives the loss of the only replica that had received it",
+    catches: ["changes-unsettled"],
+    play: async () => {
+      // Anti-entropy must not replicate the delete before the feed does.
+      const { stage, copy } = await followed(3_600_000);
+      const { a, b, c, cluster, key } = stage;
+      stage.hold({ kind: ["write", "repair"], leg: "request", from: a.id, to: [b.id, c.id] });
+      await cluster.run(stage.delete(a, key));
+      await copy.follow([b]);
+      stage.expect(!copy.values.has(key), "The subscriber received the delete.");
+      await replaceDisk(stage, a);
+      const read = await cluster.run(stage.get(b, key));
+      stage.expect(
+        read.outcome === "ok" && valueIn(read) === undefined,
+        "A read agrees with the subscriber.",
+      );
       return stage.end();
     },
   },

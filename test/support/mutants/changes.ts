@@ -48,9 +48,6 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
   "changes-unsettled": {
     breaks:
       "subscribers receive a version that only one replica stores, which may never take effect",
-    seeds: 100,
-    workload: "followers",
-    checkers: ["followers"],
     file: "src/core/changes/replica-versions",
     find: "return versions.records.filter((metadata) => digestOf(metadata) === digest).length >= holders;",
     replace: "return true;",
