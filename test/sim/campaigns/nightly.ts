@@ -5,7 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import type { ChunkReport, ReportedFailure } from "./chunk-report.ts";
-import { belowFloors } from "../states/gc-watermarks.ts";
+import { belowFloors } from "../states/minimum-counts.ts";
 import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
 
 /** Seeds per process: few enough that a crash loses little, and enough for the JIT to warm up. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { belowFloors } from "./gc-watermarks.ts";
+import { belowFloors } from "./minimum-counts.ts";
 
 test("floors grow with the seeds, and judge no campaign of fewer than 200", () => {
   const none = new Map<string, number>();
