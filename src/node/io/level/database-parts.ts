@@ -1,7 +1,8 @@
 import { link, mkdir, readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { Storage } from "../../../ports/storage.ts";
-import { LevelStorage, TABLE_OR_LOG } from "./level-storage.ts";
+import { TABLE_OR_LOG } from "./level-options.ts";
+import { LevelStorage } from "./level-storage.ts";
 import { repairEach } from "./level-child.ts";
 import { makePrivateFolder } from "../files/private-folder.ts";
 

@@ -3,6 +3,7 @@ import type { FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../../ports/clock.ts";
 import { Pauses } from "../../pauses.ts";
+import { TABLE_OR_LOG } from "./level-options.ts";
 
 /** The newest files are held. They include the logs and the tables of level 0, which are by far the largest. */
 export const HELD_FILES_MAX = 128;
@@ -10,7 +11,6 @@ const POLL_MS = 500;
 /** Files are held for this many polls after each {@link ACTIVE_BYTES} written, so an idle node has no timer. */
 const ACTIVE_POLLS = 60;
 const ACTIVE_BYTES = 4 * 1024 * 1024;
-const DATA_FILE = /^\d+\.(ldb|log)$/;
 
 /**
  * Moves the cost of deleting files out of LevelDB's mutex. LevelDB blocks all reads and writes while it deletes a
@@ -47,7 +47,7 @@ export class FileReaper {
   async #run(): Promise<void> {
     while (this.#pollsLeft-- > 0 && !this.#pauses.ended) {
       const names = await readdir(this.#path).catch(() => []);
-      const files = names.filter((name) => DATA_FILE.test(name));
+      const files = names.filter((name) => TABLE_OR_LOG.test(name));
       files.sort((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10));
       await this.#holdOnly(new Set(files.slice(0, HELD_FILES_MAX)));
       await this.#pauses.pause(POLL_MS);

@@ -21,7 +21,12 @@ import { readGarbage, writeGarbage } from "./garbage-file.ts";
 import { KeyFilter } from "./key-filter.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
-import { COMPACTION_BUFFERS, HEADROOM_BUFFERS, levelOptions } from "./level-options.ts";
+import {
+  COMPACTION_BUFFERS,
+  HEADROOM_BUFFERS,
+  levelOptions,
+  TABLE_OR_LOG,
+} from "./level-options.ts";
 import type { DiskUsage, LevelOptions, StorageLimits } from "./level-options.ts";
 import { parseLevelStats } from "./level-stats.ts";
 import type { LevelStats } from "./level-stats.ts";
@@ -53,8 +58,6 @@ const FLUSH_ATTEMPTS_MAX = 5;
 const BUSY_TABLES = 6;
 /** Sorts before all other keys. */
 const NO_KEY = Uint8Array.of(0);
-/** The files from which LevelDB can repair a database. It writes none of them before {@link CURRENT} exists. */
-export const TABLE_OR_LOG = /^\d+\.(ldb|sst|log)$/;
 
 interface LevelStorageModules {
   readonly clock?: Clock;
@@ -328,6 +331,7 @@ async function logsIn(path: string): Promise<readonly string[]> {
   return (await readdir(path)).filter((name) => name.endsWith(".log"));
 }
 
+/** LevelDB writes no table or log before {@link CURRENT} exists. */
 async function checkCurrentFile(path: string): Promise<void> {
   const names = await readdir(path);
   if (names.includes(CURRENT) || !names.some((name) => TABLE_OR_LOG.test(name))) return;
