@@ -33,6 +33,12 @@ export const ERRORS = {
   "upgrade-incomplete": { status: 409, outcome: "not-applied", retry: "no" },
   "bucket-exists": { status: 409, outcome: "not-applied", retry: "no" },
   "bucket-removed": { status: 409, outcome: "not-applied", retry: "no" },
+  "bucket-read-only": { status: 409, outcome: "not-applied", retry: "no" },
+  "bucket-not-ready": { status: 409, outcome: "not-applied", retry: "no" },
+  "mirror-not-found": { status: 404, outcome: "not-applied", retry: "no" },
+  "mirror-refused": { status: 409, outcome: "not-applied", retry: "no" },
+  // Not 502, which a proxy would take for a failure of this node.
+  "mirror-peer-failed": { status: 424, outcome: "not-applied", retry: "no" },
   "too-many-buckets": { status: 409, outcome: "not-applied", retry: "no" },
   "bucket-mode-unfit": { status: 409, outcome: "not-applied", retry: "no" },
   "conditional-needs-strong-bucket": { status: 409, outcome: "not-applied", retry: "no" },

@@ -24,6 +24,7 @@ import { CurrentConfig } from "./store/current-config.ts";
 import type { Store } from "./store/store.ts";
 import { measureBucket } from "./usage/measure-bucket.ts";
 import type { MeasureModules } from "./usage/measure-bucket.ts";
+import type { MirrorLink } from "../ports/mirrors.ts";
 
 // The wiring that members (node.ts) and coordinator-only nodes (coordinator-node.ts) have in common.
 
@@ -32,6 +33,8 @@ export interface CommonModules {
   /** Triggers rare code paths in simulations. Defaults to {@link NEVER}. */
   readonly buggify?: Buggify;
   readonly clock: Clock;
+  /** Without it, every request to another site fails. */
+  readonly mirrorLink?: MirrorLink;
   readonly rng: Rng;
   /** Signs causal contexts and other tokens. Defaults to no secret. */
   readonly secret?: ClusterSecret;

@@ -1,0 +1,133 @@
+import { KvError } from "../errors.ts";
+import type { Outcome } from "../errors.ts";
+import type { HlcTimestamp } from "../hlc.ts";
+import type { BucketName } from "../ids.ts";
+import { bucketOfRecordKey } from "../record-key.ts";
+import type { RecordKey } from "../record-key.ts";
+
+export type MirrorRole = "source" | "target" | "two-way";
+
+export type MirrorPhase =
+  /** This site accepts writes, and no peer follows it. */
+  | "waiting"
+  /** This site asks the peer for a new copy. */
+  | "joining"
+  /** The members delete the old copy. */
+  | "clearing"
+  /** The new copy is incomplete. */
+  | "copying"
+  | "active"
+  /** The target and the source, respectively, during a planned promotion. */
+  | "promoting"
+  | "demoting"
+  /** This site may have writes that the peer lacks. It is read-only until an operator reseeds it. */
+  | "diverged"
+  /** Only `inbound` and `timestampFloor` still apply, until the GC watermark has passed them. */
+  | "removed";
+
+/** What replaces the write fence for mirrored records, which can be of any age. */
+export interface InboundFence {
+  /** The value of `fence` when this site began to receive. */
+  readonly start: HlcTimestamp;
+  /** Everything that the peer's clients wrote up to this timestamp is on a quorum here, and is not applied again. */
+  readonly fence: HlcTimestamp;
+  /** An earlier `fence`, up to which all replicas are equal. It caps the bucket's GC watermark. */
+  readonly settled: HlcTimestamp;
+  /** `fence` is settled when the cluster GC watermark reaches this. */
+  readonly settlesAt?: HlcTimestamp | undefined;
+}
+
+/** One site's half of a mirror, as stored in its cluster configuration. See docs/design/015-mirrors.md. */
+export interface Mirror {
+  /** Random, so that a rebuilt cluster or a mirror that was added again is not mistaken for the peer. */
+  readonly id: string;
+  readonly role: MirrorRole;
+  readonly phase: MirrorPhase;
+  /** Counts the changes of `phase`. */
+  readonly revision: number;
+  /** Raised by every promotion and reseed. Records flow only between sites of the same epoch. */
+  readonly epoch: number;
+  readonly peerUrls: readonly string[];
+  readonly peerId?: string | undefined;
+  /** The peer's revision to which the current phase responds. */
+  readonly peerRevision: number;
+  /** The peer has every tombstone up to this timestamp. */
+  readonly peerFence: HlcTimestamp;
+  readonly isPaused: boolean;
+  /** This site has stopped keeping tombstones for the peer. */
+  readonly isDetached: boolean;
+  /** The size of the tombstones and expired values that a member keeps for the peer before it detaches. */
+  readonly retainedBytesMax: number;
+  /** Client writes get a higher timestamp. */
+  readonly timestampFloor: HlcTimestamp;
+  readonly inbound?: InboundFence | undefined;
+  /** Where the peer starts in this site's change feed; undefined: with a snapshot. */
+  readonly startCursor?: string | undefined;
+  /** While clearing: the bucket had records, so copies of them may be in flight. */
+  readonly hadRecords?: boolean | undefined;
+  /** The checkpoint's `completeUpToMs` at the last promotion or at the end of the first copy. */
+  readonly completeUpToMs?: number | undefined;
+}
+
+/** The part of the cluster configuration that lists the mirrors. */
+export interface MirrorConfig {
+  readonly mirrors?: ReadonlyMap<BucketName, Mirror> | undefined;
+}
+
+/** Costs nothing in a cluster without mirrors. */
+export function mirrorOfKey({ mirrors }: MirrorConfig, key: RecordKey): Mirror | undefined {
+  return mirrors?.get(bucketOfRecordKey(key));
+}
+
+/** The bucket's mirror, unless it was removed. */
+export function mirrorOf({ mirrors }: MirrorConfig, bucket: BucketName): Mirror | undefined {
+  const mirror = mirrors?.get(bucket);
+  return mirror?.phase === "removed" ? undefined : mirror;
+}
+
+export function isWritable(mirror: Mirror | undefined): boolean {
+  if (mirror === undefined || mirror.phase === "removed") return true;
+  return mirror.role !== "target" && (mirror.phase === "active" || mirror.phase === "waiting");
+}
+
+export function isSending({ role, phase, isDetached }: Mirror): boolean {
+  return role !== "target" && !isDetached && (phase === "active" || phase === "demoting");
+}
+
+export function isReceiving({ role, phase, isDetached }: Mirror): boolean {
+  if (role === "source" || isDetached) return false;
+  return phase === "copying" || phase === "active" || phase === "promoting";
+}
+
+/** Whether tombstones are kept for the peer. A diverged site keeps them so that its deletes can be saved. */
+export function retainsTombstones({ role, phase, isDetached }: Mirror): boolean {
+  return role !== "target" && !isDetached && phase !== "waiting" && phase !== "removed";
+}
+
+/** Caps a GC watermark for a bucket that may still receive older records. */
+export function bucketWatermark(mirror: Mirror | undefined, watermark: HlcTimestamp): HlcTimestamp {
+  const settled = mirror?.inbound?.settled;
+  return settled !== undefined && settled < watermark ? settled : watermark;
+}
+
+/** @throws KvError `bucket-not-ready` if the copy is incomplete, so that existing keys would appear absent */
+export function checkReadable({ mirrors }: MirrorConfig, bucket: BucketName): void {
+  const mirror = mirrors?.get(bucket);
+  if (mirror === undefined) return;
+  const { phase, epoch, peerUrls } = mirror;
+  if (phase !== "clearing" && phase !== "copying" && (phase !== "joining" || epoch > 0)) return;
+  const detail = `bucket '${bucket}' is still being copied from ${peerUrls.join(", ")}; use that site until 'kv mirror status' shows that the copy is complete`;
+  throw new KvError("bucket-not-ready", detail);
+}
+
+/** @throws KvError `bucket-read-only` with this outcome */
+export function checkWritable(config: MirrorConfig, bucket: BucketName, outcome: Outcome): void {
+  const mirror = config.mirrors?.get(bucket);
+  if (mirror === undefined || isWritable(mirror)) return;
+  const peer = mirror.peerUrls.join(", ");
+  const detail =
+    mirror.phase === "demoting"
+      ? `bucket '${bucket}' is read-only, because its mirror at ${peer} is being promoted; send writes there`
+      : `bucket '${bucket}' is a read-only mirror; send writes to its source at ${peer}`;
+  throw new KvError("bucket-read-only", detail, { outcome });
+}

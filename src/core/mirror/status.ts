@@ -1,0 +1,62 @@
+import type { MirrorPhase, MirrorRole } from "./mirror.ts";
+
+/** One site's view of a mirror. It is the JSON of `/v1/mirrors/{bucket}`. */
+export interface MirrorStatus {
+  readonly bucket: string;
+  readonly role: MirrorRole;
+  /** An `active` or `copying` mirror shows as `detached` or `paused` if either site is. */
+  readonly state: Exclude<MirrorPhase, "removed"> | "detached" | "paused";
+  readonly writable: boolean;
+  readonly peerUrls: readonly string[];
+  readonly epoch: number;
+  /** Identifies the current phase, for `reseed`. */
+  readonly revision: number;
+  /**
+   * The age of the receiving copy: this site's, or the peer's if this is a one-way source. It keeps growing while the
+   * link is down. null if there is no complete copy.
+   */
+  readonly lagSeconds: number | null;
+  /** The age of the peer's copy of this site's writes; null on a target. */
+  readonly peerLagSeconds: number | null;
+  /**
+   * The receiving copy has every write that was acknowledged before this time, in Unix milliseconds by the sender's
+   * clock. After a forced promotion, both sites show the value at that promotion.
+   */
+  readonly completeUpToMs: number | null;
+  /** The records that this site has received in this epoch. */
+  readonly receivedRecords: number;
+  /** The most that any member keeps for the peer in tombstones and expired values, as of its last sweep. */
+  readonly retainedBytes: number;
+  readonly retainedBytesMax: number;
+  /** How far the peer's wall clock is ahead; null before the first contact. */
+  readonly clockOffsetMs: number | null;
+  /** The member that runs the mirror. */
+  readonly worker: string | null;
+  /** Why the mirror makes no progress. */
+  readonly problem: string | null;
+}
+
+/** An operator's request. Repeating one has no further effect. */
+export type MirrorAction =
+  | {
+      readonly action: "add";
+      /** `to`: this site has the data, and is added first. `from`: it copies the bucket, which is created if absent. */
+      readonly direction: "to" | "from";
+      readonly peerUrls: readonly string[];
+      readonly twoWay?: boolean | undefined;
+      readonly retainedBytesMax?: number | undefined;
+      /** With `from`: accept a bucket that has keys. The mirror then starts as `diverged`. */
+      readonly replace?: boolean | undefined;
+    }
+  | {
+      readonly action: "set";
+      readonly peerUrls?: readonly string[] | undefined;
+      readonly retainedBytesMax?: number | undefined;
+    }
+  | { readonly action: "pause" | "resume" | "cancel-promotion" }
+  /** Without `force` this only starts the promotion. It has finished when `role` is `source`. */
+  | { readonly action: "promote"; readonly force?: boolean | undefined }
+  /** Makes this site `diverged`, and responds once no replica accepts a write. The differences can then be saved. */
+  | { readonly action: "freeze" }
+  /** Replaces the frozen copy with the peer's. `revision` is the one that `freeze` returned. */
+  | { readonly action: "reseed"; readonly revision: number };

@@ -1,0 +1,58 @@
+import type { BucketName, Key } from "../core/ids.ts";
+import type { MirrorAction, MirrorStatus } from "../core/mirror/status.ts";
+import type { KvRecord } from "../core/version/record.ts";
+
+/** Limits on the messages between two sites. A response may hold one `siblings` record of the maximum size. */
+export const MIRROR_REQUEST_BYTES_MAX = 16 * 1024;
+export const MIRROR_RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
+
+export interface MirrorPeer {
+  readonly bucket: BucketName;
+  /** Origins of the other site's nodes or proxies. */
+  readonly urls: readonly string[];
+}
+
+/** The connection to other sites. It holds the credentials, which never appear in an error. */
+export interface MirrorLink {
+  /**
+   * Passes the request to `Mirrors.serve` on a node of the peer. Requests only read, so they may be repeated. It starts
+   * with the URL that last worked, and tries each at most once.
+   *
+   * @param timeoutMs how long one URL may be silent, before or during its response
+   * @throws KvError `mirror-peer-failed`, whose message names the URL and the cause
+   */
+  request(peer: MirrorPeer, request: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
+}
+
+/** A key for which readers at the two sites get different values. undefined: the site has no record. */
+export interface MirrorDifference {
+  readonly key: Key;
+  readonly local: KvRecord | undefined;
+  readonly peer: KvRecord | undefined;
+}
+
+export interface MirrorComparison {
+  /** In key order. Writes that are still on their way are among them. */
+  readonly differences: readonly MirrorDifference[];
+  /** The keys in this page that have a value at either site. */
+  readonly compared: number;
+  /** The `after` of the next page; undefined at the end. */
+  readonly next: Key | undefined;
+}
+
+/** The mirrors of this cluster. Methods that take a bucket throw KvError `mirror-not-found` if it has none. */
+export interface Mirrors {
+  /** What this node last heard from the workers, for metrics and status reports. Empty on a coordinator-only node. */
+  latest(): readonly MirrorStatus[];
+  /** Queries the members. */
+  list(): Promise<readonly MirrorStatus[]>;
+  status(bucket: BucketName): Promise<MirrorStatus>;
+  /** @throws KvError `mirror-refused`, `mirror-peer-failed`, `parameter-invalid`, and as a configuration change */
+  apply(bucket: BucketName, action: MirrorAction): Promise<MirrorStatus>;
+  /** Removes this site's half. The bucket keeps its keys, and becomes writable. */
+  remove(bucket: BucketName): Promise<void>;
+  /** Compares one page of keys with the peer's. */
+  compare(bucket: BucketName, after: Key | undefined): Promise<MirrorComparison>;
+  /** Responds to the peer's `MirrorLink`. It changes nothing, so a reader of the bucket may call it. */
+  serve(bucket: BucketName, request: Uint8Array): Promise<Uint8Array>;
+}
