@@ -57,6 +57,8 @@ import { WaitingWrites } from "./waiting/waiting-writes.ts";
 import { Watcher } from "./watching/watcher.ts";
 import type { Watches } from "./watching/watches.ts";
 import { WriteIds } from "./write-ids.ts";
+import { checkWritable } from "../core/mirror/mirror.ts";
+import { RecordFeed } from "./mirror/record-feed.ts";
 
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
@@ -74,6 +76,7 @@ export interface CoordinatorModules
 
 /** Coordinates client operations over the preference list of their key, on any node. */
 export class Coordinator implements Operations {
+  readonly recordFeed: RecordFeed;
   readonly waitingWrites: WaitingWrites;
   readonly #modules: CoordinatorModules & ProtocolModules;
   readonly #admission: Admission;
@@ -108,6 +111,11 @@ export class Coordinator implements Operations {
       batches: this.#batches,
       settle: (key, replicas) => this.#readAndRepair(key, replicas),
       isEnding: () => modules.watches.isEnded,
+    });
+    this.recordFeed = new RecordFeed({
+      ...modules,
+      changeFeed: this.#changeFeed,
+      settle: (key, replicas) => this.#readAndRepair(key, replicas),
     });
     this.waitingWrites = new WaitingWrites({
       ...this.#modules,
@@ -215,6 +223,7 @@ export class Coordinator implements Operations {
     const { target, size: w } = resolved;
     const { properties, key } = target;
     const { mode } = properties;
+    checkWritable(this.#modules.clusterConfig(), request.bucket, refused);
     checkSize(content, properties);
     measureWrite(request.attempt, content, this.#modules.telemetry.metrics);
     const facts = { op, mode, key, request, timeoutMs, begun, refused } as const;

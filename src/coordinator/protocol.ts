@@ -103,5 +103,6 @@ export function writePlanOf(
     w,
     isUsualW: request.w === undefined,
     deadline,
+    mirror: target.mirror,
   };
 }

@@ -10,6 +10,8 @@ import { partitionOfRecordKey, recordKey } from "../core/record-key.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import { FEATURES } from "../core/releases/features.ts";
 import type { Placement, QuorumChoice } from "../ports/operations.ts";
+import { checkReadable } from "../core/mirror/mirror.ts";
+import type { Mirror } from "../core/mirror/mirror.ts";
 
 /** A key's bucket and replicas, resolved from the cluster configuration. */
 export interface Target {
@@ -20,6 +22,7 @@ export interface Target {
   /** Replicas beyond N while the partition is moving. R, W and other quorum sizes exclude them. */
   readonly extra: number;
   readonly epoch: number;
+  readonly mirror?: Mirror | undefined;
 }
 
 interface BucketRequest extends ModeChoices {
@@ -37,7 +40,8 @@ export function targetOf(
   const replicas = layout.replicaSet(partitionOfRecordKey(address), properties);
   const { list: preferenceList, extra } = replicas;
   const epoch = layout.epoch.number;
-  return { properties, key: address, replicas, preferenceList, extra, epoch };
+  const mirror = config.mirrors?.get(request.bucket);
+  return { properties, key: address, replicas, preferenceList, extra, epoch, mirror };
 }
 
 /** @throws KvError `bucket-not-found` */
@@ -59,6 +63,7 @@ export function placementOf(config: ClusterConfig, bucket: BucketName, key: Key)
  */
 export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket {
   const properties = propertiesOf(config, request.bucket);
+  checkReadable(config, request.bucket);
   checkModeCompatibility(request.bucket, properties.mode, request);
   if (request.update !== undefined && !isFinal(config, FEATURES.updates.since)) {
     throw notFinal("touches and increments are available", "updates");

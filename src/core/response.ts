@@ -26,6 +26,8 @@ export const REFUSALS = [
   "newer-record",
   /** The message, or the record in it, is in the format of a newer release. */
   "newer-message",
+  /** The bucket's mirror does not allow the write. */
+  "read-only",
 ] as const;
 export type Refusal = (typeof REFUSALS)[number];
 
@@ -53,6 +55,7 @@ const REASON_TEXTS: ReadonlyMap<string, string> = new Map(
     "newer-record": "has a record written by a newer release",
     "newer-message": "received a request from a newer release",
     "newer-answer": "sent a record from a newer release",
+    "read-only": "has the bucket as a read-only mirror",
     "no-space": "has no disk space",
     resynchronising: "is resynchronising",
     outbid: "has promised a higher ballot",

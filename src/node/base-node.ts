@@ -8,6 +8,7 @@ import type { Coordination } from "./coordination.ts";
 import type { ConfigChanges } from "./cluster-config/config-changes.ts";
 import { JoinCheck } from "./cluster-config/join-check.ts";
 import type { Reports } from "./peers/reports.ts";
+import type { Mirrors } from "../ports/mirrors.ts";
 
 export interface BaseNodeParts {
   readonly environment: Environment;
@@ -15,6 +16,7 @@ export interface BaseNodeParts {
   readonly coordination: Coordination;
   /** A member proposes configuration changes itself. A coordinator-only node forwards them to a member. */
   readonly changes: Pick<ConfigChanges, "change">;
+  readonly mirrors: Mirrors;
 }
 
 /** The part of `ServedNode` that is the same for members and coordinator-only nodes. It is documented there. */
@@ -34,6 +36,10 @@ export abstract class BaseNode {
 
   get operations(): Operations {
     return this.#parts.coordination.coordinator;
+  }
+
+  get mirrors(): Mirrors {
+    return this.#parts.mirrors;
   }
 
   get reports(): Reports {

@@ -49,6 +49,7 @@ export interface CommonModules {
 export interface Environment {
   readonly self: NodeId;
   readonly buggify: Buggify;
+  readonly mirrorLink: MirrorLink | undefined;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly secret: ClusterSecret;
@@ -62,11 +63,22 @@ export interface Environment {
 }
 
 export function createEnvironment(self: NodeId, modules: CommonModules): Environment {
-  const { buggify = NEVER, clock, rng, telemetry, transport } = modules;
+  const { buggify = NEVER, clock, mirrorLink, rng, telemetry, transport } = modules;
   const secret = modules.secret ?? new ClusterSecret(undefined);
   const current = new CurrentConfig(modules.clusterConfig);
   const clusterConfig = current.get;
-  return { self, buggify, clock, rng, secret, telemetry, current, clusterConfig, transport };
+  return {
+    self,
+    buggify,
+    clock,
+    mirrorLink,
+    rng,
+    secret,
+    telemetry,
+    current,
+    clusterConfig,
+    transport,
+  };
 }
 
 /** The node's view of the cluster: its peers and its configuration. */

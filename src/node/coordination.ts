@@ -11,6 +11,7 @@ import { CursorTokens } from "../core/listing/cursor-tokens.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import { SessionTokens } from "../core/session/session-tokens.ts";
 import type { TombstoneGc } from "./tombstone-gc/tombstone-gc.ts";
+import { bucketWatermark, keyWatermark, mirrorOfKey } from "../core/mirror/mirror.ts";
 
 export interface CoordinationOptions extends CoordinatorOptions {
   readonly clusterId: ClusterId;
@@ -44,8 +45,9 @@ export class Coordination {
     const identity = (): TokenIdentity => tokenIdentityOf(clusterConfig());
     this.coordinator = new Coordinator(options, {
       ...given,
-      clusterWatermark: () => tombstoneGc.clusterWatermark,
-      highestWatermark: () => tombstoneGc.highestWatermark,
+      clusterWatermark: (key) =>
+        bucketWatermark(key && mirrorOfKey(clusterConfig(), key), tombstoneGc.clusterWatermark),
+      highestWatermark: (key) => keyWatermark(clusterConfig(), key, tombstoneGc.highestWatermark),
       tokens: new ContextTokens(secrets, signer, identity),
       cursors: new CursorTokens(secrets, signer, identity),
       sessions: new SessionTokens(secrets, signer, identity),

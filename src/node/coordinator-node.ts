@@ -30,6 +30,8 @@ import { UsageReports } from "./usage/usage-reports.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 import { collectConvergence } from "./convergence/convergence-reports.ts";
+import { MirrorService } from "./mirror/mirror-service.ts";
+import { mirrorModulesOf } from "./mirroring.ts";
 
 const NO_VOTE = { directory: undefined, claims: false } as const;
 const RUN_BYTES = 3;
@@ -125,14 +127,9 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     coordination.start();
     telemetry.log.info({ actor: timestamps.actor }, "coordinator-only node is open");
     const changes = new ForwardedChanges({ client, clock, configManager, membership });
-    return new CoordinatorNode({
-      environment,
-      cluster,
-      coordination,
-      changes,
-      heartbeats,
-      missedWrites,
-    });
+    const parts = { environment, cluster, coordination, changes };
+    const mirrors = new MirrorService(mirrorModulesOf(options, parts));
+    return new CoordinatorNode({ ...parts, mirrors, heartbeats, missedWrites });
   }
 
   convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus> {

@@ -1,6 +1,6 @@
 import type { RunningOperations } from "../coordinator/admission/running-operations.ts";
 import type { Coordinator } from "../coordinator/coordinator.ts";
-import type { NodeId } from "../core/ids.ts";
+import type { NodeId, BucketName } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
@@ -160,6 +160,11 @@ export class Maintenance {
   /** Records a hint: the peer has missed a write of this key. */
   missed(peer: NodeId, key: RecordKey): void {
     this.#hints.add(peer, key);
+  }
+
+  /** See `Sweeper.retainedBytes`. */
+  retainedBytes(bucket: BucketName): number {
+    return this.#sweeper.retainedBytes(bucket);
   }
 
   start(): void {

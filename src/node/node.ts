@@ -40,6 +40,7 @@ import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 import { collectConvergence } from "./convergence/convergence-reports.ts";
 import { QuotaCounter } from "./usage/quota-counter.ts";
+import { Mirroring } from "./mirroring.ts";
 
 export interface NodeOptions
   extends
@@ -80,12 +81,14 @@ interface RequestParts {
   readonly sequencer: LocalSequencer;
   readonly coordination: Coordination;
   readonly quotaCounter: QuotaCounter;
+  readonly hedging: Hedging;
 }
 
 /** The parts that change the cluster configuration, run background work and serve peers. */
 interface ControlParts {
   readonly changes: ConfigChanges;
   readonly maintenance: Maintenance;
+  readonly mirroring: Mirroring;
   readonly peering: Peering;
   readonly gauges: StateGauges;
   readonly usage: UsageReports;
@@ -107,7 +110,13 @@ export class Node extends BaseNode implements ServedNode {
 
   private constructor(parts: NodeParts) {
     const { cluster, control, environment, requests } = parts;
-    super({ environment, cluster, coordination: requests.coordination, changes: control.changes });
+    super({
+      environment,
+      cluster,
+      coordination: requests.coordination,
+      changes: control.changes,
+      mirrors: control.mirroring.service,
+    });
     this.#parts = parts;
     this.memberStatus = memberStatusOf(parts);
   }
@@ -179,9 +188,9 @@ export class Node extends BaseNode implements ServedNode {
       { environment, cluster, persistent, requests },
       zone,
     );
-    const { peering, maintenance } = control;
+    const { peering, maintenance, mirroring } = control;
     await peering.open();
-    for (const part of [peering, ownership, store, requests.coordination, maintenance])
+    for (const part of [peering, ownership, store, requests.coordination, maintenance, mirroring])
       part.start();
     requests.quotaCounter.onConfig();
     const { epoch } = clusterConfig().layout;
@@ -220,8 +229,9 @@ export class Node extends BaseNode implements ServedNode {
   async close(): Promise<void> {
     const { ownership, timestamps, store } = this.#parts.persistent;
     const { quotaCounter, sequencer, replica } = this.#parts.requests;
-    const { peering, maintenance } = this.#parts.control;
+    const { peering, maintenance, mirroring } = this.#parts.control;
     await peering.announceStop();
+    await mirroring.close();
     await sequencer.close();
     await maintenance.close();
     await quotaCounter.close();
@@ -310,7 +320,7 @@ function createRequestParts(
   store.commits.watch((key) => sequencer.waitQueues.changed(key));
   cluster.configManager.watch(() => sequencer.waitQueues.review());
   cluster.configManager.watch(() => quotaCounter.onConfig());
-  return { replica, replicas, sequencer, coordination, quotaCounter };
+  return { replica, replicas, sequencer, coordination, quotaCounter, hedging };
 }
 
 /** @param zone the zone that this node was started with, which may differ from the one in the stored configuration */
@@ -352,6 +362,13 @@ function createControlParts(
   });
   const counter = maintenance.usage;
   const usage = new UsageReports({ self, clock, clusterConfig, counter, membership });
+  const mirroring = new Mirroring(options, {
+    ...parts,
+    ...parts.persistent,
+    ...parts.requests,
+    changes,
+    maintenance,
+  });
   const peering = new Peering(options, {
     ballots,
     changes,
@@ -362,6 +379,7 @@ function createControlParts(
     ownership,
     introductions,
     membership,
+    mirrorMember: mirroring.member,
     sequencer,
     replica,
     reports,
@@ -381,7 +399,7 @@ function createControlParts(
     store,
     telemetry,
   });
-  return { changes, maintenance, peering, gauges, usage };
+  return { changes, maintenance, mirroring, peering, gauges, usage };
 }
 
 function createConfigurationChanges(

@@ -22,6 +22,7 @@ import { PeerServer } from "./peers/peer-server.ts";
 import type { Reports } from "./peers/reports.ts";
 import type { UsageReports } from "./usage/usage-reports.ts";
 import type { QuotaCounter } from "./usage/quota-counter.ts";
+import type { MirrorMember } from "./mirror/mirror-member.ts";
 
 export interface PeeringOptions extends IdleModeOptions {
   readonly clockOffsetMaxMs: number;
@@ -37,6 +38,7 @@ interface PeeringModules {
   readonly ownership: Ownership;
   readonly introductions: Introductions;
   readonly membership: Membership;
+  readonly mirrorMember: Pick<MirrorMember, "respond">;
   readonly sequencer: Sequencer;
   readonly replica: PeerHandler;
   readonly reports: Reports;
@@ -83,6 +85,7 @@ export class Peering {
       onReport: () => reports.own(),
       onConvergence: (action) => modules.maintenance.convergence.respond(action),
       onSizes: (bucket) => modules.quotaCounter.respond(bucket),
+      onMirror: (json) => modules.mirrorMember.respond(json),
       onUsage: () => modules.usage.respond(),
       onTold: (report) => reports.told(report),
       isVouchedFor: () => resync.isVouchedFor,

@@ -28,6 +28,8 @@ export interface ReplicaWrite {
   readonly above?: HlcTimestamp | undefined;
   /** Part of the copy of a whole partition, most of which other replicas logged as changes long ago. */
   readonly isCopy?: true;
+  /** A client write from the other site of a mirror. Its sender has checked it against the mirror's fence. */
+  readonly isMirrored?: boolean | undefined;
 }
 
 /** The requests of {@link PeerHandler} for 1 to `BATCH_ITEMS_MAX` keys at once. Each key succeeds or fails by itself. */

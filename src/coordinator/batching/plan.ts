@@ -7,6 +7,7 @@ import { GROUP_BYTES_MAX, GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batc
 import type { BatchItem } from "../../ports/operations.ts";
 import { quorumOf, targetOf } from "../target.ts";
 import type { Target } from "../target.ts";
+import { isWritable } from "../../core/mirror/mirror.ts";
 
 export type ReadItem = Extract<BatchItem, { kind: "read" }>;
 export type WriteItem = Extract<BatchItem, { kind: "write" }>;
@@ -123,10 +124,10 @@ export class Planner {
 }
 
 /** A `siblings` write or a session may need further rounds. */
-function canGroup(item: BatchItem, { properties }: Target): boolean {
+function canGroup(item: BatchItem, { properties, mirror }: Target): boolean {
   if (item.session !== undefined) return false;
   if (item.kind === "read") return true;
   const bytes = item.content?.value.length ?? 0;
   const bytesMax = Math.min(GROUPED_VALUE_BYTES_MAX, properties.valueBytesMax);
-  return properties.mode !== "siblings" && bytes <= bytesMax;
+  return properties.mode !== "siblings" && bytes <= bytesMax && isWritable(mirror);
 }

@@ -82,7 +82,7 @@ export async function replicateGroup<W extends PlannedRecord>(
 ): Promise<void> {
   const first = quorums[0]?.items[0];
   if (first === undefined) return;
-  const { deadline, durability } = first.plan;
+  const { deadline, durability, isMirrored } = first.plan;
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : Infinity;
 
   function settle({ quorum: { keys, messages }, selector: round }: Ended<SubgroupWrite<W>>): void {
@@ -105,7 +105,7 @@ export async function replicateGroup<W extends PlannedRecord>(
       send: (replica, writes, onResponse, span) => {
         sendsLeft -= 1;
         if (sendsLeft >= 0)
-          replica.writeMany({ writes, durability }, deadline.at, onResponse, span);
+          replica.writeMany({ writes, durability, isMirrored }, deadline.at, onResponse, span);
       },
       onEnded: (ended) => ended.forEach(settle),
     },

@@ -25,6 +25,7 @@ import type { ChangesModules, ChangesPage, ChangesPlan, PageAttempt } from "./pl
 import { readLogs } from "./read-logs.ts";
 import { SharedResponses } from "./shared-responses.ts";
 import { LogTailers } from "./log-tailers.ts";
+import { bucketWatermark, checkReadable } from "../../core/mirror/mirror.ts";
 
 /** Limit on concurrent change feed requests on this node. */
 const SUBSCRIBERS_MAX = 10_000;
@@ -122,6 +123,7 @@ export class ChangeFeed {
     await admission.caughtUp("not-applied", until, wanted);
     await admission.awaitLease("not-applied", until, wanted);
     const { mode } = propertiesOf(clusterConfig(), bucket);
+    checkReadable(clusterConfig(), bucket);
     const facts = { op: "changes", mode, key: undefined } as const;
     const requested = { ...facts, request, timeoutMs, begun, refused: "not-applied" } as const;
     return admission.run(requested, async (deadline) => {
@@ -150,10 +152,11 @@ export class ChangeFeed {
     const cursor = parseCursor(plan, since);
     if (cursor.since !== plan.since)
       throw cursorTooOld("the bucket's change feed was interrupted after the cursor was issued");
-    return this.#resume(cursor, plan);
+    return this.resume(cursor, plan);
   }
 
-  async #resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+  /** The page after the cursor. */
+  async resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     const { snapshot, members } = cursor;
     if (snapshot?.hasCopy === true) this.#checkAge(cursor, plan);
     // Partitions have moved away from the members in the cursor, so the snapshot must restart.
@@ -210,10 +213,10 @@ export class ChangeFeed {
    *
    * @throws KvError `cursor-too-old` if some may have been garbage-collected
    */
-  #checkAge({ fence }: Pick<ChangeCursor, "fence">, { deletesKeptMs }: ChangesPlan): void {
+  #checkAge({ fence }: Pick<ChangeCursor, "fence">, { deletesKeptMs, mirror }: ChangesPlan): void {
     const { clock, clusterWatermark } = this.#modules;
     const kept = timestampOfMs(clock.wallMs() + GC_MARGIN_MS - deletesKeptMs);
-    const collectedUpTo = Math.min(clusterWatermark(), kept);
+    const collectedUpTo = Math.min(bucketWatermark(mirror, clusterWatermark()), kept);
     if (fence < collectedUpTo)
       throw cursorTooOld("tombstones newer than the cursor may have been garbage-collected");
   }

@@ -14,6 +14,8 @@ import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 import { propertiesOf } from "../target.ts";
 import type { ResolveModules } from "./resolve-changes.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 
 /** The parameters for building one change feed page. */
 export interface ChangesPlan extends CursorScope {
@@ -22,6 +24,11 @@ export interface ChangesPlan extends CursorScope {
   readonly since: number;
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly limit: number;
+  readonly mirror: Mirror | undefined;
+  /** As in `LogRequest`. */
+  readonly withoutMirrored?: boolean;
+  /** If set, it receives the record metadata of each change before `fill` is called. */
+  readonly resolved?: Map<Change, KeyedRecord>;
   /** Minimum time for which tombstones are kept. */
   readonly deletesKeptMs: number;
   readonly deadline: Deadline;
@@ -82,6 +89,7 @@ export function planOf(
     followed: { ...followed, partitionSegments },
     clusterConfig,
     since,
+    mirror: clusterConfig.mirrors?.get(bucket),
     ...places,
     ...bounds,
     deletesKeptMs: 1_000 * deletesKeptSeconds,

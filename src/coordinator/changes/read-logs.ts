@@ -17,6 +17,7 @@ import { queryMembers, isLogStarting } from "./query-members.ts";
 import { lookUp } from "./look-up.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
 import { resolveChanges } from "./resolve-changes.ts";
+import { bucketWatermark } from "../../core/mirror/mirror.ts";
 
 /**
  * Builds a page from the members' log entries after the cursor's positions.
@@ -29,7 +30,7 @@ export async function readLogs(
   modules: ChangesModules,
 ): Promise<PageAttempt> {
   // Everything below the watermark is already on all replicas, and therefore in their logs.
-  const clusterWatermark = modules.clusterWatermark();
+  const clusterWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   const responses = await requestLogs(cursor, plan, modules);
   const queried = plan.members;
   const silent = queried.filter((node) => !responses.has(node));
@@ -44,7 +45,7 @@ export async function readLogs(
   const now = modules.timestamps.latest(clock);
   const resolved = await resolveChanges(
     replicaVersions,
-    { replicasOf: plan.replicasOf, now },
+    { replicasOf: plan.replicasOf, now, resolved: plan.resolved },
     modules,
   );
   const [failure] = resolved.open.values();
@@ -78,10 +79,10 @@ export function countsIn(responses: ReadonlyMap<NodeId, LogResponse>): Counts {
 
 function requestLogs(
   cursor: ChangeCursor,
-  { followed, since, replicasOf, members, limit, deadline }: ChangesPlan,
+  { followed, since, replicasOf, members, limit, deadline, withoutMirrored }: ChangesPlan,
   modules: ChangesModules,
 ): Promise<ReadonlyMap<NodeId, LogResponse>> {
-  const request = { ...followed, since, fence: cursor.fence, withMetadata: true };
+  const request = { ...followed, since, fence: cursor.fence, withMetadata: true, withoutMirrored };
   const entriesMax = Math.min(limit, LOG_ENTRIES_MAX);
   return queryMembers<LogResponse>(
     {

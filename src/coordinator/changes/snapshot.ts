@@ -20,6 +20,7 @@ import { queryMembers, isLogStarting } from "./query-members.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
 import { countsIn } from "./read-logs.ts";
 import { resolveChanges } from "./resolve-changes.ts";
+import { bucketWatermark } from "../../core/mirror/mirror.ts";
 
 /** Minimum entries requested per replica group. Keys are spread by hash, so a group may have more than its share. */
 const ENTRIES_MIN = 16;
@@ -38,7 +39,7 @@ export async function snapshotStart(
   modules: ChangesModules,
 ): Promise<ChangeCursor> {
   const { followed, since, members: nodes, replicasOf, deadline } = plan;
-  const known = modules.clusterWatermark();
+  const known = bucketWatermark(plan.mirror, modules.clusterWatermark());
   const request = { ...followed, since, fence: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
   const responses = await queryMembers<LogResponse>(
     {
@@ -111,7 +112,7 @@ export async function snapshotPage(
   };
   const { changes: all, open } = await resolveChanges(
     replicaVersions.filter(isChanged),
-    { replicasOf, now },
+    { replicasOf, now, resolved: plan.resolved },
     modules,
   );
   const [failure] = open.values();

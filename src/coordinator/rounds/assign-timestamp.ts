@@ -38,7 +38,7 @@ export async function assignTimestamp(
   timestamps: Timestamps,
 ): Promise<AssignedTimestamp> {
   return {
-    stamp: await assigned(plan, () => timestamps.assign()),
+    stamp: aboveFloor(plan, await assigned(plan, () => timestamps.assign())),
     latest: timestamps.latest(END_OF_TIME),
   };
 }
@@ -55,6 +55,11 @@ export async function assignPromptly(
 ): Promise<AssignedTimestamp & Dot> {
   const { stamp, actor } = await assigned(plan, () => timestamps.assignPromptly());
   return { stamp, actor, latest: timestamps.latest(END_OF_TIME) };
+}
+
+/** The other site of a mirror may have used, or stopped accepting, the timestamps up to the bucket's floor. */
+function aboveFloor({ mirror }: WritePlan, own: HlcTimestamp): HlcTimestamp {
+  return mirror === undefined ? own : timestampAfter({ own, newest: mirror.timestampFloor });
 }
 
 async function assigned<T>(plan: WritePlan, assign: () => T | Promise<T>): Promise<T> {
@@ -102,7 +107,7 @@ export function recordAbove(
   { newest, recent }: Pick<QueryQuorum, "newest" | "recent">,
   assigned: AssignedTimestamp & Dot,
 ): LwwRecord {
-  const stamp = timestampAfter({ own: assigned.stamp, newest });
+  const stamp = timestampAfter({ own: aboveFloor(plan, assigned.stamp), newest });
   const version = versionOf(plan, { stamp, actor: assigned.actor, latest: assigned.latest });
   // Include the recent writes from the local replica, so that replicas with the same history can store these bytes
   // unchanged.

@@ -11,16 +11,20 @@ import { queryOrder, Round } from "./round.ts";
 import type { RoundEnd, RoundModules } from "./round.ts";
 import { writeBack } from "./write-back.ts";
 import type { WriteBackPlan } from "./write-back.ts";
+import type { RecordKey } from "../../core/record-key.ts";
 
 export interface ReadPlan extends WriteBackPlan {
   readonly readRepair: ReadRepair;
 }
 
 export interface ReadModules extends RoundModules {
-  /** The cluster GC watermark: replicas are removing tombstones and expired values up to this timestamp. */
-  readonly clusterWatermark: () => HlcTimestamp;
+  /**
+   * The cluster GC watermark: replicas are removing tombstones and expired values up to this timestamp.
+   * With a key, it is capped for the mirror of that key's bucket.
+   */
+  readonly clusterWatermark: (key?: RecordKey) => HlcTimestamp;
   /** An upper bound on every cluster GC watermark that any replica has used. */
-  readonly highestWatermark: () => HlcTimestamp;
+  readonly highestWatermark: (key: RecordKey) => HlcTimestamp;
   readonly backgroundRepairs: BackgroundRepairs;
 }
 
@@ -72,7 +76,7 @@ async function requestDigests(
 ): Promise<ReadQuorum> {
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
-  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark());
+  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark(key));
   let queried = 0;
   const round = new Round<ReadResponse | DigestResponse>(
     {
@@ -103,7 +107,7 @@ async function fetchRecords(
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
   const { from, order } = at;
-  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark());
+  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark(key));
   const known = quorum.adopt(at.quorum);
   const hedging = order.filter((node) => !from.includes(node) && !known.has(node));
   const round = new Round<ReadResponse>(

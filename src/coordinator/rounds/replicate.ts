@@ -15,6 +15,7 @@ import type { Deadline } from "./deadline.ts";
 import type { ReplicaFailure } from "./replica-selector.ts";
 import { Round } from "./round.ts";
 import type { RoundEnd, RoundModules } from "./round.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
 
 export interface WritePlan {
   readonly key: RecordKey;
@@ -36,6 +37,9 @@ export interface WritePlan {
   /** The client did not set W, so the bucket's applies. */
   readonly isUsualW?: boolean;
   readonly deadline: Deadline;
+  readonly mirror?: Mirror | undefined;
+  /** As in `ReplicaWrite`. */
+  readonly isMirrored?: boolean;
 }
 
 export interface Written {

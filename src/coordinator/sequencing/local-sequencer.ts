@@ -32,6 +32,8 @@ import type { WaitQueuesModules } from "../waiting/wait-queues.ts";
 import { KeyLocks } from "./key-locks.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import { sequenceEach } from "./sequence-each.ts";
+import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
+import type { OperationBatch } from "../strong/operation-batch.ts";
 
 /** How long a stopping node waits for the writes that it is sequencing. */
 const CLOSE_MS_MAX = 2_000;
@@ -60,6 +62,7 @@ export class LocalSequencer implements Sequencer {
   readonly #modules: LocalSequencerModules;
   readonly #siblings: SiblingsSequencer;
   readonly #strong: Combiner;
+  readonly #proposer: Proposer;
   readonly #locks: KeyLocks;
   readonly #log: OperationLog;
   /** By bucket, because a forwarded write does not name its user. */
@@ -76,6 +79,7 @@ export class LocalSequencer implements Sequencer {
     this.#modules = modules;
     this.#siblings = new SiblingsSequencer(modules);
     const proposer = new Proposer(modules);
+    this.#proposer = proposer;
     const lock = (plan: SequencerPlan) => this.#lock(plan);
     this.#strong = new Combiner({ ...modules, proposer, lock });
     this.waitQueues = new WaitQueues(modules);
@@ -166,6 +170,13 @@ export class LocalSequencer implements Sequencer {
     sequenceEach(this, { requests, deadline, span }, this.#modules.clock, onResponse);
   }
 
+  /** Proposes a mirrored register under the key's lock. This node need not be one of its replicas. */
+  async propose(plan: SequencerPlan, batch: OperationBatch): Promise<readonly SequencerResponse[]> {
+    if (this.#isStopping) throw notSequenced(plan, "is stopping");
+    const unlock = await this.#lock(plan);
+    return this.#proposer.propose(plan, batch).finally(unlock);
+  }
+
   async #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     const modules = this.#modules;
     modules.checkClock();
@@ -200,6 +211,9 @@ export class LocalSequencer implements Sequencer {
     if (modules.isReadOnly() && plan.intent === "write") {
       throw notSequenced(plan, "has no disk space");
     }
+    if (!isWritable(plan.mirror) && plan.intent === "write") {
+      throw notSequenced(plan, "has the bucket as a read-only mirror");
+    }
     if (properties.mode === "strong") return await this.#strong.sequence(plan);
     const acquired = this.#lock(plan);
     return await this.#siblings.sequence(
@@ -232,7 +246,7 @@ function planOf(
     withEffects = false,
   }: SequencerRequest,
   properties: Bucket,
-  { version, layout, finality }: ClusterConfig,
+  { version, layout, finality, mirrors }: ClusterConfig,
   deadline: Deadline,
 ): SequencerPlan {
   const replicas = layout.replicaSet(partitionOfRecordKey(key), properties);
@@ -262,6 +276,7 @@ function planOf(
     deadline,
     properties,
     documentVersion: version,
+    mirror: mirrorOfKey({ mirrors }, key),
   };
 }
 

@@ -41,7 +41,11 @@ export function readFrom(
   contextOf?: ContextOf,
 ): ReadResult | undefined {
   const { key, preferenceList: replicas, extra } = target;
-  const quorum = new ReadQuorum(key, { replicas, needed: r + extra }, modules.clusterWatermark());
+  const quorum = new ReadQuorum(
+    key,
+    { replicas, needed: r + extra },
+    modules.clusterWatermark(key),
+  );
   for (const { node, response } of replies) quorum.add(node, response);
   const action = quorum.verdict() === "met" ? quorum.finalAction() : undefined;
   if (action?.kind !== "answer") return undefined;

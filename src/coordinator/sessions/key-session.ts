@@ -51,7 +51,8 @@ export class KeySession {
       const found = await read({ ...plan, r, readRepair: "blocking" }, modules);
       const { record } = found;
       const isEnough =
-        r >= quorum && !this.#session.hasSeenNewer(this.#key, record, modules.highestWatermark());
+        r >= quorum &&
+        !this.#session.hasSeenNewer(this.#key, record, modules.highestWatermark(plan.key));
       if (isEnough || r >= this.#n || this.#session.hasSeen(this.#key, record)) {
         const { clock } = this.#session.state;
         return clock > found.clock ? { ...found, clock } : found;

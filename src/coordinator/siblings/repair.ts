@@ -11,7 +11,7 @@ export async function repair(
   modules: ReadModules,
 ): Promise<KvRecord | undefined> {
   const { record } = await read({ ...plan, readRepair: "blocking" }, modules);
-  if (record?.mode === "siblings" && hasExpired(record, modules.clusterWatermark())) {
+  if (record?.mode === "siblings" && hasExpired(record, modules.clusterWatermark(plan.key))) {
     await dropExpired(plan, record, modules);
   }
   return record;
@@ -26,7 +26,7 @@ export function dropExpired(
   record: SiblingsRecord,
   { clusterWatermark, replicas }: Pick<ReadModules, "clusterWatermark" | "replicas">,
 ): Promise<unknown> {
-  const left = withoutExpired(key, record, clusterWatermark());
+  const left = withoutExpired(key, record, clusterWatermark(key));
   const write = { key, record: left, durability: "sync", purpose: "repair" } as const;
   const responses = preferenceList.map(
     (node) =>

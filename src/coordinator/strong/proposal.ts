@@ -24,6 +24,7 @@ import type { Ground } from "./ground.ts";
 import type { IncrementModules } from "./increment-batch.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import type { VoteRounds } from "./vote-rounds.ts";
+import { bucketWatermark, isWritable } from "../../core/mirror/mirror.ts";
 
 export interface ProposalModules extends WriteModules, IncrementModules {
   /** No replica has garbage-collected anything above this timestamp. */
@@ -83,9 +84,13 @@ export class Proposal {
     const { stamp: own } = this.#assigned;
     const { stamp: newest } = dotOfBallot(this.#preemptedBy);
     const ballot = ballotOf({ stamp: timestampAfter({ own, newest }), actor: timestamps.actor });
-    const { key } = this.#plan;
+    const { key, mirror } = this.#plan;
     const quorum = await this.#vote({ kind: "promise", key, ballot, purpose: this.#batch.purpose });
-    const held = withoutCollectable(key, quorum?.newest?.held, highestWatermark());
+    const held = withoutCollectable(
+      key,
+      quorum?.newest?.held,
+      bucketWatermark(mirror, highestWatermark()),
+    );
     const leftMs = quorum?.leaseLeftMs;
     const leaseEndsAt = leftMs === undefined ? undefined : awakeNow(this.#modules.clock) + leftMs;
     return quorum && { ballot, held, window: quorum.newest?.window, leaseEndsAt };
@@ -144,7 +149,8 @@ export class Proposal {
     readonly expired: LwwRecord | undefined;
     readonly present: Version | undefined;
   } {
-    if (held?.expires === true) {
+    // Only a mirror's source decides that a value has expired, because it may be renewing it.
+    if (held?.expires === true && isWritable(this.#plan.mirror)) {
       const { clock } = this.#modules;
       const leftMs = leaseEndsAt === undefined ? undefined : leaseEndsAt - awakeNow(clock);
       const hasExpired = expiresInMs(held.version, { leftMs, wallMs: clock.wallMs() }) <= 0;

@@ -13,6 +13,7 @@ import { confirmRegister } from "./confirm.ts";
 import type { RegisterRead, RegisterReadModules } from "./confirm.ts";
 import { queryRegister } from "./query-register.ts";
 import type { RegisterPlan } from "./query-register.ts";
+import { isWritable } from "../../core/mirror/mirror.ts";
 
 /**
  * Query twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
@@ -27,7 +28,7 @@ export async function read(
   const session = KeySession.of(request, target, modules);
   const { key, preferenceList, extra, replicas } = target;
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
-  return resultOf(await readRegister(plan, modules), target, session);
+  return resultOf(await readRegister(plan, target, modules), target, session, modules.timestamps);
 }
 
 /** As `Protocol.readFrom`. */
@@ -39,18 +40,27 @@ export function readFrom(
   const { preferenceList, extra, replicas } = target;
   const quorum = new RegisterQuorum({ replicas: preferenceList, needed: replicas.w + extra });
   for (const { node, response } of replies) quorum.add(node, quorum.classify(response));
-  if (quorum.verdict() !== "met" || needsProposal(quorum, timestamps)) return undefined;
+  if (quorum.verdict() !== "met" || needsProposal(quorum, target, timestamps)) return undefined;
   const { record, acked } = quorum.decided;
-  return resultOf({ record, needed: replicas.w, acked: acked - extra }, target, undefined);
+  return resultOf(
+    { record, needed: replicas.w, acked: acked - extra },
+    target,
+    undefined,
+    timestamps,
+  );
 }
 
 function resultOf(
   { record, needed, acked }: RegisterRead,
-  { epoch }: Target,
+  { epoch, mirror }: Target,
   session: KeySession | undefined,
+  timestamps: Timestamps,
 ): ReadResult {
-  // Ignore expiry here: a proposal has already replaced an expired value with a tombstone.
-  const { version, expired, siblings } = viewOf(record, NO_TIMESTAMP);
+  // A proposal has already replaced an expired value with a tombstone, except in a read-only mirror.
+  const { version, expired, siblings } = viewOf(
+    record,
+    isWritable(mirror) ? NO_TIMESTAMP : timestamps.reading(),
+  );
   const quorum = { needed, acked, epoch };
   return { version, expired, siblings, context: undefined, session: session?.token, quorum };
 }
@@ -63,6 +73,7 @@ function resultOf(
  */
 async function readRegister(
   plan: RegisterPlan,
+  target: Target,
   modules: RegisterReadModules,
 ): Promise<RegisterRead> {
   for (let queries = 1; queries <= QUERIES_MAX; queries++) {
@@ -77,7 +88,7 @@ async function readRegister(
       );
     }
     if (end !== "met") continue;
-    if (needsProposal(quorum, modules.timestamps)) break;
+    if (needsProposal(quorum, target, modules.timestamps)) break;
     const { record, acked } = quorum.decided;
     return { record, needed: plan.w, acked: acked - plan.extra };
   }
@@ -85,8 +96,12 @@ async function readRegister(
 }
 
 /** Whether a proposal must confirm the value although a majority agrees on it. */
-function needsProposal(quorum: RegisterQuorum, timestamps: Timestamps): boolean {
-  return !isUncontested(quorum) || mayHaveExpired(quorum, timestamps);
+function needsProposal(
+  quorum: RegisterQuorum,
+  { mirror }: Target,
+  timestamps: Timestamps,
+): boolean {
+  return !isUncontested(quorum) || (isWritable(mirror) && mayHaveExpired(quorum, timestamps));
 }
 
 /** Whether no other proposal can still replace the decided one as if it had never existed. */

@@ -18,6 +18,7 @@ import { proposingOrder } from "../rounds/round.ts";
 import { targetOf } from "../target.ts";
 import { TURN_MS } from "./wait-queue.ts";
 import { WAITERS_MAX } from "./wait-queues.ts";
+import { checkWritable } from "../../core/mirror/mirror.ts";
 
 /** The least rate of a client's clock relative to this node's. A reported wait must be a lower bound on both. */
 const CLOCK_RATE_MIN = 0.9;
@@ -118,6 +119,7 @@ export class WaitingWrites {
   async #awaitTurn(request: Identified, until: Instant): Promise<Turn | "expired" | "refused"> {
     const { clock, clusterConfig, replicas } = this.#modules;
     const { key, preferenceList } = targetOf(clusterConfig(), request);
+    checkWritable(clusterConfig(), request.bucket, "not-applied");
     for (const node of proposingOrder(replicas, preferenceList)) {
       if (this.#isEnded || clock.now() >= until) return "expired";
       const end = await this.#waitAt(node, { key, writeId: request.writeId }, until);

@@ -1,4 +1,4 @@
-import { allocateBytes, latin1Text } from "../encoding/bytes.ts";
+import { allocateBytes, latin1Text, concatBytes } from "../encoding/bytes.ts";
 import { CHECKSUM_BYTES, isSound, writeChecksum } from "../encoding/checksum.ts";
 import { ByteWriter } from "../encoding/codec.ts";
 import { isBucketName } from "../ids.ts";
@@ -14,6 +14,7 @@ import type { RecordKey } from "../record-key.ts";
  */
 const KIND_CHANGE = 0x63;
 const KIND_EXPIRY = 0x65;
+const MIRRORED = Uint8Array.of(1);
 const NUMBER_BYTES = 6;
 /** No entry has a greater number. */
 const NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1;
@@ -61,6 +62,11 @@ export function changeValue(name: Uint8Array, key: Key): Uint8Array {
 export function parseChangeValue(name: Uint8Array, value: Uint8Array): Key | undefined {
   if (value.length <= CHECKSUM_BYTES || !isSound(name, value)) return undefined;
   return value.subarray(0, value.length - CHECKSUM_BYTES) as Key;
+}
+
+/** The checksum of an entry that a two-way mirror must not send covers this name instead, which takes no space. */
+export function mirroredName(name: Uint8Array): Uint8Array {
+  return concatBytes([name, MIRRORED]);
 }
 
 export function expiryKey(expiresAt: number, key: RecordKey): Uint8Array {

@@ -8,6 +8,7 @@ import type { BucketName } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { isFinal, notFinal } from "./finalisation.ts";
 import type { Bucket } from "./replica-set.ts";
+import { mirrorOf } from "../mirror/mirror.ts";
 
 /** Buckets are limited because every node has all of them, sends them in one message, and compares them serially. */
 export const BUCKETS_MAX = 4_096;
@@ -68,6 +69,7 @@ function withBucket(
   if (properties.quotaBytes !== undefined && !isFinal(config, FEATURES.quotas.since)) {
     throw notFinal("quotas are available", "quotas");
   }
+  if (mirrorOf(config, name) !== undefined) checkMirrorable(name, properties);
   const after = withChangeFeed(config, before, properties);
   if (before !== undefined && sameProperties(before, after)) return config;
   if (before !== undefined && expect === "absent") {
@@ -80,6 +82,15 @@ function withBucket(
   const alike = [...config.buckets.values()].find((one) => sameProperties(one, after));
   const buckets = new Map(config.buckets).set(name, alike ?? after);
   return { ...config, version: config.version + 1, buckets };
+}
+
+function checkMirrorable(name: BucketName, { changes, durability }: BucketProperties): void {
+  if (changes === "on" && durability === "sync") return;
+  const detail =
+    changes === "on"
+      ? `durability: a mirror of '${name}' needs sync, or one site could lose a write that the other keeps`
+      : `changes: the mirror of '${name}' reads the change feed; remove the mirror first`;
+  throw new KvError("bucket-property-invalid", detail);
 }
 
 /** Rejects a change of R or W while N is changing, because the end of the rebalance would overwrite it. */
@@ -119,6 +130,8 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
   }
   if (config.removed.has(name)) return config;
   if (!config.buckets.has(name)) throw bucketNotFound(name);
+  if (mirrorOf(config, name) !== undefined)
+    throw new KvError("mirror-refused", `bucket '${name}' has a mirror; run 'kv mirror rm' first`);
   if (config.removed.size >= REMOVED_MAX) {
     const detail = `the data of ${REMOVED_MAX} removed buckets has not been deleted yet; retry later`;
     throw new KvError("too-many-buckets", detail);

@@ -4,6 +4,7 @@ import type { PeerEntry } from "../config/config.ts";
 import type { BucketName, NodeId } from "../ids.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
 import type { Bucket } from "./replica-set.ts";
+import type { MirrorConfig } from "../mirror/mirror.ts";
 
 /** Records an irreversible step: the cluster no longer accepts any release before this one. */
 export interface Finalisation {
@@ -18,7 +19,7 @@ export interface Finalisation {
  * The cluster configuration on which all members agree: the layout and the buckets. `version` counts every change. The
  * layout's epoch counts only layout changes, so that creating a bucket does not make requests stale.
  */
-export interface ClusterConfig {
+export interface ClusterConfig extends MirrorConfig {
   readonly version: number;
   readonly layout: Layout;
   readonly buckets: ReadonlyMap<BucketName, Bucket>;

@@ -23,6 +23,8 @@ import {
   voterChangeJson,
 } from "./voters.ts";
 import type { VoterChange } from "./voters.ts";
+import { changedMirror } from "./mirror-change.ts";
+import type { MirrorChange } from "./mirror-change.ts";
 
 /** Changes that require majority voting, because release 0.2.0 does not support them. */
 type LaterChange = PlanChange | CancelPlanChange | VoterChange;
@@ -33,6 +35,7 @@ export type ConfigChange =
   | MemberChange
   | FinaliseChange
   | LaterChange
+  | MirrorChange
   | TransferLimitChange;
 
 /**
@@ -54,6 +57,8 @@ export function changedConfig(
       return finalised(config, change);
     case "transfer-limit":
       return withTransferLimit(config, change);
+    case "mirror":
+      return changedMirror(config, change);
     case "put":
       return config.voters === undefined
         ? changedBuckets(config, change)
@@ -160,6 +165,7 @@ export function parseChange(json: unknown): ConfigChange | undefined {
     return { kind, epoch, ...(goneJson !== undefined && { gone: [...gone] }) };
   }
   if (kind === "transfer-limit") return transferLimitChange(bytesPerSecond);
+  if (kind === "mirror") return json as MirrorChange;
   if (kind === "plan") return parsePlan(json);
   if (kind === "take-back") return { kind };
   if (kind === "introduce" || kind === "retire" || kind === "settle") return parseVoterChange(json);

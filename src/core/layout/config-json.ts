@@ -15,6 +15,7 @@ import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 import type { KeptOrders } from "./preference-lists.ts";
 import { parseSizes } from "./quorum-resize.ts";
 import { parseGone, parseVoters } from "./voters.ts";
+import type { Mirror } from "../mirror/mirror.ts";
 
 /** The JSON form of a cluster configuration, as stored and sent. */
 export interface ClusterConfigJson {
@@ -31,6 +32,7 @@ export interface ClusterConfigJson {
   readonly votedSince?: unknown;
   readonly gone?: unknown;
   readonly transferLimit?: number;
+  readonly mirrors?: Readonly<Record<string, Mirror>>;
 }
 
 export function clusterConfigJson({
@@ -44,6 +46,7 @@ export function clusterConfigJson({
   votedSince,
   gone = new Set(),
   transferLimit,
+  mirrors,
 }: ClusterConfig): ClusterConfigJson {
   const jsonOf = memoised(bucketJson, (bucket: Bucket) => bucket);
   const properties = [...buckets].map(([name, bucket]) => [name, jsonOf(bucket)]);
@@ -58,6 +61,7 @@ export function clusterConfigJson({
     ...(votedSince !== undefined && { votedSince }),
     ...(gone.size > 0 && { gone: [...gone] }),
     ...(transferLimit !== undefined && { transferLimit }),
+    ...(mirrors && { mirrors: Object.fromEntries(mirrors) }),
   };
 }
 
@@ -107,12 +111,16 @@ export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig 
   const segments = [...(fieldsOf(fields?.get("removedSegments")) ?? [])].map(
     ([name, count]) => [parseBucketName(name), Number(count)] as const,
   );
+  const mirrors = [...(fieldsOf(fields?.get("mirrors")) ?? [])].map(
+    ([name, mirror]) => [parseBucketName(name), mirror as Mirror] as const,
+  );
   return {
     version,
     layout,
     buckets,
     removed: new Set(removed.map((name: unknown) => parseBucketName(String(name)))),
     ...(segments.length > 0 && { removedSegments: new Map(segments) }),
+    ...(mirrors.length > 0 && { mirrors: new Map(mirrors) }),
     ...decided,
   };
 }

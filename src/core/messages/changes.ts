@@ -31,6 +31,8 @@ export interface LogRequest extends PlacedBucket {
   readonly entriesMax: number;
   /** Whether to include each key's record metadata. */
   readonly withMetadata: boolean;
+  /** Skips the changes that the other site of a mirror already has. Requires the feature `mirrors`. */
+  readonly withoutMirrored?: boolean | undefined;
 }
 
 export const LOG_ENTRIES_MAX = 1_000;
@@ -63,6 +65,7 @@ const BITMAP_BYTES = PARTITION_COUNT / 8;
 const WITH_METADATA = 1;
 /** Requires the feature `partition-keys`. */
 const HAS_SEGMENTS = 2;
+const WITHOUT_MIRRORED = 4;
 const RECORD = 0x33;
 const ABSENT = 0x55;
 const UNKNOWN = 0x66;
@@ -80,7 +83,9 @@ export function encodeLogRequest(writer: ByteWriter, request: LogRequest): void 
   writer.u16(entriesMax);
   const { partitionSegments } = request;
   writer.u8(
-    (withMetadata ? WITH_METADATA : 0) | (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
+    (withMetadata ? WITH_METADATA : 0) |
+      (request.withoutMirrored === true ? WITHOUT_MIRRORED : 0) |
+      (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
   );
   if (partitionSegments !== undefined) writer.u8(partitionSegments);
   if (typeof position !== "object") return writer.u8(position === "end" ? 1 : 2);
@@ -113,7 +118,17 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
   if (prefix.length > KEY_BYTES_MAX || entriesMax > LOG_ENTRIES_MAX) {
     throw new DecodeError("invalid page of changes");
   }
-  return { bucket, partitionSegments, prefix, since, fence, position, entriesMax, withMetadata };
+  return {
+    bucket,
+    partitionSegments,
+    prefix,
+    since,
+    fence,
+    position,
+    entriesMax,
+    withMetadata,
+    ...((flags & WITHOUT_MIRRORED) !== 0 && { withoutMirrored: true }),
+  };
 }
 
 export function encodeLogPage(writer: ByteWriter, response: LogResponse): void {

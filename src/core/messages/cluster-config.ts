@@ -104,12 +104,12 @@ function readable<T>(parse: () => T): T {
   }
 }
 
-function writeSealed(writer: ByteWriter, bytes: Uint8Array): void {
+export function writeSealed(writer: ByteWriter, bytes: Uint8Array): void {
   writer.u32(crc32(bytes));
   writer.bytes(bytes);
 }
 
-function readSealed(reader: ByteReader): Uint8Array {
+export function readSealed(reader: ByteReader): Uint8Array {
   const stated = reader.u32();
   const bytes = reader.rest();
   if (stated !== crc32(bytes)) throw new DecodeError("corrupted in transit");

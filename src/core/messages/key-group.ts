@@ -29,6 +29,8 @@ export interface TimestampQuery {
 export interface GroupWrite {
   readonly writes: readonly { readonly key: RecordKey; readonly record: KvRecord }[];
   readonly durability: Durability;
+  /** As in `ReplicaWrite`. Requires the feature `mirrors`. */
+  readonly isMirrored?: boolean | undefined;
 }
 
 /** One request for several keys: their number, then the fields of each. Only for peers with the feature `key-groups`. */

@@ -19,7 +19,12 @@ import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { WriteIdHash } from "../version/write-identity.ts";
 import { decodeLogRequest, encodeLogRequest } from "./changes.ts";
 import type { LogRequest } from "./changes.ts";
-import { decodeConfigRequest, encodeConfigRequest } from "./cluster-config.ts";
+import {
+  decodeConfigRequest,
+  encodeConfigRequest,
+  readSealed,
+  writeSealed,
+} from "./cluster-config.ts";
 import type { ConfigRequest } from "./cluster-config.ts";
 import { decodeCoordinatorHeartbeat, encodeCoordinatorHeartbeat } from "./coordinator-heartbeat.ts";
 import type { CoordinatorHeartbeatMessage } from "./coordinator-heartbeat.ts";
@@ -107,6 +112,8 @@ export type PeerRequest =
   | { readonly kind: "sizes"; readonly bucket: BucketName }
   /** Requests whether the member is behind, and may start a repair, on behalf of an operator. */
   | { readonly kind: "convergence"; readonly action: ConvergenceAction }
+  /** A `MemberRequest` about a mirror. Requires the feature `mirrors`. */
+  | { readonly kind: "mirror"; readonly json: Uint8Array }
   /** These three are sent by coordinator-only nodes. */
   | { readonly kind: "attend"; readonly attendance: CoordinatorHeartbeatMessage }
   | { readonly kind: "missed"; readonly missed: MissedWrites }
@@ -182,6 +189,8 @@ const REQUEST_DIGEST_MANY = 0x42;
 const REQUEST_TIMESTAMP_QUERY_MANY = 0x44;
 const REQUEST_WRITE_MANY_SYNC = 0x47;
 const REQUEST_WRITE_MANY_ASYNC = 0x48;
+const REQUEST_WRITE_MANY_MIRRORED = 0xc5;
+const REQUEST_MIRROR = 0xc6;
 const REQUEST_SEQUENCE_MANY = 0x81;
 const REQUEST_VOTE_MANY = 0x82;
 /** Release 0.1.0 does not know the other two. */
@@ -223,6 +232,8 @@ function encodeBody(writer: ByteWriter, request: PeerRequest): void {
       return;
     case "sizes":
       return writer.shortText(request.bucket);
+    case "mirror":
+      return writeSealed(writer, request.json);
     case "tell":
       return encodePeerReport(writer, request.told);
     case "scan":
@@ -293,6 +304,7 @@ function kindByte(request: PeerRequest): number {
     case "learn-many":
       return REQUEST_TIMESTAMP_QUERY_MANY;
     case "write-many":
+      if (request.isMirrored === true) return REQUEST_WRITE_MANY_MIRRORED;
       return request.durability === "sync" ? REQUEST_WRITE_MANY_SYNC : REQUEST_WRITE_MANY_ASYNC;
     case "mint":
       return REQUEST_SEQUENCE;
@@ -324,6 +336,8 @@ function kindByte(request: PeerRequest): number {
       return REQUEST_USAGE;
     case "sizes":
       return REQUEST_SIZES;
+    case "mirror":
+      return REQUEST_MIRROR;
     case "tell":
       return REQUEST_PEER_REPORT;
     case "scan":
@@ -378,6 +392,10 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       return { kind: "write-many", writes: decodeGroupWrites(reader), durability: "sync" };
     case REQUEST_WRITE_MANY_ASYNC:
       return { kind: "write-many", writes: decodeGroupWrites(reader), durability: "async" };
+    case REQUEST_WRITE_MANY_MIRRORED: {
+      const writes = decodeGroupWrites(reader);
+      return { kind: "write-many", writes, durability: "sync", isMirrored: true };
+    }
     case REQUEST_SEQUENCE:
       return { kind: "mint", mint: decodeForward(reader) };
     case REQUEST_SEQUENCE_MANY:
@@ -395,6 +413,16 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       const key = decodeKey(reader);
       return { kind: "repair", key, record: lastRecord(reader, key) };
     }
+    default:
+      return decodeOtherBody(reader, kind);
+  }
+}
+
+/** The requests that are not about single keys. */
+function decodeOtherBody(reader: ByteReader, kind: number): PeerRequest {
+  switch (kind) {
+    case REQUEST_MIRROR:
+      return { kind: "mirror", json: copyBytes(readSealed(reader)) };
     case REQUEST_HEARTBEAT:
       return { kind: "heartbeat", heartbeat: decodeHeartbeat(reader) };
     case REQUEST_ATTEND:

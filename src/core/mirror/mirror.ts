@@ -43,7 +43,7 @@ export interface Mirror {
   readonly id: string;
   readonly role: MirrorRole;
   readonly phase: MirrorPhase;
-  /** Counts the changes of `phase`. */
+  /** Counts the changes of `phase` and `isDetached`. */
   readonly revision: number;
   /** Raised by every promotion and reseed. Records flow only between sites of the same epoch. */
   readonly epoch: number;
@@ -63,9 +63,11 @@ export interface Mirror {
   readonly inbound?: InboundFence | undefined;
   /** Where the peer starts in this site's change feed; undefined: with a snapshot. */
   readonly startCursor?: string | undefined;
+  /** Set while joining after a reseed: the last checkpoint's ceiling. */
+  readonly ceiling?: HlcTimestamp | undefined;
   /** While clearing: the bucket had records, so copies of them may be in flight. */
   readonly hadRecords?: boolean | undefined;
-  /** The checkpoint's `completeUpToMs` at the last promotion or at the end of the first copy. */
+  /** As in `MirrorStatus`, at the last promotion or at the end of the first copy. */
   readonly completeUpToMs?: number | undefined;
 }
 
@@ -110,12 +112,21 @@ export function bucketWatermark(mirror: Mirror | undefined, watermark: HlcTimest
   return settled !== undefined && settled < watermark ? settled : watermark;
 }
 
+export function keyWatermark(
+  config: MirrorConfig,
+  key: RecordKey,
+  watermark: HlcTimestamp,
+): HlcTimestamp {
+  return bucketWatermark(mirrorOfKey(config, key), watermark);
+}
+
 /** @throws KvError `bucket-not-ready` if the copy is incomplete, so that existing keys would appear absent */
 export function checkReadable({ mirrors }: MirrorConfig, bucket: BucketName): void {
   const mirror = mirrors?.get(bucket);
   if (mirror === undefined) return;
-  const { phase, epoch, peerUrls } = mirror;
-  if (phase !== "clearing" && phase !== "copying" && (phase !== "joining" || epoch > 0)) return;
+  const { phase, ceiling, peerUrls } = mirror;
+  if (phase !== "clearing" && phase !== "copying" && (phase !== "joining" || ceiling !== undefined))
+    return;
   const detail = `bucket '${bucket}' is still being copied from ${peerUrls.join(", ")}; use that site until 'kv mirror status' shows that the copy is complete`;
   throw new KvError("bucket-not-ready", detail);
 }

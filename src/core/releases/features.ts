@@ -63,6 +63,8 @@ export const FEATURES = {
   "partition-keys": { since: "0.7.0", sent: "final" },
   /** The bucket property `quotaBytes`, and requests for the size of such a bucket: `usage/quota.ts`. */
   quotas: { since: "0.7.0", sent: "final" },
+  /** Mirrors in the cluster configuration, their requests between members, and their change log entries. */
+  mirrors: { since: "0.7.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

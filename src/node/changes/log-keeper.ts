@@ -4,6 +4,7 @@ import {
   CHANGES_RANGE,
   parseChangeKey,
   parseChangeValue,
+  mirroredName,
 } from "../../core/changes/log-key.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
@@ -125,7 +126,10 @@ export class LogKeeper {
         before: changeKey(bucket, changeLog.end + 1),
       };
       const { entries, ended } = await storage.scan(range, { ...PAGE, entriesMax: NAMES_MAX });
-      const named = entries.flatMap(({ key, value }) => parseChangeValue(key, value) ?? []);
+      const named = entries.flatMap(
+        ({ key, value }) =>
+          parseChangeValue(key, value) ?? parseChangeValue(mirroredName(key), value) ?? [],
+      );
       const isFullyLogged =
         ended && (await holdsOnly(storage, bucket, new Set(named.map(latin1Text))));
       if (!isFullyLogged) continue;

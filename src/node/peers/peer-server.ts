@@ -49,6 +49,7 @@ import type { Span } from "../../ports/tracing.ts";
 import type { FutureTimestamps } from "../membership/future-timestamps.ts";
 import type { ConvergenceAction } from "../../core/convergence.ts";
 import type { BucketName } from "../../core/ids.ts";
+import { keyWatermark } from "../../core/mirror/mirror.ts";
 
 interface PeerServerModules {
   readonly clock: Clock;
@@ -62,6 +63,8 @@ interface PeerServerModules {
   readonly onConvergence: (action: ConvergenceAction) => ReplicaResponse<Report>;
   readonly onUsage: () => ReplicaResponse<Report>;
   readonly onSizes: (bucket: BucketName) => ReplicaResponse<Report>;
+  /** Never rejects. */
+  readonly onMirror: (json: Uint8Array) => Promise<ReplicaResponse<Report>>;
   readonly onTold: (told: PeerReportMessage) => void;
   /**
    * Whether enough members have reported what they remember of this node's data directory. A member reports that itself
@@ -221,7 +224,9 @@ export class PeerServer {
         return replica.log(request.log, deadline, encodedBy(encodeLogResponse, to));
       case "repair": {
         // The value may have been deleted since it was read. Tombstone GC does not wait for coordinator-only nodes.
-        const above = to.isCoordinator ? highestWatermark() : undefined;
+        const above = to.isCoordinator
+          ? keyWatermark(this.#modules.clusterConfig(), request.key, highestWatermark())
+          : undefined;
         const write = { ...request, durability: "sync", purpose: "repair", above } as const;
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to), to.span);
       }
@@ -232,6 +237,7 @@ export class PeerServer {
       case "convergence":
       case "usage":
       case "sizes":
+      case "mirror":
       case "tell":
       case "scan":
       case "tree":
@@ -264,6 +270,9 @@ export class PeerServer {
       case "tell":
         this.#modules.onTold(request.told);
         return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
+      case "mirror":
+        void this.#modules.onMirror(request.json).then(encodedBy(encodeReportResponse, to));
+        return;
       case "scan":
         void this.#modules.onScan(request.scan, deadline).then(encodedBy(encodeScanResponse, to));
         return;
@@ -302,7 +311,8 @@ export class PeerServer {
           span,
         );
       case "write-many":
-        for (const { record } of request.writes) futureTimestamps.note(record);
+        if (request.isMirrored !== true)
+          for (const { record } of request.writes) futureTimestamps.note(record);
         return replica.writeMany(request, deadline, each(encodeWriteResponse), span);
       case "mint-many":
         return sequencer.sequenceMany(

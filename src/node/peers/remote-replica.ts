@@ -169,12 +169,12 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   writeMany(
-    { writes, durability }: GroupWrite,
+    { writes, durability, isMirrored }: GroupWrite,
     deadline: Instant,
     onResponse: OnGroupResponse<"applied">,
     span?: Span,
   ): void {
-    if (!this.#knowsGroups) {
+    if (!this.#knowsGroups && isMirrored !== true) {
       return gather(
         writes,
         ({ key, record }, onKey) =>
@@ -190,7 +190,13 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       });
       onResponse(response);
     };
-    this.#send({ kind: "write-many", writes, durability }, deadline, decode, reportingMisses, span);
+    this.#send(
+      { kind: "write-many", writes, durability, isMirrored },
+      deadline,
+      decode,
+      reportingMisses,
+      span,
+    );
   }
 
   /** Checked for each request, because the peer may be rolled back between two phases. Others get one request per key. */

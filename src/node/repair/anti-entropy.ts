@@ -16,6 +16,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
 import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
 import { Repairs } from "./repairs.ts";
+import { bucketWatermark } from "../../core/mirror/mirror.ts";
 
 /** Keys per page. Pages are small because comparing one blocks the event loop. */
 const PAGE_KEYS = 250;
@@ -237,7 +238,7 @@ export class AntiEntropy {
     if (pages.length === 0 && group.partitions.length > 1) await this.#compareEachPartition(group);
     const { entries, through } = mergePages(pages);
     const due = entries.filter(({ values }) => {
-      const state = damaged > 0 ? "different" : this.#classify(values, pages.length);
+      const state = damaged > 0 ? "different" : this.#classify(group, values, pages.length);
       metrics.antiEntropyKeys.with(state).add();
       return state !== "alike";
     });
@@ -254,11 +255,13 @@ export class AntiEntropy {
    * cannot remove it independently: a repair removes it from all records together.
    */
   #classify(
+    { bucket }: PartitionGroup,
     [first, ...others]: readonly KvRecord[],
     replicas: number,
   ): "alike" | "different" | "expired" {
-    const { tombstoneGc } = this.#modules;
-    const { clusterWatermark } = tombstoneGc;
+    const { clusterConfig, tombstoneGc } = this.#modules;
+    const mirror = clusterConfig().mirrors?.get(bucket);
+    const clusterWatermark = bucketWatermark(mirror, tombstoneGc.clusterWatermark);
     if (first === undefined) return "different";
     if (!others.every(({ bytes }) => equalBytes(bytes, first.bytes))) return "different";
     const watermark = tombstoneGc.watermarkFor(first.mode, clusterWatermark);

@@ -9,6 +9,7 @@ import { Pauses } from "../pauses.ts";
 import { leaseIndexPages } from "../store/leases/lease-index.ts";
 import type { Store } from "../store/store.ts";
 import { Repairs } from "./repairs.ts";
+import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
 
 /** A sweep visits every timer, so leases that end at about the same time share one. */
 const SWEEP_INTERVAL_MS = { min: 100, max: 1_000 };
@@ -106,7 +107,8 @@ export class LeaseRevoker {
     const { clock, clusterConfig, repair, store } = this.#modules;
     const begun = awakeNow(clock);
     const isStrong = clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode === "strong";
-    const bytes = isStrong ? await repair(key, 1) : 0;
+    const bytes =
+      isStrong && isWritable(mirrorOfKey(clusterConfig(), key)) ? await repair(key, 1) : 0;
     store.leases.dismiss(key, begun - REPEAT_MS);
     return bytes;
   }

@@ -15,6 +15,7 @@ import { KEYS_AT_A_TIME } from "../store/stored-records.ts";
 import type { StoredMetadata } from "../store/stored-records.ts";
 import { repairOnLiveReplicas, Repairs } from "./repairs.ts";
 import type { TreeReader, TreeReaderModules } from "./tree-reader.ts";
+import { keyWatermark } from "../../core/mirror/mirror.ts";
 
 /** What one response to `readMany` can hold. */
 const GROUP_BYTES_MAX = 1024 * 1024;
@@ -131,13 +132,14 @@ export class RecordPuller {
       );
       if (response.kind !== "ok" || !isStillShared) return undefined;
       // The tombstone of an older value may have been collected while the value was in flight.
-      const above = tombstoneGc.highestWatermark;
+      const { highestWatermark } = tombstoneGc;
       const merge = (key: RecordKey, i: number): Promise<boolean> =>
         new Promise((resolve) => {
           const read = response.value[i];
           const record =
             read?.kind === "ok" && "record" in read.value ? read.value.record : undefined;
           if (record === undefined || record.mode === "strong") return resolve(false);
+          const above = keyWatermark(this.#modules.clusterConfig(), key, highestWatermark);
           const write = { key, record, durability: "sync", purpose: "repair", above } as const;
           store.commits.write(write, deadline, ({ kind }) => resolve(kind === "ok"));
         });

@@ -24,6 +24,7 @@ import type { KeyUpdate, Trees } from "../store/trees/tree-store.ts";
 import { KEYS_AT_A_TIME } from "../store/stored-records.ts";
 import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
 import { discardWrongTrees } from "./tree-check.ts";
+import { keyWatermark } from "../../core/mirror/mirror.ts";
 
 /** The concurrency limit for pages of keys, across all peers. */
 const TREE_PAGES_MAX = 8;
@@ -183,14 +184,17 @@ export class TreeReader {
   }
 
   #entriesOf(records: readonly HashedRecord[]): readonly TreeEntry[] {
-    const { tombstoneGc } = this.#modules;
+    const { clusterConfig, tombstoneGc } = this.#modules;
     const watermark = tombstoneGc.highestWatermark;
     return records.map(({ key, hash, metadata: { record, recordBytes } }) => ({
       key,
       hash,
       changedAt: changedAt(record),
       recordBytes,
-      isCollectable: isCollectable(record, tombstoneGc.watermarkFor(record.mode, watermark)),
+      isCollectable: isCollectable(
+        record,
+        tombstoneGc.watermarkFor(record.mode, keyWatermark(clusterConfig(), key, watermark)),
+      ),
     }));
   }
 }

@@ -1,5 +1,10 @@
 import type { ReplicaResponse, Failure } from "../../core/response.ts";
-import { changeKey, parseChangeKey, parseChangeValue } from "../../core/changes/log-key.ts";
+import {
+  changeKey,
+  parseChangeKey,
+  parseChangeValue,
+  mirroredName,
+} from "../../core/changes/log-key.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { LogResponse, LogEntry, LogRequest } from "../../core/messages/changes.ts";
@@ -89,9 +94,14 @@ export class LogReader {
     // Computed before reading, so that a partition copied meanwhile counts only from the next page.
     const counts = this.#counting(request);
     const begin = this.#beginning(request, logged);
-    const copied = Array.from({ length: PARTITION_COUNT }, (_, at) => changeLog.copiedTo(at));
+    const copied = Array.from({ length: PARTITION_COUNT }, (_, at) =>
+      changeLog.copiedTo(at, request.bucket),
+    );
     const facts = {
-      clusterWatermark: Math.max(clusterWatermark(), ...copied) as HlcTimestamp,
+      clusterWatermark: Math.max(
+        changeLog.watermarkOf(request.bucket, clusterWatermark()),
+        ...copied,
+      ) as HlcTimestamp,
       directory: directoryId,
       counts,
     };
@@ -105,13 +115,14 @@ export class LogReader {
     return { ...facts, ...told, clock: clockReading() };
   }
 
-  #counting({ fence, position }: LogRequest): ReadonlySet<number> {
+  #counting({ bucket, fence, position }: LogRequest): ReadonlySet<number> {
     const { changeLog, isInSync } = this.#modules;
     const counts = new Set<number>();
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       if (!isInSync(partition)) continue;
       // A subscriber that starts at the end gets the existing keys from a snapshot, not from the log.
-      if (position === "end" || changeLog.copiedTo(partition) <= fence) counts.add(partition);
+      if (position === "end" || changeLog.copiedTo(partition, bucket) <= fence)
+        counts.add(partition);
     }
     return counts;
   }
@@ -126,7 +137,10 @@ export class LogReader {
   }
 
   /** The first log entry of each key after `begin`. */
-  async #names({ bucket, prefix, entriesMax }: LogRequest, begin: number): Promise<Names> {
+  async #names(
+    { bucket, prefix, entriesMax, withoutMirrored }: LogRequest,
+    begin: number,
+  ): Promise<Names> {
     const { changeLog, storage } = this.#modules;
     const { end } = changeLog;
     const before = changeKey(bucket, end + 1);
@@ -140,10 +154,11 @@ export class LogReader {
         if (entries.size >= entriesMax)
           return { through, ended: false, entries: [...entries.values()] };
         const number = parseChangeKey(name)?.number;
-        const key = parseChangeValue(name, value);
+        const local = parseChangeValue(name, value);
+        const key = local ?? parseChangeValue(mirroredName(name), value);
         if (number === undefined || key === undefined) throw new Error(DAMAGED);
         through = number;
-        if (!beginsWith(key, prefix)) continue;
+        if (!beginsWith(key, prefix) || (local === undefined && withoutMirrored === true)) continue;
         const id = latin1Text(key);
         if (!entries.has(id)) entries.set(id, { number, key });
       }

@@ -192,7 +192,7 @@ export class Replica implements PeerHandler {
 
   /** The commit queue combines the keys into one commit, so only the first is traced. */
   writeMany(
-    { writes, durability }: GroupWrite,
+    { writes, durability, isMirrored }: GroupWrite,
     deadline: Instant,
     onResponse: OnGroupResponse<"applied">,
     span?: Span,
@@ -201,7 +201,7 @@ export class Replica implements PeerHandler {
       writes,
       ({ key, record }, onKey) =>
         this.write(
-          { key, record, durability, purpose: "client" },
+          { key, record, durability, purpose: "client", isMirrored },
           deadline,
           onKey,
           key === writes[0]?.key ? span : undefined,

@@ -19,6 +19,7 @@ import { metadataPages } from "../replica/metadata-pages.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { MaintenanceTask } from "../store/commit-requests.ts";
 import { rangeOf } from "./scan-server.ts";
+import { keyWatermark } from "../../core/mirror/mirror.ts";
 
 /** The page size for reading the local data directory. */
 const OWN_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
@@ -123,7 +124,8 @@ export class MissedKeys {
       if (mode === "strong" && isInbound && isSourceOf(clusterConfig(), key, this.#self)) continue;
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => by.has(peer))) continue;
-      const response = await commits.maintain(removalOf(missed));
+      const floor = keyWatermark(clusterConfig(), key, missed.floor);
+      const response = await commits.maintain(removalOf({ ...missed, floor }));
       if (response.kind !== "ok" && !STAYS.has(response.reason)) return false;
     }
     return true;

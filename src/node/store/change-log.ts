@@ -1,4 +1,4 @@
-import { changeKey, changeValue, expiryKey } from "../../core/changes/log-key.ts";
+import { changeKey, changeValue, expiryKey, mirroredName } from "../../core/changes/log-key.ts";
 import { LogMarks } from "../../core/changes/log-marks.ts";
 import type { LogMark } from "../../core/changes/log-marks.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
@@ -20,6 +20,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { KeyCommit } from "./key-commit.ts";
 import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "./meta.ts";
+import { bucketWatermark } from "../../core/mirror/mirror.ts";
+import type { Mirror, MirrorConfig } from "../../core/mirror/mirror.ts";
 
 const STATE_KEY = metaKey("changes");
 /**
@@ -61,12 +63,15 @@ interface Announced {
 }
 
 /** What a commit does to a key. */
-type Change = Pick<KeyCommit, "isCopy" | "isNews" | "key" | "merged">;
+type Change = Pick<KeyCommit, "isCopy" | "isNews" | "key" | "merged"> & {
+  readonly isMirrored?: boolean;
+};
 
 const NOTHING: Announced = { writes: [], sync: false };
 
 interface ChangeLogModules {
   readonly clock: Pick<Clock, "wallMs">;
+  readonly clusterConfig?: () => MirrorConfig;
   readonly storage: Storage;
 }
 
@@ -152,8 +157,20 @@ export class ChangeLog {
   }
 
   /** The timestamp up to which records of the partition were copied here without a log entry. */
-  copiedTo(partition: number): HlcTimestamp {
-    return this.#copied.get(partition) ?? NO_TIMESTAMP;
+  copiedTo(partition: number, bucket: BucketName): HlcTimestamp {
+    const copied = this.#copied.get(partition) ?? NO_TIMESTAMP;
+    // Since the bucket began to receive mirrored records, every copy has been logged.
+    const start = this.#mirrorOf(bucket)?.inbound?.start ?? copied;
+    return this.watermarkOf(bucket, start < copied ? start : copied);
+  }
+
+  /** The bucket's GC watermark, given the cluster's. */
+  watermarkOf(bucket: BucketName, watermark: HlcTimestamp): HlcTimestamp {
+    return bucketWatermark(this.#mirrorOf(bucket), watermark);
+  }
+
+  #mirrorOf(bucket: BucketName): Mirror | undefined {
+    return this.#modules.clusterConfig?.().mirrors?.get(bucket);
   }
 
   /**
@@ -234,19 +251,25 @@ export class ChangeLog {
     const now = timestampOfMs(this.#modules.clock.wallMs());
     const alike = this.#watermarkOfOthers();
     let skipped = this.#skipped;
-    for (const { key, isCopy, isNews, merged } of commits) {
+    for (const commit of commits) {
+      const { key, isCopy, isNews, merged } = commit;
       if (!isNews || merged === undefined) continue;
       const bucket = this.#bucketOf(key);
       if (!this.#logged.has(bucket)) continue;
       writes.push(...expiriesOf(key, merged));
       // Only in an `lww` bucket does every change increase the record's timestamp.
       const isLww = merged.mode === "lww";
-      if (isCopy && isLww && merged.stamp <= alike) skipped = alike;
-      else writes.push(this.#entry(bucket, key, isLww ? merged.stamp : now));
+      const mirror = this.#mirrorOf(bucket);
+      const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
+      if (isCopy && isLww && merged.stamp <= alike && mirror?.inbound === undefined)
+        skipped = alike;
+      else writes.push(this.#entry(bucket, key, isLww ? merged.stamp : now, isMirrored));
     }
     for (const key of expired) {
       const bucket = this.#bucketOf(key);
-      if (this.#logged.has(bucket)) writes.push(this.#entry(bucket, key, now));
+      // Each site expires values by its own clock.
+      const isMirrored = this.#mirrorOf(bucket)?.role === "two-way";
+      if (this.#logged.has(bucket)) writes.push(this.#entry(bucket, key, now, isMirrored));
     }
     const isOver = this.#last > this.#storedLease;
     // A state that waited in the queue may have an older lease, so the current state must overwrite it.
@@ -271,11 +294,17 @@ export class ChangeLog {
     return (this.#lastBucket = bucketOfRecordKey(key));
   }
 
-  #entry(bucket: BucketName, key: RecordKey, stamp: HlcTimestamp): StorageWrite {
+  #entry(
+    bucket: BucketName,
+    key: RecordKey,
+    stamp: HlcTimestamp,
+    isMirrored: boolean,
+  ): StorageWrite {
     this.#last += 1;
     this.#marks.add(this.#last, stamp);
     const name = changeKey(bucket, this.#last);
-    return { key: name, value: changeValue(name, keyOfRecordKey(key)), replacedBytes: 0 };
+    const value = changeValue(isMirrored ? mirroredName(name) : name, keyOfRecordKey(key));
+    return { key: name, value, replacedBytes: 0 };
   }
 
   /** An upper bound on all timestamps assigned so far, on any node. */

@@ -15,7 +15,7 @@ import type { Span } from "../../ports/tracing.ts";
 import { bufferedAfter, planBatch } from "./batch-durability.ts";
 import type { BufferedWrites } from "./batch-durability.ts";
 import type { ChangeLog } from "./change-log.ts";
-import { queuedMaintenanceOf, queuedWriteOf } from "./commit-requests.ts";
+import { queuedMaintenanceOf, queuedWriteOf, allowedByMirrors } from "./commit-requests.ts";
 import type {
   CopiedRange,
   MaintenanceTask,
@@ -35,6 +35,7 @@ import type { StoredMetadata, StoredRecords } from "./stored-records.ts";
 import type { RecordChange, TreeStore } from "./trees/tree-store.ts";
 import { sizeOf, WaitingWrites } from "./waiting-writes.ts";
 import { StoredSizes } from "./quotas/stored-sizes.ts";
+import type { MirrorConfig } from "../../core/mirror/mirror.ts";
 
 type WaitingPut = MetadataWrite & {
   /** Set if the writes are a copied range: the records in it. None of their keys was stored before. */
@@ -81,6 +82,7 @@ interface CommitQueueModules {
   readonly cache: RecordCache;
   readonly changeLog: Pick<ChangeLog, "announce" | "stored">;
   readonly clock: Clock;
+  readonly clusterConfig?: () => MirrorConfig;
   readonly floor: GcWatermark;
   readonly leases: LeaseTimers;
   readonly quarantine: Quarantine;
@@ -309,7 +311,8 @@ export class CommitQueue {
     const { first } = this.#waiting;
     if (first === undefined) return [];
     telemetry.metrics.commitWait.with().observe((now - first.queuedAt) / 1_000);
-    return this.#waiting.take(this.#options.commitBatchBytesMax, now);
+    const writers = this.#waiting.take(this.#options.commitBatchBytesMax, now);
+    return allowedByMirrors(writers, this.#modules.clusterConfig?.() ?? {});
   }
 
   async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {

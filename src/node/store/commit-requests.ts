@@ -9,6 +9,8 @@ import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { QueuedWrite } from "./key-commit.ts";
+import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
+import type { MirrorConfig } from "../../core/mirror/mirror.ts";
 
 /** A promise or an accept for the consensus register of a key. It is always written with fsync. */
 export interface RegisterWrite extends Pick<QueuedWrite, "key" | "record"> {
@@ -74,11 +76,12 @@ export function queuedWriteOf(
   }: Pick<QueuedWrite, "deadline" | "onResponse" | "queuedAt" | "span">,
 ): QueuedWrite {
   if ("next" in write) {
-    const { key, record, next } = write;
+    const { key, record, next, purpose } = write;
     return {
       key,
       record,
       next,
+      isClientWrite: purpose === "client",
       durability: "sync",
       proven: false,
       queuedAt,
@@ -87,12 +90,13 @@ export function queuedWriteOf(
       span,
     };
   }
-  const { above, key, record, durability, purpose, isCopy } = write;
+  const { above, key, record, durability, purpose, isCopy, isMirrored } = write;
   return {
     key,
     record,
     durability,
-    isClientWrite: purpose === "client",
+    isClientWrite: purpose === "client" && isMirrored !== true,
+    isMirrored,
     above,
     isCopy,
     proven: false,
@@ -111,6 +115,7 @@ export function queuedMaintenanceOf(
   const common: QueuedWrite = {
     key: task.key,
     record: undefined,
+    isMaintenance: true,
     durability: "sync",
     proven: false,
     queuedAt,
@@ -140,4 +145,21 @@ export function queuedMaintenanceOf(
     case "restore":
       return { ...common, record: task.record, proven: true, deadline: task.deadline };
   }
+}
+
+/** Refuses the writes that the mirrors of their buckets do not allow, and returns the others. */
+export function allowedByMirrors(
+  writers: readonly QueuedWrite[],
+  config: MirrorConfig,
+): readonly QueuedWrite[] {
+  if (config.mirrors === undefined) return writers;
+  return writers.filter(({ key, isClientWrite, isMaintenance, onResponse }) => {
+    const mirror = mirrorOfKey(config, key);
+    const isAllowed =
+      isClientWrite === true
+        ? isWritable(mirror)
+        : isMaintenance === true || mirror?.phase !== "clearing";
+    if (!isAllowed) onResponse({ kind: "refused", reason: "read-only" });
+    return isAllowed;
+  });
 }

@@ -34,6 +34,9 @@ export interface QueuedWrite {
   readonly above?: HlcTimestamp | undefined;
   /** As in `ReplicaWrite`. */
   readonly isCopy?: boolean | undefined;
+  /** As in `ReplicaWrite`. */
+  readonly isMirrored?: boolean | undefined;
+  readonly isMaintenance?: true;
   /** `record` was merged from enough peers to cover all that this replica acknowledged, so it ends a quarantine. */
   readonly proven: boolean;
   readonly queuedAt: Instant;
@@ -162,6 +165,10 @@ export class KeyCommit {
   /** All writes to the key in this batch come from the copy of its partition. */
   get isCopy(): boolean {
     return this.writers.every((writer) => writer.isCopy === true);
+  }
+
+  get isMirrored(): boolean {
+    return this.writers.every((writer) => writer.isMirrored === true);
   }
 
   get lifts(): boolean {

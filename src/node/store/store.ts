@@ -137,11 +137,12 @@ export class Store implements StoreParts {
       },
     });
     const floor = await GcWatermark.open(storage);
-    const changeLog = await ChangeLog.open({ clock, storage });
+    const changeLog = await ChangeLog.open({ clock, clusterConfig: current.get, storage });
     const commits = new CommitQueue(options, {
       cache,
       changeLog,
       clock,
+      clusterConfig: current.get,
       floor,
       journal: directory,
       leases,

@@ -20,6 +20,8 @@ import { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "./tombstone-gc.ts";
+import { bucketWatermark, retainsTombstones } from "../../core/mirror/mirror.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
 
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
@@ -29,13 +31,16 @@ interface SweeperModules {
   readonly commits: Pick<CommitQueue, "maintain">;
   /** The cluster GC watermark (see `TombstoneGc`): tombstones up to this timestamp can be garbage-collected. */
   readonly clusterWatermarkNow: () => HlcTimestamp;
-  readonly clusterConfig: () => Pick<ClusterConfig, "buckets" | "removed" | "version">;
+  readonly clusterConfig: () => Pick<ClusterConfig, "buckets" | "mirrors" | "removed" | "version">;
   /** There may be buckets that this node does not know yet. */
   readonly isBehind: () => boolean;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
   readonly telemetry: Telemetry;
   readonly tombstoneGc: Pick<TombstoneGc, "watermarkFor">;
 }
+
+/** The size of the records that a sweep has kept only for the peer of a mirror, by {@link retentionId}. */
+type Retained = Map<string, number>;
 
 /** Deletes collectable tombstones, expired values and empty registers, and the records of removed buckets. */
 export class Sweeper {
@@ -48,6 +53,7 @@ export class Sweeper {
    */
   #swept = NO_TIMESTAMP;
   #versionSwept = 0;
+  #retained: Retained = new Map();
   #sweeping: Promise<void> | undefined;
 
   constructor(options: TombstoneGcOptions, modules: SweeperModules) {
@@ -67,6 +73,13 @@ export class Sweeper {
     await this.#sweeping;
   }
 
+  /** The size of the bucket's records that the last sweep kept only for the peer of its mirror. */
+  retainedBytes(bucket: BucketName): number {
+    const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
+    if (mirror === undefined || !retainsTombstones(mirror)) return 0;
+    return this.#retained.get(retentionId(mirror)) ?? 0;
+  }
+
   /** A sweep reads all stored records, so it runs only twice per `forgetAfterMs`. */
   async #run(): Promise<void> {
     for (;;) {
@@ -83,19 +96,21 @@ export class Sweeper {
   async #sweep(): Promise<void> {
     const { clusterConfig, clusterWatermarkNow, storage, telemetry } = this.#modules;
     const clusterWatermark = clusterWatermarkNow();
-    const { removed, version } = clusterConfig();
-    const isDue = removed.size > 0 && version > this.#versionSwept;
+    const { mirrors, removed, version } = clusterConfig();
+    const isDue = (removed.size > 0 || mirrors !== undefined) && version > this.#versionSwept;
     if (clusterWatermark <= this.#swept && !isDue) return;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
+    const retained: Retained = new Map();
     let isSwept = true;
     for await (const entries of metadataPages(storage, range, PAGE)) {
-      const { dropped, left } = await this.#drop(entries, clusterWatermark);
+      const { dropped, left } = await this.#drop(entries, clusterWatermark, retained);
       if (left > 0) isSwept = false;
       telemetry.metrics.forgottenRecords.with().add(dropped);
       const pace = Math.max(1, this.#options.antiEntropyKeysPerSecond);
       await this.#pauses.pause((1_000 * entries.length) / pace);
       if (this.#pauses.ended) return;
     }
+    this.#retained = retained;
     if (!isSwept) return;
     this.#swept = clusterWatermark;
     this.#versionSwept = version;
@@ -104,16 +119,27 @@ export class Sweeper {
   async #drop(
     entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
     clusterWatermark: HlcTimestamp,
+    retained: Retained,
   ): Promise<{ dropped: number; left: number }> {
     const drops = entries.flatMap(({ key: bytes, value }) => {
       const key = parseRecordKey(bytes);
       if (key === undefined) return [];
       const bucket = bucketOfRecordKey(key);
-      const until = this.#collectableUpTo(bucket, clusterWatermark);
+      const unmirrored = this.#collectableUpTo(bucket, clusterWatermark);
+      const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
+      const peerFence =
+        mirror !== undefined && retainsTombstones(mirror) ? mirror.peerFence : unmirrored;
+      const until = Math.min(bucketWatermark(mirror, unmirrored), peerFence) as HlcTimestamp;
       const mayDrop = (record: KvRecord): boolean =>
         this.#isOfNoBucket(key, { record, clusterWatermark }) || isCollectable(record, until);
       const decoded = decodeMetadataRecord(key, value);
-      return decoded.kind === "metadata" && mayDrop(decoded.record) ? [{ key, mayDrop }] : [];
+      if (decoded.kind !== "metadata") return [];
+      if (mayDrop(decoded.record)) return [{ key, mayDrop }];
+      if (mirror !== undefined && isCollectable(decoded.record, unmirrored)) {
+        const id = retentionId(mirror);
+        retained.set(id, (retained.get(id) ?? 0) + key.length + decoded.recordBytes);
+      }
+      return [];
     });
     const { commits } = this.#modules;
     const responses = await Promise.all(
@@ -158,4 +184,9 @@ export class Sweeper {
       return false;
     return record.stamp > NO_TIMESTAMP && record.stamp <= clusterWatermark;
   }
+}
+
+/** A size no longer applies once the peer has confirmed more. */
+function retentionId({ id, epoch, peerFence }: Mirror): string {
+  return `${id} ${epoch} ${peerFence}`;
 }

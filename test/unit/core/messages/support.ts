@@ -188,6 +188,7 @@ const missed: fc.Arbitrary<PeerRequest> = fc
 const report: fc.Arbitrary<PeerRequest> = fc.constantFrom(
   { kind: "report" },
   { kind: "usage" },
+  { kind: "mirror", json: Uint8Array.of(0x7b, 0x7d) },
   { kind: "sizes", bucket: DEFAULT_BUCKET },
   { kind: "convergence", action: "show" },
   { kind: "convergence", action: "repair" },
@@ -258,6 +259,8 @@ export function plain({ envelope: header, request }: Message): unknown {
     case "sizes":
     case "tree":
       return [header, request];
+    case "mirror":
+      return [header, hex(request.json)];
     case "tell":
       return [header, request.told.from, hex(request.told.report)];
     case "turn":

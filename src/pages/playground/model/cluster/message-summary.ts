@@ -80,6 +80,7 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
     case "missed":
     case "report":
     case "usage":
+    case "mirror":
     case "sizes":
     case "convergence":
     case "tell":
@@ -131,6 +132,7 @@ function responseOf(
     case "missed":
     case "report":
     case "usage":
+    case "mirror":
     case "sizes":
     case "convergence":
     case "scan":

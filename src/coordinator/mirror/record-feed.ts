@@ -1,0 +1,173 @@
+import { cursorText, parseCursor } from "../../core/changes/change-cursor.ts";
+import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
+import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
+import type { BucketName, Key } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
+import { bucketWatermark } from "../../core/mirror/mirror.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { KeyedRecord, RecordPage } from "../../core/mirror/site-messages.ts";
+import type { Change } from "../../ports/operations.ts";
+import type { AdmissionModules } from "../admission/admission.ts";
+import { checkLease } from "../admission/lease-check.ts";
+import type { ChangeFeed } from "../changes/change-feed.ts";
+import { planOf } from "../changes/plan.ts";
+import type { ChangesModules, ChangesPlan } from "../changes/plan.ts";
+import { snapshotPage, snapshotStart } from "../changes/snapshot.ts";
+import { Deadline } from "../rounds/deadline.ts";
+import { fetchRecords } from "./fetch-records.ts";
+
+/** A response combines pages of the change feed up to these limits, so that round trips do not limit its throughput. */
+const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
+const RESPONSE_RECORDS_MAX = 8_000;
+const RESPONSE_MS_MAX = 500;
+const PAGE_TIMEOUT_MS = 4_000;
+
+interface RecordFeedModules
+  extends ChangesModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
+  readonly changeFeed: Pick<ChangeFeed, "resume">;
+  readonly clusterConfig: () => ClusterConfig;
+}
+
+/** The change feed as a mirror reads it: with full records, and with every tombstone. */
+export class RecordFeed {
+  readonly #modules: RecordFeedModules;
+
+  constructor(modules: RecordFeedModules) {
+    this.#modules = modules;
+  }
+
+  /** The cursor for future changes only. */
+  end(bucket: BucketName): Promise<string> {
+    return this.#run(bucket, [], async (plan) =>
+      cursorText(plan, await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules)),
+    );
+  }
+
+  /** A missing or unusable cursor starts a snapshot, which misses no delete because the tombstones are retained. */
+  async changes(
+    bucket: BucketName,
+    mirror: Mirror,
+    since: string | undefined,
+  ): Promise<RecordPage> {
+    const { clock, clusterWatermark } = this.#modules;
+    const { inbound, role } = mirror;
+    // Two sites that both reported their capped watermarks would wait for each other.
+    const isUncapped =
+      role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
+    const records: KeyedRecord[] = [];
+    const until = clock.now() + RESPONSE_MS_MAX;
+    let next = since;
+    do {
+      const watermark = bucketWatermark(isUncapped ? undefined : mirror, clusterWatermark());
+      const end = { wallMs: clock.wallMs(), watermark };
+      const page = await this.#page(bucket, mirror, next, records);
+      next = page.next;
+      if (page.isCurrent) return { records, next, end };
+    } while (
+      clock.now() < until &&
+      records.length < RESPONSE_RECORDS_MAX &&
+      sizeOf(records) < RESPONSE_BYTES_MAX
+    );
+    return { records, next };
+  }
+
+  /** One page of all records, in key order. */
+  scan(bucket: BucketName, after: Key | undefined): Promise<RecordPage> {
+    const records: KeyedRecord[] = [];
+    return this.#run(bucket, records, async (plan) => {
+      const start = await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules);
+      const snapshot = { fence: start.fence, hasCopy: true, after };
+      const { page, silent } = await snapshotPage({ ...start, snapshot }, plan, this.#modules);
+      if (page === undefined)
+        throw new KvError("read-unavailable", `${silent.join(", ")} did not respond`);
+      const last = page.cursor.snapshot?.after;
+      return { records, next: last && base64url(last) };
+    });
+  }
+
+  #page(
+    bucket: BucketName,
+    { role, phase }: Mirror,
+    since: string | undefined,
+    records: KeyedRecord[],
+  ): Promise<{ readonly next: string; readonly isCurrent: boolean }> {
+    return this.#run(bucket, records, async (usual) => {
+      // A drain reads every replica. An unacknowledged write on one of them would later appear at this site alone.
+      const replicasOf: ChangesPlan["replicasOf"] = (partition) => {
+        const replicas = usual.replicasOf(partition);
+        return phase === "demoting" ? { ...replicas, r: replicas.n } : replicas;
+      };
+      const plan = { ...usual, replicasOf, withoutMirrored: role === "two-way" };
+      const from =
+        usableCursor(plan, since) ??
+        (await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules));
+      const { cursor, isCurrent } = await this.#modules.changeFeed.resume(from, plan);
+      return { next: cursorText(plan, cursor), isCurrent };
+    });
+  }
+
+  /** Runs `read` with a plan that appends the records of its page to `records`. */
+  async #run<T>(
+    bucket: BucketName,
+    records: KeyedRecord[],
+    read: (plan: ChangesPlan) => Promise<T>,
+  ): Promise<T> {
+    const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
+    const [outcome, until] = ["not-applied", clock.now() + PAGE_TIMEOUT_MS] as const;
+    await caughtUp(outcome, until);
+    await awaitLease(outcome, until);
+    const config = clusterConfig();
+    const deadline = new Deadline(clock, PAGE_TIMEOUT_MS);
+    const cohort = running.begin();
+    try {
+      const resolved = new Map<Change, KeyedRecord>();
+      const fill: ChangesPlan["fill"] = async (changes) => {
+        const wanted = changes.flatMap((change) => resolved.get(change) ?? []);
+        const limits = {
+          replicasOf: plan.replicasOf,
+          bytesMax: RESPONSE_BYTES_MAX - sizeOf(records),
+        };
+        const fetched = await fetchRecords(wanted, limits, this.#modules);
+        for (const [at, { key }] of wanted.entries()) {
+          const record = fetched[at];
+          if (record !== undefined) records.push({ key, record });
+        }
+        const omitted = wanted[fetched.length];
+        if (omitted === undefined) return changes;
+        return changes.slice(
+          0,
+          changes.findIndex((change) => resolved.get(change) === omitted),
+        );
+      };
+      const followed = { bucket, prefix: EMPTY_BYTES };
+      const plan: ChangesPlan = {
+        ...planOf(config, { followed, limit: LOG_ENTRIES_MAX, deadline, fill }),
+        deletesKeptMs: Infinity,
+        resolved,
+      };
+      const result = await read(plan);
+      await checkLease({ version: config.version, outcome, until: deadline.endsAt }, this.#modules);
+      running.checkNotOvertaken(cohort, outcome);
+      return result;
+    } finally {
+      running.end(cohort);
+      deadline.cancel();
+    }
+  }
+}
+
+function usableCursor(plan: ChangesPlan, text: string | undefined): ChangeCursor | undefined {
+  try {
+    const cursor = text === undefined ? undefined : parseCursor(plan, text);
+    return cursor?.since === plan.since ? cursor : undefined;
+  } catch (error) {
+    if (hasCode(error, "cursor-too-old", "cursor-invalid")) return undefined;
+    throw error;
+  }
+}
+
+function sizeOf(records: readonly KeyedRecord[]): number {
+  return records.reduce((sum, { record }) => sum + record.bytes.length, 0);
+}

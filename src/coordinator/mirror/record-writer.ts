@@ -1,0 +1,208 @@
+import { majority } from "../../core/buckets/bucket.ts";
+import { KvError } from "../../core/errors.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { BucketName, WriteId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { BATCH_ITEMS_MAX, GROUP_BYTES_MAX } from "../../core/limits/batch-limits.ts";
+import { isReceiving } from "../../core/mirror/mirror.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
+import { partitionOfRecordKey } from "../../core/record-key.ts";
+import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
+import { writeIdentity } from "../../core/version/write-identity.ts";
+import type { AdmissionModules } from "../admission/admission.ts";
+import { checkLease } from "../admission/lease-check.ts";
+import { replicateGroup, SubgroupWrite } from "../batching/replicate-group.ts";
+import type { PlannedRecord } from "../batching/replicate-group.ts";
+import type { SequencerPlan } from "../key-sequencer.ts";
+import { Deadline } from "../rounds/deadline.ts";
+import type { RoundModules } from "../rounds/round.ts";
+import type { LocalSequencer } from "../sequencing/local-sequencer.ts";
+import type { Applied, OperationBatch } from "../strong/operation-batch.ts";
+import type { Ground } from "../strong/ground.ts";
+import { propertiesOf } from "../target.ts";
+
+/** Groups in flight: enough to overlap the replicas' fsyncs, and few enough not to delay client writes. */
+const GROUPS_MAX = 3;
+const TIMEOUT_MS = 5_000;
+/** The parts of a plan that only client writes use. */
+const NO_REQUEST = {
+  content: undefined,
+  ttlSeconds: undefined,
+  context: undefined,
+  condition: undefined,
+  identity: writeIdentity({
+    writeId: "mirror" as WriteId,
+    content: undefined,
+    ttlSeconds: undefined,
+  }),
+  attempt: 1,
+  durability: "sync",
+  intent: "repair",
+} as const;
+
+interface RecordWriterModules
+  extends RoundModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
+  readonly clusterConfig: () => ClusterConfig;
+  readonly sequencer: Pick<LocalSequencer, "propose">;
+}
+
+interface RecordWrite {
+  readonly bucket: BucketName;
+  /** The mirror as it was when the records were requested. */
+  readonly mirror: Mirror;
+  /** `peer`: the records pass the mirror's fence instead of the write fence, and are not sent back. */
+  readonly origin: "peer" | "local";
+}
+
+/** Stores records with their own timestamps, on a majority of their replicas and on at least W. */
+export class RecordWriter {
+  readonly #timeoutMs: number;
+  readonly #modules: RecordWriterModules;
+
+  constructor(options: { readonly requestTimeoutMaxMs: number }, modules: RecordWriterModules) {
+    // Tombstone GC waits this long for copies in flight.
+    this.#timeoutMs = Math.min(TIMEOUT_MS, options.requestTimeoutMaxMs);
+    this.#modules = modules;
+  }
+
+  /** @throws KvError as a write does, after which any of the records may be stored */
+  async write(records: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
+    // A failure closes the generator, which ends the other loops too.
+    const groups = groupsOf(records);
+    const work = async (): Promise<void> => {
+      for (const group of groups) await this.#writeGroup(group, write);
+    };
+    await allFinished(Array.from({ length: GROUPS_MAX }, work));
+  }
+
+  async #writeGroup(group: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
+    const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
+    const [outcome, until] = ["unknown", clock.now() + this.#timeoutMs] as const;
+    await caughtUp(outcome, until);
+    await awaitLease(outcome, until);
+    const { version } = clusterConfig();
+    const cohort = running.begin();
+    try {
+      await (group[0]?.record.mode === "strong"
+        ? allFinished(group.map((each) => this.#propose(each, write)))
+        : this.#merge(group, write));
+      await checkLease({ version, outcome, until }, this.#modules);
+    } finally {
+      running.end(cohort);
+    }
+  }
+
+  /** The fence is read in the same step as the records are sent, because the page may have waited for a long time. */
+  async #merge(group: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
+    const fence = this.#fence(write);
+    const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
+    const { layout } = this.#modules.clusterConfig();
+    const properties = propertiesOf(this.#modules.clusterConfig(), write.bucket);
+    const bySet = new Map<string, { plan: SequencerPlan; writes: PlannedRecord[] }>();
+    for (const { key, record } of group) {
+      if (record.mode === "lww" && record.stamp <= fence) continue;
+      const { list, n, w } = layout.replicaSet(partitionOfRecordKey(key), properties);
+      const id = `${n} ${w} ${list.join()}`;
+      const subgroup = bySet.get(id) ?? { plan: this.#plan(key, write, deadline), writes: [] };
+      bySet.set(id, subgroup);
+      subgroup.writes.push({ key, record, plan: subgroup.plan });
+    }
+    const quorums = [...bySet.values()].map(
+      ({ plan, writes }) => new SubgroupWrite(writes, plan.preferenceList),
+    );
+    const errors: KvError[] = [];
+    await replicateGroup(quorums, this.#modules, (_, acked) => {
+      if (acked instanceof KvError) errors.push(acked);
+    }).finally(() => deadline.cancel());
+    if (errors[0] !== undefined) throw errors[0];
+  }
+
+  async #propose({ key, record }: KeyedRecord, write: RecordWrite): Promise<void> {
+    if (record.mode !== "strong" || record.held === undefined) return;
+    const { clock, sequencer } = this.#modules;
+    const deadline = new Deadline(clock, this.#timeoutMs);
+    try {
+      const batch = registerUpdate(record, () => this.#fence(write));
+      const [response] = await sequencer.propose(this.#plan(key, write, deadline), batch);
+      if (response?.kind === "failed") throw response.error;
+    } finally {
+      deadline.cancel();
+    }
+  }
+
+  #plan(
+    key: KeyedRecord["key"],
+    { bucket, origin }: RecordWrite,
+    deadline: Deadline,
+  ): SequencerPlan {
+    const config = this.#modules.clusterConfig();
+    const properties = propertiesOf(config, bucket);
+    const { list, extra, n, r, w } = config.layout.replicaSet(
+      partitionOfRecordKey(key),
+      properties,
+    );
+    return {
+      key,
+      preferenceList: list,
+      extra,
+      r,
+      w: Math.max(w, majority(n)),
+      deadline,
+      properties,
+      documentVersion: config.version,
+      mirror: config.mirrors?.get(bucket),
+      isMirrored: origin === "peer",
+      ...NO_REQUEST,
+    };
+  }
+
+  /** @throws KvError `mirror-refused` if the records are no longer wanted */
+  #fence({ bucket, mirror: { id, epoch }, origin }: RecordWrite): HlcTimestamp {
+    const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
+    if (mirror?.id === id && mirror.epoch === epoch) {
+      if (origin === "local") return NO_TIMESTAMP;
+      if (isReceiving(mirror) && mirror.inbound !== undefined) return mirror.inbound.fence;
+    }
+    throw new KvError("mirror-refused", `the mirror of '${bucket}' has just changed; retry`);
+  }
+}
+
+/** A proposal that keeps the higher timestamp. An expiry's tombstone is as old as its value, so it passes the fence. */
+function registerUpdate({ held, window }: StrongRecord, fence: () => HlcTimestamp): OperationBatch {
+  const apply = (ground: Ground): Applied | undefined => {
+    const fenced = fence();
+    if (held === undefined || held.stamp <= (ground.held?.stamp ?? NO_TIMESTAMP)) return undefined;
+    return held.isDeleted || held.stamp > fenced ? { held, ...(window && { window }) } : undefined;
+  };
+  return {
+    purpose: "repair",
+    apply,
+    changesNothing: (ground) => apply(ground) === undefined,
+    markUnknown: () => {},
+    responses: () => [],
+    failures: (error) => [{ kind: "failed", error }],
+  };
+}
+
+function* groupsOf(records: readonly KeyedRecord[]): Generator<readonly KeyedRecord[]> {
+  let group: KeyedRecord[] = [];
+  let bytes = 0;
+  for (const each of records) {
+    const size = each.key.length + each.record.bytes.length;
+    if (group.length === BATCH_ITEMS_MAX || (bytes > 0 && bytes + size > GROUP_BYTES_MAX)) {
+      yield group;
+      [group, bytes] = [[], 0];
+    }
+    group.push(each);
+    bytes += size;
+  }
+  if (group.length > 0) yield group;
+}
+
+/** Like `Promise.all`, but leaves nothing running when it rejects. */
+async function allFinished(tasks: readonly Promise<void>[]): Promise<void> {
+  await Promise.allSettled(tasks);
+  await Promise.all(tasks);
+}

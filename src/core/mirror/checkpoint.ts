@@ -1,0 +1,53 @@
+import { NO_TIMESTAMP } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
+import type { Mirror } from "./mirror.ts";
+
+/** A mirror's progress within one epoch. It is stored after its data, so a worker may resume from any checkpoint. */
+export interface Checkpoint {
+  readonly mirrorId: string;
+  readonly epoch: number;
+  /** Counts the updates. */
+  readonly sequence: number;
+  /** The position in the peer's change feed. */
+  readonly cursor?: string | undefined;
+  /** No received record has a higher timestamp. Unlike the rest, it is stored before the data. */
+  readonly ceiling: HlcTimestamp;
+  /** This site has everything that the peer's clients wrote up to this timestamp. */
+  readonly watermark: HlcTimestamp;
+  readonly receivedRecords: number;
+  /** Of this site's copy, and of the peer's. */
+  readonly complete?: CompletePoint | undefined;
+  readonly peerComplete?: CompletePoint | undefined;
+  /** How far the peer's wall clock, and its timestamps, are ahead of this site's wall clock. */
+  readonly clockOffsetMs?: number | undefined;
+  readonly timestampOffsetMs?: number | undefined;
+}
+
+/** A copy has every write that was acknowledged before this moment. */
+export interface CompletePoint {
+  /** By the sender's wall clock. */
+  readonly senderMs: number;
+  /** By this site's wall clock, so that the lag does not depend on the offset between the sites. */
+  readonly localMs: number;
+}
+
+/** The newest of the checkpoints that belong to the mirror's current epoch, with the highest of their ceilings. */
+export function newestCheckpoint(
+  { id, epoch }: Mirror,
+  checkpoints: readonly (Checkpoint | undefined)[],
+): Checkpoint {
+  let newest: Checkpoint = {
+    mirrorId: id,
+    epoch,
+    sequence: 0,
+    ceiling: NO_TIMESTAMP,
+    watermark: NO_TIMESTAMP,
+    receivedRecords: 0,
+  };
+  for (const other of checkpoints) {
+    if (other?.mirrorId !== id || other.epoch !== epoch) continue;
+    const ceiling = Math.max(newest.ceiling, other.ceiling) as HlcTimestamp;
+    newest = { ...(other.sequence > newest.sequence ? other : newest), ceiling };
+  }
+  return newest;
+}

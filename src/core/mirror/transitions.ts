@@ -1,0 +1,170 @@
+import { NO_TIMESTAMP, timestampOfMs } from "../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
+import type { Checkpoint } from "./checkpoint.ts";
+import { isReceiving, isSending, isWritable } from "./mirror.ts";
+import type { InboundFence, Mirror, MirrorPhase } from "./mirror.ts";
+import type { SiteState } from "./site-messages.ts";
+
+// The state machine of one site. Each site changes only its own state, in response to an operator or to the peer's.
+
+/** What a site must do about its peer's state. */
+export type Reaction = "accept" | "clear" | "demote" | "undemote" | "follow" | "diverge";
+
+export function reactionTo(own: Mirror, peer: Mirror): Reaction | undefined {
+  // A node of the peer may respond from an older configuration.
+  const isStale = peer.id === own.peerId && peer.revision <= own.peerRevision;
+  if (peer.peerId !== own.id || isStale) return undefined;
+  if (peer.phase === "joining") {
+    if (own.phase === "demoting") return "undemote";
+    return isWritable(own) ? "accept" : undefined;
+  }
+  if (peer.id !== own.peerId) return undefined;
+  const isResponse = peer.peerRevision === own.revision && peer.phase === "active";
+  if (own.phase === "joining") return isResponse ? "clear" : undefined;
+  if (own.phase === "clearing" || own.phase === "diverged") return undefined;
+  if (peer.epoch > own.epoch) {
+    const isHandover = own.phase === "demoting" && isResponse && peer.epoch === own.epoch + 1;
+    return isHandover ? "follow" : "diverge";
+  }
+  if (peer.epoch < own.epoch || own.role !== "source") return undefined;
+  if (own.phase === "demoting") return "undemote";
+  return peer.phase === "promoting" && canReplicate(own, peer) ? "demote" : undefined;
+}
+
+export function arePaired(own: Mirror, peer: Mirror): boolean {
+  return own.peerId === peer.id && peer.peerId === own.id && own.epoch === peer.epoch;
+}
+
+export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
+  const isPaused = sender.isPaused || receiver.isPaused;
+  return arePaired(sender, receiver) && isSending(sender) && isReceiving(receiver) && !isPaused;
+}
+
+/** Enters a phase. A pass that began in the earlier phase settles nothing. */
+export function enter(mirror: Mirror, phase: MirrorPhase, changes: Partial<Mirror> = {}): Mirror {
+  const inbound = mirror.inbound && { ...mirror.inbound, settlesAt: undefined };
+  return { ...mirror, inbound, ...changes, phase, revision: mirror.revision + 1 };
+}
+
+/** The fields with which a site begins to exchange records with its peer. */
+function newEpoch(epoch: number, peer: Mirror): Partial<Mirror> {
+  return {
+    epoch,
+    peerId: peer.id,
+    peerRevision: peer.revision,
+    peerFence: NO_TIMESTAMP,
+    isDetached: false,
+    startCursor: undefined,
+    completeUpToMs: undefined,
+    ceiling: undefined,
+  };
+}
+
+/** The fence of a site that has data. The peer writes only above `start`, which the GC watermark has not reached. */
+function inboundFrom({ inbound }: Mirror, timestamp: HlcTimestamp): InboundFence {
+  const start = highest(timestamp, inbound?.fence);
+  return { start, fence: start, settled: inbound?.settled ?? start };
+}
+
+export function highest(...timestamps: readonly (number | undefined)[]): HlcTimestamp {
+  return Math.max(NO_TIMESTAMP, ...timestamps.map((each) => each ?? 0)) as HlcTimestamp;
+}
+
+function floorAbove(own: Mirror, peer: SiteState): HlcTimestamp {
+  return highest(own.timestampFloor, peer.timestamp, peer.mirror.inbound?.start);
+}
+
+/** Starts keeping tombstones for a joining peer. */
+export function accepted(own: Mirror, peer: SiteState, timestamp: HlcTimestamp): Mirror {
+  const mayHaveIssuedTokens =
+    peer.properties.mode === "strong" && peer.mirror.ceiling !== undefined;
+  return enter(own, "active", {
+    ...newEpoch(Math.max(own.epoch, peer.mirror.epoch) + 1, peer.mirror),
+    ...(own.role === "two-way" && { inbound: inboundFrom(own, timestamp) }),
+    ...(mayHaveIssuedTokens && { timestampFloor: floorAbove(own, peer) }),
+  });
+}
+
+export function clearing(own: Mirror, peer: SiteState, hadRecords: boolean): Mirror {
+  return enter(own, "clearing", {
+    ...newEpoch(peer.mirror.epoch, peer.mirror),
+    hadRecords,
+    inbound: { start: NO_TIMESTAMP, fence: NO_TIMESTAMP, settled: NO_TIMESTAMP },
+    timestampFloor: floorAbove(own, peer),
+  });
+}
+
+export function demoting(own: Mirror, peer: Mirror, timestamp: HlcTimestamp): Mirror {
+  const inbound = inboundFrom(own, timestamp);
+  return enter(own, "demoting", { peerRevision: peer.revision, inbound });
+}
+
+/** The target, once it has drained the source. */
+export function promoted(
+  own: Mirror,
+  peer: SiteState,
+  checkpoint: Checkpoint,
+  startCursor: string,
+): Mirror {
+  return enter(own, "active", {
+    ...newEpoch(own.epoch + 1, peer.mirror),
+    role: "source",
+    startCursor,
+    completeUpToMs: checkpoint.complete?.localMs,
+    timestampFloor: highest(floorAbove(own, peer), checkpoint.ceiling),
+  });
+}
+
+/** The old source, after a planned promotion. */
+export function following(own: Mirror, peer: SiteState): Mirror {
+  return enter(own, "active", {
+    ...newEpoch(peer.mirror.epoch, peer.mirror),
+    role: "target",
+    completeUpToMs: peer.mirror.completeUpToMs,
+    timestampFloor: floorAbove(own, peer),
+  });
+}
+
+/** A floor above the timestamps of a source that cannot be queried, unless its clocks have jumped since. */
+export function extrapolatedFloor(
+  own: Mirror,
+  checkpoint: Checkpoint,
+  latestMs: number,
+): HlcTimestamp {
+  const sourceMs = latestMs + Math.max(0, checkpoint.timestampOffsetMs ?? 0);
+  return highest(own.timestampFloor, checkpoint.ceiling, timestampOfMs(sourceMs));
+}
+
+export function forced(own: Mirror, checkpoint: Checkpoint, latestMs: number): Mirror {
+  return enter(own, "waiting", {
+    role: "source",
+    // Above the epoch of a planned promotion that the peer may have completed.
+    epoch: own.epoch + (own.phase === "active" || own.phase === "promoting" ? 1 : 2),
+    isPaused: false,
+    completeUpToMs:
+      own.role === "target" ? (checkpoint.complete?.senderMs ?? own.completeUpToMs) : undefined,
+    timestampFloor: extrapolatedFloor(own, checkpoint, latestMs),
+  });
+}
+
+/** Why the two states keep records from flowing until an operator acts. */
+export function obstacleOf(own: Mirror, peer: Mirror | undefined): string | undefined {
+  const reseed = "run 'kv mirror reseed'";
+  if (own.phase === "diverged")
+    return `this site may have writes that the peer lacks; ${reseed} here to save them and follow the peer`;
+  if (peer?.id === own.id) return "the peer's address is this cluster's own";
+  if (own.phase === "joining" && peer?.id === own.peerId) return undefined;
+  if (peer?.phase === "joining") return undefined;
+  if (peer?.phase === "diverged") return `the peer has diverged; ${reseed} there`;
+  const where = own.role === "two-way" ? "at one of the sites" : "at the target";
+  if (own.isDetached || peer?.isDetached === true) {
+    const site = own.isDetached ? "this site" : "the peer";
+    return `${site} has discarded tombstones that the other one lacks; ${reseed} ${where}`;
+  }
+  if (peer === undefined) return undefined;
+  if (own.peerId !== peer.id || peer.peerId !== own.id)
+    return `the peer's mirror is not paired with this one; check both addresses, or ${reseed} ${where}`;
+  if (own.role === "source" && peer.role === "source" && own.epoch === peer.epoch)
+    return `both sites were promoted; ${reseed} at the one that should follow`;
+  return undefined;
+}

@@ -1,0 +1,157 @@
+import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import { hasCode } from "../../core/errors.ts";
+import type { BucketName, Key } from "../../core/ids.ts";
+import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
+import { reconciled } from "../../core/mirror/differences.ts";
+import { isReceiving, isSending } from "../../core/mirror/mirror.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { SiteState } from "../../core/mirror/site-messages.ts";
+import {
+  accepted,
+  arePaired,
+  clearing,
+  demoting,
+  enter,
+  following,
+  highest,
+  reactionTo,
+} from "../../core/mirror/transitions.ts";
+import { awakeNow } from "../../ports/clock.ts";
+import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
+import type { PullerModules } from "./puller.ts";
+
+/** Each step of a fence is a configuration change, which clears the proposers' caches. */
+const FENCE_STEPS = 4;
+/** A long merge is interrupted this often, so that the worker keeps reporting. */
+const MERGE_MS_MAX = 1_000;
+
+export interface ControllerModules extends PullerModules {
+  readonly clusterWatermark: () => HlcTimestamp;
+}
+
+/** Determines a mirror's next state, and does the work that must precede it. Any member can repeat that work. */
+export class Controller {
+  readonly #bucket: BucketName;
+  readonly #options: TombstoneGcOptions;
+  readonly #modules: ControllerModules;
+  readonly #fenceStep: number;
+  #clearing: { readonly id: string; readonly since: number } | undefined;
+  #merge: { readonly id: string; after: Key | undefined } | undefined;
+
+  constructor(bucket: BucketName, options: TombstoneGcOptions, modules: ControllerModules) {
+    this.#bucket = bucket;
+    this.#options = options;
+    this.#modules = modules;
+    this.#fenceStep = timestampOfMs(options.forgetAfterMs / FENCE_STEPS);
+  }
+
+  /** The steps that need no peer. @returns `own` if none is due, and undefined to delete a removed mirror */
+  async advance(own: Mirror): Promise<Mirror | undefined> {
+    if (own.phase === "clearing") return this.#clear(own);
+    const { clusterWatermark, local, member } = this.#modules;
+    const { inbound } = own;
+    if (inbound === undefined)
+      return own.phase === "removed" && clusterWatermark() >= own.timestampFloor ? undefined : own;
+    const expectsRecords = isReceiving(own) || own.phase === "demoting";
+    if (expectsRecords && inbound.settled === inbound.fence) {
+      const { watermark } = newestCheckpoint(own, [member.state(this.#bucket).checkpoint]);
+      const isDue = watermark > inbound.fence + this.#fenceStep;
+      return isDue ? { ...own, inbound: { ...inbound, fence: watermark } } : own;
+    }
+    if (inbound.settlesAt !== undefined) {
+      if (clusterWatermark() < inbound.settlesAt) return own;
+      const settled = { ...inbound, settled: inbound.fence, settlesAt: undefined };
+      return { ...own, inbound: expectsRecords ? settled : undefined };
+    }
+    try {
+      // The watermark can pass every current write fence only by a pass that begins after this barrier.
+      const { fence } = await local.barrier(this.#bucket, own);
+      return { ...own, inbound: { ...inbound, settlesAt: highest(fence + 1) } };
+    } catch (error) {
+      // Collection waits for a missing member anyway, and replication does not.
+      if (hasCode(error, "members-missing")) return own;
+      throw error;
+    }
+  }
+
+  /** The steps in response to the peer. @returns `own` if none is due */
+  async react(own: Mirror, peer: SiteState): Promise<Mirror> {
+    const { local } = this.#modules;
+    const bucket = this.#bucket;
+    switch (reactionTo(own, peer.mirror)) {
+      case "accept":
+        if (!(await this.#mergeFrom(own, peer.mirror))) return own;
+        return accepted(own, peer, (await local.quorum(own, { bucket })).timestamp);
+      case "clear":
+        return clearing(own, peer, (await local.barrier(bucket, own, "check")).isEmpty !== true);
+      case "demote":
+        // The drain needs every member, so writes continue while one is down.
+        return demoting(own, peer.mirror, (await local.barrier(bucket, own)).timestamp);
+      case "undemote":
+        return enter(own, "active");
+      case "follow":
+        return following(own, peer);
+      case "diverge":
+        return enter(
+          own,
+          "diverged",
+          own.role === "source" ? { completeUpToMs: peer.mirror.completeUpToMs } : {},
+        );
+      case undefined: {
+        const { watermark } = peer.checkpoint;
+        const isDue = arePaired(own, peer.mirror) && watermark > own.peerFence + this.#fenceStep;
+        return isDue && isSending(own) ? { ...own, peerFence: watermark } : own;
+      }
+    }
+  }
+
+  /** Replicas reject every write while they clear, and keep doing so until all operations on the old copy have ended. */
+  async #clear(own: Mirror): Promise<Mirror> {
+    const { clock, local } = this.#modules;
+    const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
+    const id = `${own.id} ${own.revision}`;
+    if (this.#clearing?.id !== id) {
+      await local.barrier(this.#bucket, own);
+      this.#clearing = { id, since: awakeNow(clock) };
+    }
+    const waitMs =
+      own.hadRecords === true ? Math.min(requestTimeoutMaxMs, forgetAfterMs || Infinity) : 0;
+    if (awakeNow(clock) < this.#clearing.since + waitMs) return own;
+    const { isEmpty } = await local.barrier(this.#bucket, own, "purge");
+    return isEmpty === true ? enter(own, "copying", { hadRecords: undefined }) : own;
+  }
+
+  /** Takes over the changes of a two-way peer before it deletes its copy. @returns whether that is complete */
+  async #mergeFrom(own: Mirror, frozen: Mirror): Promise<boolean> {
+    const wasMerged = own.peerId === frozen.id && frozen.epoch < own.epoch;
+    if (own.role !== "two-way" || frozen.ceiling === undefined || wasMerged) return true;
+    const { clock, local, peer, writer } = this.#modules;
+    const bucket = this.#bucket;
+    const id = [own.id, own.revision, frozen.id, frozen.revision].join();
+    if (this.#merge?.id !== id) this.#merge = { id, after: undefined };
+    const until = clock.now() + MERGE_MS_MAX;
+    do {
+      const page = await peer.compare(bucket, own, this.#merge.after);
+      if (page.peer.id !== frozen.id || page.peer.revision !== frozen.revision) return false;
+      const { checkpoint, fence } = await local.quorum(own, { bucket });
+      if (local.mirror(bucket).revision !== own.revision) return false;
+      const crossed = arePaired(own, frozen)
+        ? highest(checkpoint.ceiling, frozen.ceiling)
+        : NO_TIMESTAMP;
+      const limits = {
+        localCollected: own.isDetached ? crossed : NO_TIMESTAMP,
+        peerCollected: frozen.isDetached ? crossed : NO_TIMESTAMP,
+        fence,
+      };
+      const records = page.differences.flatMap((pair) => {
+        const record = reconciled(pair, limits);
+        return record === undefined ? [] : [{ key: pair.key, record }];
+      });
+      await writer.write(records, { bucket, mirror: own, origin: "local" });
+      if (page.next === undefined) return true;
+      this.#merge.after = page.next;
+    } while (clock.now() < until);
+    return false;
+  }
+}

@@ -1,0 +1,142 @@
+import { majority } from "../../core/buckets/bucket.ts";
+import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
+import { KvError } from "../../core/errors.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
+import type { MirrorChange } from "../../core/layout/mirror-change.ts";
+import type { Report } from "../../core/messages/report.ts";
+import { decodeReportResponse } from "../../core/messages/response.ts";
+import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
+import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
+import { mirrorOf } from "../../core/mirror/mirror.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import { highest } from "../../core/mirror/transitions.ts";
+import { reasonText } from "../../core/response.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
+import type { ConfigChanges } from "../cluster-config/config-changes.ts";
+import { requestPeer } from "../request-peer.ts";
+import type { PeerRequestModules } from "../request-peer.ts";
+import type { MemberRequest, MemberState, MirrorMember } from "./mirror-member.ts";
+import { decodeMeta } from "../store/meta.ts";
+
+const TIMEOUT_MS = 4_000;
+/** For requests that look at every partition. */
+const SCAN_TIMEOUT_MS = 30_000;
+
+interface LocalSiteModules extends PeerRequestModules {
+  readonly self: NodeId;
+  readonly changes: Pick<ConfigChanges, "change">;
+  /** undefined on a coordinator-only node. */
+  readonly member: MirrorMember | undefined;
+}
+
+/** The combined state of the members that responded. */
+export interface SiteSummary extends MemberState {
+  readonly checkpoint: Checkpoint;
+}
+
+/** This site's state of its mirrors: the part in the cluster configuration, and the part on the members. */
+export class LocalSite {
+  readonly #modules: LocalSiteModules;
+
+  constructor(modules: LocalSiteModules) {
+    this.#modules = modules;
+  }
+
+  /** @throws KvError `mirror-not-found` */
+  mirror(bucket: BucketName): Mirror {
+    const mirror = mirrorOf(this.#modules.clusterConfig(), bucket);
+    if (mirror !== undefined) return mirror;
+    throw new KvError("mirror-not-found", `bucket '${bucket}' has no mirror`);
+  }
+
+  /** @throws KvError `mirror-refused` if the mirror is no longer `expected`, and as a configuration change */
+  async change(
+    name: BucketName,
+    expected: Mirror | undefined,
+    next: Mirror | undefined,
+    create?: MirrorChange["create"],
+  ): Promise<void> {
+    await this.#modules.changes.change({ kind: "mirror", name, expected, next, create });
+  }
+
+  /** What this member knows without a request; undefined on a coordinator-only node. */
+  cached(bucket: BucketName, mirror: Mirror): SiteSummary | undefined {
+    const state = this.#modules.member?.state(bucket);
+    return state && summaryOf(mirror, [state]);
+  }
+
+  /** Sends the request to all members, and waits for a majority. @throws KvError `members-missing` */
+  async quorum(mirror: Mirror, request: MemberRequest): Promise<SiteSummary> {
+    const { length } = this.#modules.clusterConfig().layout.members;
+    return summaryOf(mirror, await this.#query(request, majority(length)));
+  }
+
+  /** Waits until every member acts on the current configuration. @throws KvError `members-missing` */
+  async barrier(
+    bucket: BucketName,
+    mirror: Mirror,
+    records?: MemberRequest["records"],
+  ): Promise<SiteSummary> {
+    const { version, layout } = this.#modules.clusterConfig();
+    return summaryOf(
+      mirror,
+      await this.#query({ bucket, barrier: version, records }, layout.members.length),
+    );
+  }
+
+  #query(query: MemberRequest, needed: number): Promise<readonly MemberState[]> {
+    const { clock, clusterConfig, member, self } = this.#modules;
+    const timeoutMs = query.records === undefined ? TIMEOUT_MS : SCAN_TIMEOUT_MS;
+    const request = { kind: "mirror", json: utf8(JSON.stringify(query)) } as const;
+    const pending = new Set(clusterConfig().layout.members.map(({ id }) => id));
+    const who = needed === pending.size ? "every member" : "a majority of the members";
+    const states: MemberState[] = [];
+    const failures: string[] = [];
+    return new Promise((resolve, reject) => {
+      const onResponse = (node: NodeId, response: ReplicaResponse<Report>): void => {
+        if (!pending.delete(node)) return;
+        const state = response.kind === "ok" ? decodeMeta(EMPTY_BYTES, response.value) : undefined;
+        const reason = response.kind === "ok" ? "damaged-answer" : response.reason;
+        if (state === undefined)
+          failures.push(`${node} ${FAILURE_TEXTS[reason] ?? reasonText(reason)}`);
+        else states.push(state as MemberState);
+        if (pending.size === 0) timer.cancel();
+        if (states.length >= needed) resolve(states);
+        else if (states.length + pending.size < needed)
+          reject(
+            new KvError("members-missing", `this step needs ${who}, but ${failures.join(", ")}`),
+          );
+      };
+      const timer = clock.after(timeoutMs, () => {
+        for (const node of pending) onResponse(node, { kind: "unknown", reason: "deadline" });
+      });
+      const deadline = clock.now() + timeoutMs;
+      for (const peer of pending) {
+        const response =
+          peer === self && member !== undefined
+            ? member.respond(request.json)
+            : requestPeer({ peer, request, deadline }, decodeReportResponse, this.#modules);
+        response.then((each) => onResponse(peer, each)).catch(reject);
+      }
+    });
+  }
+}
+
+const FAILURE_TEXTS: Readonly<Record<string, string>> = {
+  "epoch-mismatch": "does not have the latest configuration yet",
+  resynchronising: "is waiting for a resync, a rebalance or another member",
+};
+
+function summaryOf(mirror: Mirror, states: readonly MemberState[]): SiteSummary {
+  return {
+    checkpoint: newestCheckpoint(
+      mirror,
+      states.map(({ checkpoint }) => checkpoint),
+    ),
+    report: states.find(({ report }) => report !== undefined)?.report,
+    retainedBytes: Math.max(...states.map(({ retainedBytes }) => retainedBytes)),
+    fence: highest(...states.map(({ fence }) => fence)),
+    timestamp: highest(mirror.timestampFloor, ...states.map(({ timestamp }) => timestamp)),
+    isEmpty: states.every(({ isEmpty }) => isEmpty === true),
+  };
+}

@@ -1,0 +1,218 @@
+import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { parseJson } from "../../core/messages/error.ts";
+import type { Report } from "../../core/messages/report.ts";
+import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
+import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import { parseRecordKey, recordKeysOf } from "../../core/record-key.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
+import type { Store } from "../store/store.ts";
+
+/** The checkpoint of an idle mirror is written only this often. */
+const IDLE_STORE_MS = 30_000;
+/** A worker's report is shown for this long, which covers a request that times out at several of the peer's URLs. */
+const REPORT_MS_MAX = 60_000;
+/** Another member takes over when the worker has not reported success for this long. */
+export const TAKEOVER_MS = 3_000;
+const PURGE_KEYS_MAX = 500;
+const PURGE_MS_MAX = 1_000;
+
+export interface WorkerReport {
+  readonly node: NodeId;
+  /** The revision of the mirror to which the report refers. */
+  readonly revision: number;
+  readonly problem?: string | undefined;
+  readonly peer?: Mirror | undefined;
+  readonly peerProblem?: string | undefined;
+}
+
+/** A request between the nodes of one site, as JSON. */
+export interface MemberRequest {
+  readonly bucket: BucketName;
+  /** Refused unless the member has this configuration. It responds once no earlier write can still be committed. */
+  readonly barrier?: number | undefined;
+  /** `check` sets `isEmpty` in the response. `purge` first deletes some records. */
+  readonly records?: "check" | "purge" | undefined;
+  /** To be stored. */
+  readonly checkpoint?: Checkpoint | undefined;
+  readonly report?: WorkerReport | undefined;
+}
+
+/** The response, as JSON with a checksum. */
+export interface MemberState {
+  readonly checkpoint?: Checkpoint | undefined;
+  readonly report?: WorkerReport | undefined;
+  readonly retainedBytes: number;
+  readonly fence: HlcTimestamp;
+  /** At least `fence` and every timestamp that the member has assigned. */
+  readonly timestamp: HlcTimestamp;
+  readonly isEmpty?: boolean | undefined;
+}
+
+interface MirrorMemberModules {
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly fence: () => HlcTimestamp;
+  readonly timestamp: () => HlcTimestamp;
+  /** No resync or rebalance is copying records to this member, and no message to a peer is overdue. */
+  readonly isQuiescent: () => boolean;
+  readonly retainedBytes: (bucket: BucketName) => number;
+  readonly store: Pick<Store, "commits" | "put" | "storage">;
+  readonly telemetry: Telemetry;
+}
+
+interface BucketState {
+  isLoaded: boolean;
+  checkpoint?: Checkpoint | undefined;
+  stored?: { readonly checkpoint: Checkpoint; readonly at: Instant };
+  readonly reports: Map<NodeId, { readonly report: WorkerReport; readonly at: Instant }>;
+}
+
+/** What every member does for the mirrors' workers: it stores their checkpoints and reports, and clears buckets. */
+export class MirrorMember {
+  readonly #modules: MirrorMemberModules;
+  readonly #buckets = new Map<BucketName, BucketState>();
+  readonly #running = new Set<Promise<unknown>>();
+  #isClosed = false;
+
+  constructor(modules: MirrorMemberModules) {
+    this.#modules = modules;
+  }
+
+  /** Resolves when no request uses the storage. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all(this.#running);
+  }
+
+  state(bucket: BucketName): MemberState {
+    const { clock, fence, retainedBytes, timestamp } = this.#modules;
+    const { checkpoint, reports } = this.#bucket(bucket);
+    const recent = [...reports.values()].filter(({ at }) => clock.now() - at < REPORT_MS_MAX);
+    const shown =
+      recent.findLast(({ report }) => this.isWorking(bucket, report.node)) ?? recent.at(-1);
+    return {
+      checkpoint,
+      report: shown?.report,
+      retainedBytes: retainedBytes(bucket),
+      fence: fence(),
+      timestamp: Math.max(fence(), timestamp()) as HlcTimestamp,
+    };
+  }
+
+  /** Whether that member has just reported that it runs the mirror without a problem. */
+  isWorking(bucket: BucketName, node: NodeId): boolean {
+    const last = this.#bucket(bucket).reports.get(node);
+    if (last === undefined || last.report.problem !== undefined) return false;
+    return this.#modules.clock.now() - last.at < TAKEOVER_MS;
+  }
+
+  /** Merges a checkpoint into the one in memory. */
+  remember(bucket: BucketName, checkpoint: Checkpoint | undefined): void {
+    const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
+    const state = this.#bucket(bucket);
+    state.checkpoint = mirror && newestCheckpoint(mirror, [state.checkpoint, checkpoint]);
+  }
+
+  /** Deletes what is left of a removed mirror. */
+  async drop(bucket: BucketName): Promise<void> {
+    this.#buckets.delete(bucket);
+    await this.#modules.store.put({ key: storageKey(bucket), value: undefined });
+  }
+
+  /** Never rejects. */
+  respond(request: Uint8Array): Promise<ReplicaResponse<Report>> {
+    const response = this.#respond(request).catch((error: unknown) => {
+      this.#modules.telemetry.log.debug({ err: error }, "could not serve a mirror's worker");
+      return { kind: "unknown", reason: "storage-error" } as const;
+    });
+    this.#running.add(response);
+    return response.finally(() => this.#running.delete(response));
+  }
+
+  async #respond(bytes: Uint8Array): Promise<ReplicaResponse<Report>> {
+    if (this.#isClosed) return { kind: "refused", reason: "stopping" };
+    const { clock, clusterConfig, isQuiescent, store } = this.#modules;
+    // Not validated further: the peer is authenticated.
+    const { bucket, barrier, records, checkpoint, report } = parseJson(bytes) as MemberRequest;
+    if (clusterConfig().version < (barrier ?? 0)) return OUTDATED;
+    if (barrier !== undefined) await store.commits.betweenCommits(async () => {});
+    const state = this.#bucket(bucket);
+    if (report !== undefined) {
+      state.reports.delete(report.node);
+      state.reports.set(report.node, { report, at: clock.now() });
+    }
+    if (!state.isLoaded) {
+      const key = storageKey(bucket);
+      const [stored] = await store.storage.getMany([key]);
+      this.remember(bucket, stored && (decodeMeta(key, stored) as Checkpoint | undefined));
+      state.isLoaded = true;
+    }
+    if (checkpoint !== undefined && !(await this.#store(bucket, checkpoint))) return OUTDATED;
+    if (records !== undefined && !isQuiescent())
+      return { kind: "refused", reason: "resynchronising" };
+    const isEmpty = records && (await this.#isEmpty(bucket, records === "purge"));
+    return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
+  }
+
+  /** @returns false if the checkpoint belongs to another epoch */
+  async #store(bucket: BucketName, received: Checkpoint): Promise<boolean> {
+    const { clock, store } = this.#modules;
+    this.remember(bucket, received);
+    const state = this.#bucket(bucket);
+    const { checkpoint, stored } = state;
+    if (checkpoint?.mirrorId !== received.mirrorId || checkpoint.epoch !== received.epoch)
+      return false;
+    const fields = ["mirrorId", "epoch", "cursor", "ceiling"] as const;
+    const isSame = fields.every((name) => stored?.checkpoint[name] === checkpoint[name]);
+    if (isSame && clock.now() - (stored?.at ?? 0) < IDLE_STORE_MS) return true;
+    const key = storageKey(bucket);
+    await store.put({ key, value: encodeMeta(key, checkpoint) });
+    state.stored = { checkpoint, at: clock.now() };
+    return true;
+  }
+
+  /** Whether this member stores no record of the bucket. With `purges`, it deletes records for a limited time. */
+  async #isEmpty(bucket: BucketName, purges: boolean): Promise<boolean> {
+    const { clock, clusterConfig, store } = this.#modules;
+    const canPurge = (): boolean => clusterConfig().mirrors?.get(bucket)?.phase === "clearing";
+    let until: Instant | undefined;
+    for (let partition = 0; partition < PARTITION_COUNT;) {
+      const range = recordKeysOf(partition, bucket);
+      const { keys, damaged } = await store.storage.scanKeys(range, purges ? PURGE_KEYS_MAX : 1);
+      if (damaged || this.#isClosed) return false;
+      if (keys.length === 0) {
+        partition += 1;
+        continue;
+      }
+      until ??= clock.now() + PURGE_MS_MAX;
+      if (!purges || !canPurge() || clock.now() > until) return false;
+      const valid = keys.flatMap((bytes) => parseRecordKey(bytes) ?? []);
+      const responses = await Promise.all(
+        valid.map((key) => store.commits.maintain({ kind: "purge", key, canPurge })),
+      );
+      if (!responses.some(({ kind }) => kind === "ok")) return false;
+    }
+    return true;
+  }
+
+  #bucket(bucket: BucketName): BucketState {
+    const state = this.#buckets.get(bucket) ?? { isLoaded: false, reports: new Map() };
+    if (this.#modules.clusterConfig().mirrors?.has(bucket) === true)
+      this.#buckets.set(bucket, state);
+    return state;
+  }
+}
+
+const OUTDATED = { kind: "refused", reason: "epoch-mismatch" } as const;
+
+function storageKey(bucket: BucketName): Uint8Array {
+  return metaKey(`mirror/${bucket}`);
+}

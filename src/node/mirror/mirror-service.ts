@@ -1,0 +1,211 @@
+import type { AdmissionModules } from "../../coordinator/admission/admission.ts";
+import { ConcurrencyLimit } from "../../coordinator/admission/concurrency-limit.ts";
+import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
+import { propertiesOf } from "../../coordinator/target.ts";
+import { EMPTY_BYTES, fromBase64url } from "../../core/encoding/bytes.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
+import { parseKey } from "../../core/ids.ts";
+import type { BucketName, Key } from "../../core/ids.ts";
+import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
+import { checkReadable, isSending, isWritable } from "../../core/mirror/mirror.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import { decodeSiteRequest, encodeSiteResponse } from "../../core/mirror/site-messages.ts";
+import type { RecordPage, SiteRequest } from "../../core/mirror/site-messages.ts";
+import type { MirrorAction, MirrorStatus } from "../../core/mirror/status.ts";
+import { arePaired, obstacleOf } from "../../core/mirror/transitions.ts";
+import { keyOfRecordKey } from "../../core/record-key.ts";
+import type { MirrorComparison, Mirrors } from "../../ports/mirrors.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { SiteSummary } from "./local-site.ts";
+import { applyAction, removeMirror } from "./operator-actions.ts";
+import type { ActionModules } from "./operator-actions.ts";
+
+/** Limit on the pages of records that a node builds concurrently. */
+const PAGES_MAX = 64;
+/** An operator's request is repeated if a worker changes the mirror at the same time. */
+const ATTEMPTS_MAX = 4;
+const LEASE_MS_MAX = 2_000;
+
+export interface MirrorServiceModules
+  extends ActionModules, Pick<AdmissionModules, "awaitLease" | "caughtUp"> {
+  readonly feed: RecordFeed;
+  readonly telemetry: Telemetry;
+}
+
+/** Serves operators and the other sites, on any node. */
+export class MirrorService implements Mirrors {
+  readonly #modules: MirrorServiceModules;
+  readonly #limit: ConcurrencyLimit;
+
+  constructor(modules: MirrorServiceModules) {
+    this.#modules = modules;
+    this.#limit = new ConcurrencyLimit(
+      { bound: "mirrorPagesMax", max: PAGES_MAX, what: "requests of mirrors" },
+      modules,
+    );
+  }
+
+  latest(): readonly MirrorStatus[] {
+    const { clock, local } = this.#modules;
+    return this.#all().flatMap(([bucket, mirror]) => {
+      const summary = local.cached(bucket, mirror);
+      return summary === undefined ? [] : [statusOf(bucket, mirror, summary, clock.wallMs())];
+    });
+  }
+
+  async list(): Promise<readonly MirrorStatus[]> {
+    await this.#awaitConfig();
+    return Promise.all(this.#all().map(([bucket, mirror]) => this.#status(bucket, mirror)));
+  }
+
+  async status(bucket: BucketName): Promise<MirrorStatus> {
+    await this.#awaitConfig();
+    return this.#status(bucket, this.#modules.local.mirror(bucket));
+  }
+
+  async apply(bucket: BucketName, action: MirrorAction): Promise<MirrorStatus> {
+    await this.#retrying(bucket, () => applyAction(bucket, action, this.#modules));
+    return this.#status(bucket, this.#modules.local.mirror(bucket));
+  }
+
+  remove(bucket: BucketName): Promise<void> {
+    return this.#retrying(bucket, () => removeMirror(bucket, this.#modules));
+  }
+
+  async compare(bucket: BucketName, after: Key | undefined): Promise<MirrorComparison> {
+    const { clusterConfig, local, peer } = this.#modules;
+    await this.#awaitConfig();
+    checkReadable(clusterConfig(), bucket);
+    const page = await this.#limit.run(bucket, () =>
+      peer.compare(bucket, local.mirror(bucket), after),
+    );
+    const differences = page.differences.map((pair) => ({
+      ...pair,
+      key: keyOfRecordKey(pair.key),
+    }));
+    return { differences, compared: page.compared, next: page.next };
+  }
+
+  async serve(bucket: BucketName, bytes: Uint8Array): Promise<Uint8Array> {
+    const { clock, clusterConfig, local } = this.#modules;
+    const request = decodeSiteRequest(bytes);
+    await this.#awaitConfig();
+    const mirror = local.mirror(bucket);
+    const isDrain = request.kind === "changes" && mirror.phase === "demoting";
+    const { checkpoint, report, timestamp } = isDrain
+      ? await local.barrier(bucket, mirror)
+      : (local.cached(bucket, mirror) ?? (await local.quorum(mirror, { bucket })));
+    const wallMs = clock.wallMs();
+    let page = await this.#page(bucket, mirror, request);
+    const { id, revision } = local.mirror(bucket);
+    if (id !== mirror.id || revision !== mirror.revision) {
+      if (request.kind === "scan")
+        throw new KvError("mirror-refused", `the mirror of '${bucket}' has just changed; retry`);
+      page = NO_RECORDS;
+    }
+    const properties = propertiesOf(clusterConfig(), bucket);
+    const problem = report?.problem;
+    return encodeSiteResponse({
+      mirror,
+      properties,
+      wallMs,
+      timestamp,
+      checkpoint,
+      problem,
+      ...page,
+    });
+  }
+
+  async #page(
+    bucket: BucketName,
+    mirror: Mirror,
+    { kind, after }: SiteRequest,
+  ): Promise<RecordPage> {
+    const { clusterConfig, feed } = this.#modules;
+    if (kind === "scan") {
+      checkReadable(clusterConfig(), bucket);
+      const key = after === undefined ? undefined : parseKey(fromBase64url(after) ?? EMPTY_BYTES);
+      return this.#limit.run(bucket, () => feed.scan(bucket, key));
+    }
+    if (kind === "state" || !isSending(mirror) || mirror.isPaused) return NO_RECORDS;
+    return this.#limit.run(bucket, () => feed.changes(bucket, mirror, after ?? mirror.startCursor));
+  }
+
+  async #retrying(bucket: BucketName, act: () => Promise<void>): Promise<void> {
+    const text = (): string =>
+      JSON.stringify(this.#modules.clusterConfig().mirrors?.get(bucket) ?? null);
+    for (let attempt = 1; ; attempt++) {
+      await this.#awaitConfig();
+      const before = text();
+      try {
+        return await act();
+      } catch (error) {
+        if (!hasCode(error, "mirror-refused") || text() === before || attempt === ATTEMPTS_MAX)
+          throw error;
+      }
+    }
+  }
+
+  async #awaitConfig(): Promise<void> {
+    const { awaitLease, caughtUp, clock } = this.#modules;
+    const until = clock.now() + LEASE_MS_MAX;
+    await caughtUp("not-applied", until);
+    await awaitLease("not-applied", until);
+  }
+
+  async #status(bucket: BucketName, mirror: Mirror): Promise<MirrorStatus> {
+    const { clock, local } = this.#modules;
+    const summary = await local.quorum(mirror, { bucket });
+    return statusOf(bucket, mirror, summary, clock.wallMs());
+  }
+
+  #all(): readonly (readonly [BucketName, Mirror])[] {
+    const all = [...(this.#modules.clusterConfig().mirrors ?? [])];
+    return all
+      .filter(([, { phase }]) => phase !== "removed")
+      .toSorted(([a], [b]) => (a < b ? -1 : 1));
+  }
+}
+
+const NO_RECORDS: RecordPage = { records: [] };
+
+function statusOf(
+  bucket: BucketName,
+  mirror: Mirror,
+  summary: SiteSummary,
+  wallMs: number,
+): MirrorStatus {
+  const { role, phase, peerUrls, epoch, revision, retainedBytesMax } = mirror;
+  const { checkpoint, report, retainedBytes } = summary;
+  const lagOf = (point: CompletePoint | undefined): number | null =>
+    point === undefined ? null : Math.max(0, Math.round(wallMs - point.localMs)) / 1_000;
+  const complete = role === "source" ? checkpoint.peerComplete : checkpoint.complete;
+  const sites =
+    report?.peer !== undefined && arePaired(mirror, report.peer) ? [mirror, report.peer] : [mirror];
+  let state: MirrorStatus["state"] = phase === "removed" ? "waiting" : phase;
+  if (phase === "active" || phase === "copying") {
+    if (sites.some(({ isDetached }) => isDetached)) state = "detached";
+    else if (sites.some(({ isPaused }) => isPaused)) state = "paused";
+  }
+  const wasReplaced = role === "source" && phase === "diverged";
+  const current = report?.revision === revision ? report : undefined;
+  const peerProblem = current?.peerProblem && `the peer reports: ${current.peerProblem}`;
+  return {
+    bucket,
+    role,
+    state,
+    writable: isWritable(mirror),
+    peerUrls,
+    epoch,
+    revision,
+    lagSeconds: lagOf(complete),
+    peerLagSeconds: lagOf(checkpoint.peerComplete),
+    completeUpToMs: (wasReplaced ? undefined : complete?.senderMs) ?? mirror.completeUpToMs ?? null,
+    receivedRecords: checkpoint.receivedRecords,
+    retainedBytes,
+    retainedBytesMax,
+    clockOffsetMs: checkpoint.clockOffsetMs ?? null,
+    worker: report?.node ?? null,
+    problem: obstacleOf(mirror, current?.peer) ?? current?.problem ?? peerProblem ?? null,
+  };
+}

@@ -1,0 +1,195 @@
+import { crc32OfText } from "../../core/encoding/hash.ts";
+import { hasCode, KvError, messageOf } from "../../core/errors.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
+import { isReceiving } from "../../core/mirror/mirror.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { SiteState } from "../../core/mirror/site-messages.ts";
+import { arePaired, canReplicate, enter } from "../../core/mirror/transitions.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { Pauses } from "../pauses.ts";
+import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
+import { Controller } from "./controller.ts";
+import type { ControllerModules } from "./controller.ts";
+import { TAKEOVER_MS } from "./mirror-member.ts";
+import { Puller, updateCheckpoint } from "./puller.ts";
+
+const TICK_MS = 500;
+const RETRY_MS = 1_000;
+/** How many members try to run a mirror while none succeeds. One may lack a route to the peer, or its token. */
+const CANDIDATES = 3;
+
+export interface MirrorWorkerModules extends ControllerModules {
+  readonly self: NodeId;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly isUp: (member: NodeId) => boolean;
+  readonly isDiskLow: () => boolean;
+  readonly telemetry: Telemetry;
+}
+
+type Task = "poll" | "pull" | "advance" | "report";
+
+/**
+ * Runs one mirror on this member, unless a member before it does. There is no election, because two workers do no harm:
+ * records merge, any checkpoint is valid, and every change of state is a compare-and-set.
+ */
+export class MirrorWorker {
+  readonly #bucket: BucketName;
+  readonly #modules: MirrorWorkerModules;
+  readonly #controller: Controller;
+  readonly #pauses: Pauses;
+  readonly #startedAt: number;
+  readonly #failures = new Map<Task, unknown>();
+  #puller: Puller | undefined;
+  #peer: SiteState | undefined;
+  /** The revision of this site's mirror at the start of the last poll that has ended. */
+  #polledRevision: number | undefined;
+  #hasCheckpoint = false;
+  #loggedProblem: string | undefined;
+
+  constructor(bucket: BucketName, options: TombstoneGcOptions, modules: MirrorWorkerModules) {
+    this.#bucket = bucket;
+    this.#modules = modules;
+    this.#controller = new Controller(bucket, options, modules);
+    this.#pauses = new Pauses(modules.clock);
+    this.#startedAt = modules.clock.now();
+  }
+
+  /** The tasks run independently, so that an unresponsive peer or member delays only those that need it. */
+  start(): void {
+    void this.#repeat("poll", (own) => this.#poll(own));
+    void this.#repeat("pull", (own) => this.#pull(own));
+    void this.#repeat("advance", (own) => this.#advance(own));
+    void this.#repeat("report", (own) => this.#report(own));
+  }
+
+  stop(): void {
+    this.#pauses.end();
+  }
+
+  /** @param step returns the pause before its next run */
+  async #repeat(task: Task, step: (own: Mirror) => Promise<number>): Promise<void> {
+    const current = (): Mirror | undefined =>
+      this.#modules.clusterConfig().mirrors?.get(this.#bucket);
+    for (let own = current(); own !== undefined && !this.#pauses.ended; own = current()) {
+      let pauseMs = RETRY_MS;
+      try {
+        pauseMs = await step(own);
+        this.#failures.delete(task);
+      } catch (error) {
+        const isOvertaken =
+          hasCode(error, "mirror-refused", "mirror-not-found") && current() !== own;
+        if (isOvertaken) pauseMs = 1;
+        else this.#failures.set(task, error);
+        if (!(error instanceof KvError) && !this.#pauses.ended)
+          this.#modules.telemetry.log.error({ err: error }, "bug");
+      }
+      await this.#pauses.pause(pauseMs);
+    }
+  }
+
+  get #isWorker(): boolean {
+    const { clock, clusterConfig, isUp, member, self } = this.#modules;
+    const members = clusterConfig().layout.members.map(({ id }) => id);
+    const first = crc32OfText(this.#bucket) % members.length;
+    const order = [...members.slice(first), ...members.slice(0, first)].filter(isUp);
+    const rank = order.indexOf(self);
+    if (rank <= 0 || rank >= CANDIDATES) return rank === 0;
+    if (clock.now() - this.#startedAt < TAKEOVER_MS) return false;
+    return !order.slice(0, rank).some((node) => member.isWorking(this.#bucket, node));
+  }
+
+  async #poll(own: Mirror): Promise<number> {
+    const { clock, local, member, peer } = this.#modules;
+    const bucket = this.#bucket;
+    if (own.phase === "removed" || !this.#isWorker) {
+      [this.#peer, this.#polledRevision, this.#hasCheckpoint] = [undefined, undefined, false];
+      return TICK_MS;
+    }
+    try {
+      if (!this.#hasCheckpoint)
+        member.remember(bucket, (await local.quorum(own, { bucket })).checkpoint);
+      this.#hasCheckpoint = true;
+      const requestedMs = clock.wallMs();
+      this.#peer = await peer.request(bucket, own);
+      this.#notePeer(own, this.#peer, requestedMs);
+    } catch (error) {
+      this.#peer = undefined;
+      throw error;
+    } finally {
+      this.#polledRevision = own.revision;
+    }
+    return this.#change(own, await this.#controller.react(own, this.#peer));
+  }
+
+  #notePeer(
+    own: Mirror,
+    { mirror, checkpoint: { complete }, wallMs }: SiteState,
+    requestedMs: number,
+  ): void {
+    if (!arePaired(own, mirror)) return;
+    const { clock, member } = this.#modules;
+    updateCheckpoint(this.#bucket, own, member, () => ({
+      clockOffsetMs: Math.round(wallMs - (requestedMs + clock.wallMs()) / 2),
+      // This site is the sender, so the point is already by its clock.
+      ...(complete && {
+        peerComplete: { senderMs: complete.senderMs, localMs: complete.senderMs },
+      }),
+    }));
+  }
+
+  async #pull(own: Mirror): Promise<number> {
+    const previous = this.#puller;
+    this.#puller = undefined;
+    if (!isReceiving(own) || !this.#isWorker) return TICK_MS;
+    if (this.#peer === undefined || !canReplicate(this.#peer.mirror, own)) return TICK_MS;
+    const puller =
+      previous?.isFor(own) === true ? previous : new Puller(this.#bucket, own, this.#modules);
+    const pauseMs = await puller.step();
+    this.#puller = puller;
+    return pauseMs;
+  }
+
+  async #advance(own: Mirror): Promise<number> {
+    const { isDiskLow, member, telemetry } = this.#modules;
+    const { retainedBytes } = member.state(this.#bucket);
+    // Every member watches its own disk. A site that is read-only retains no further tombstones.
+    if (own.phase === "active" && retainedBytes > (isDiskLow() ? 0 : own.retainedBytesMax)) {
+      telemetry.log.warn(
+        { bucket: this.#bucket, retainedBytes },
+        "detaching a mirror to free its tombstones",
+      );
+      return this.#change(own, enter(own, "active", { isDetached: true }));
+    }
+    return this.#isWorker ? this.#change(own, await this.#controller.advance(own)) : TICK_MS;
+  }
+
+  async #change(own: Mirror, next: Mirror | undefined): Promise<number> {
+    if (next === own || this.#pauses.ended) return TICK_MS;
+    await this.#modules.local.change(this.#bucket, own, next);
+    return 1;
+  }
+
+  async #report(own: Mirror): Promise<number> {
+    const { local, member, self, telemetry } = this.#modules;
+    const [bucket, revision, peer] = [this.#bucket, this.#polledRevision, this.#peer];
+    if (revision === undefined || own.phase === "removed") return TICK_MS;
+    const [problem] = [...this.#failures.values()].map(messageOf);
+    if ((problem === undefined) !== (this.#loggedProblem === undefined)) {
+      if (problem === undefined) telemetry.log.info({ bucket }, "a mirror has recovered");
+      else telemetry.log.warn({ bucket, problem }, "a mirror cannot make progress");
+      this.#loggedProblem = problem;
+    }
+    const report = {
+      node: self,
+      revision,
+      problem,
+      peer: peer?.mirror,
+      peerProblem: peer?.problem,
+    };
+    const checkpoint = newestCheckpoint(own, [member.state(bucket).checkpoint]);
+    member.remember(bucket, (await local.quorum(own, { bucket, checkpoint, report })).checkpoint);
+    return TICK_MS;
+  }
+}

@@ -1,0 +1,100 @@
+import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
+import type { BucketProperties } from "../../core/buckets/bucket.ts";
+import { base64url, compareBytes, fromBase64url } from "../../core/encoding/bytes.ts";
+import { DecodeError } from "../../core/encoding/codec.ts";
+import { KvError } from "../../core/errors.ts";
+import { timestampOfMs } from "../../core/hlc.ts";
+import type { BucketName, Key } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { haveSameValues, liveVersions, pairRecords } from "../../core/mirror/differences.ts";
+import type { RecordPair } from "../../core/mirror/differences.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import { decodeSiteResponse, encodeSiteRequest } from "../../core/mirror/site-messages.ts";
+import type { SiteRequest, SiteResponse } from "../../core/mirror/site-messages.ts";
+import { isInBucket, isPlacedBy } from "../../core/record-key.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { MirrorLink } from "../../ports/mirrors.ts";
+
+const STATE_TIMEOUT_MS = 3_000;
+const PAGE_TIMEOUT_MS = 10_000;
+
+interface PeerSiteModules {
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly feed: RecordFeed;
+  readonly mirrorLink: MirrorLink | undefined;
+}
+
+interface ComparedPage {
+  readonly peer: Mirror;
+  readonly differences: readonly RecordPair[];
+  readonly compared: number;
+  readonly next: Key | undefined;
+}
+
+/** Reads the state and the records of a mirror's other site. */
+export class PeerSite {
+  readonly #modules: PeerSiteModules;
+
+  constructor(modules: PeerSiteModules) {
+    this.#modules = modules;
+  }
+
+  /** @throws KvError `mirror-peer-failed`; `mirror-refused` if the peer's bucket is of another kind */
+  async request(
+    bucket: BucketName,
+    { peerUrls: urls }: Pick<Mirror, "peerUrls">,
+    request: SiteRequest = { kind: "state" },
+  ): Promise<SiteResponse> {
+    const { clusterConfig, mirrorLink } = this.#modules;
+    if (mirrorLink === undefined)
+      throw new KvError("mirror-peer-failed", "this node cannot connect to other sites");
+    const timeoutMs = request.kind === "state" ? STATE_TIMEOUT_MS : PAGE_TIMEOUT_MS;
+    const bytes = await mirrorLink.request({ bucket, urls }, encodeSiteRequest(request), timeoutMs);
+    try {
+      const response = decodeSiteResponse(bytes);
+      const own = clusterConfig().buckets.get(bucket) ?? response.properties;
+      checkSameKind(bucket, own, response.properties);
+      for (const { key, record } of response.records) {
+        if (!isInBucket(key, bucket) || !isPlacedBy(key, own) || record.mode !== own.mode)
+          throw new DecodeError("a record of another bucket");
+      }
+      return response;
+    } catch (error) {
+      if (!(error instanceof DecodeError)) throw error;
+      throw new KvError(
+        "mirror-peer-failed",
+        `${urls.join(", ")} sent an invalid response: ${error.message}`,
+      );
+    }
+  }
+
+  /** Compares one page of keys. */
+  async compare(bucket: BucketName, mirror: Mirror, after: Key | undefined): Promise<ComparedPage> {
+    const { clock, feed } = this.#modules;
+    const [ours, theirs] = await Promise.all([
+      feed.scan(bucket, after),
+      this.request(bucket, mirror, { kind: "scan", after: after && base64url(after) }),
+    ]);
+    const [next] = [ours, theirs]
+      .flatMap((page) => (page.next === undefined ? [] : [fromBase64url(page.next) as Key]))
+      .toSorted(compareBytes);
+    // A site drops values that have expired by its clock. A frozen site's values must be saved whatever the peer's says.
+    const clocks = [clock.wallMs(), theirs.wallMs];
+    const isFrozen = mirror.phase === "diverged" || theirs.mirror.phase === "joining";
+    const now = timestampOfMs(isFrozen ? Math.min(...clocks) : Math.max(...clocks));
+    const live = pairRecords(ours.records, theirs.records, next).filter(
+      ({ local, peer }) => liveVersions(local, now).length + liveVersions(peer, now).length > 0,
+    );
+    const differences = live.filter((pair) => !haveSameValues(pair, now));
+    return { peer: theirs.mirror, differences, compared: live.length, next };
+  }
+}
+
+function checkSameKind(bucket: BucketName, own: BucketProperties, peer: BucketProperties): void {
+  for (const name of ["mode", "partitionSegments"] as const) {
+    if (own[name] === peer[name]) continue;
+    const detail = `bucket '${bucket}' has ${name} ${own[name] ?? "none"} here, but ${peer[name] ?? "none"} at the peer`;
+    throw new KvError("mirror-refused", detail);
+  }
+}

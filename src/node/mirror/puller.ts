@@ -1,0 +1,156 @@
+import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
+import type { RecordWriter } from "../../coordinator/mirror/record-writer.ts";
+import { msOfTimestamp, NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
+import type { BucketName } from "../../core/ids.ts";
+import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
+import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { SiteResponse } from "../../core/mirror/site-messages.ts";
+import { canReplicate, enter, highest, promoted } from "../../core/mirror/transitions.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { LocalSite } from "./local-site.ts";
+import type { MirrorMember } from "./mirror-member.ts";
+import type { PeerSite } from "./peer-site.ts";
+
+/** The interval between requests at the end of the feed. A shorter one would cost both sites more for each write. */
+const POLL_MS = 200;
+const IDLE_POLL_MS = 500;
+const IDLE_AFTER_MS = 10_000;
+/** The ceiling is raised this far beyond a page, so that few pages wait for it to be stored. */
+const CEILING_STEP = timestampOfMs(2_000);
+
+export interface PullerModules {
+  readonly clock: Clock;
+  readonly feed: RecordFeed;
+  readonly local: LocalSite;
+  readonly member: MirrorMember;
+  readonly peer: PeerSite;
+  readonly writer: RecordWriter;
+}
+
+interface Pulled extends SiteResponse {
+  /** When the request was sent, by the local wall clock. */
+  readonly requestedMs: number;
+}
+
+/** Changes the checkpoint in this member's memory. The worker's next report takes it to all members. */
+export function updateCheckpoint(
+  bucket: BucketName,
+  mirror: Mirror,
+  member: MirrorMember,
+  changesOf: (checkpoint: Checkpoint) => Partial<Checkpoint>,
+): Checkpoint {
+  const before = newestCheckpoint(mirror, [member.state(bucket).checkpoint]);
+  const checkpoint = { ...before, ...changesOf(before), sequence: before.sequence + 1 };
+  member.remember(bucket, checkpoint);
+  return checkpoint;
+}
+
+/** Copies the peer's changes within one revision of a mirror. After a failure, a new one resumes from the checkpoint. */
+export class Puller {
+  readonly #bucket: BucketName;
+  readonly #mirror: Mirror;
+  readonly #modules: PullerModules;
+  #position: Pick<Checkpoint, "cursor"> | undefined;
+  /** The next page, which is requested while the current one is stored. */
+  #prefetched: Promise<Pulled> | undefined;
+  #storedCeiling = NO_TIMESTAMP;
+  #receivedAt: number;
+
+  constructor(bucket: BucketName, mirror: Mirror, modules: PullerModules) {
+    this.#bucket = bucket;
+    this.#mirror = mirror;
+    this.#modules = modules;
+    this.#receivedAt = modules.clock.now();
+  }
+
+  isFor({ id, revision }: Mirror): boolean {
+    return id === this.#mirror.id && revision === this.#mirror.revision;
+  }
+
+  /** Copies one page. @returns the pause before the next */
+  async step(): Promise<number> {
+    const { clock, local, member } = this.#modules;
+    const begun = clock.now();
+    if (this.#position === undefined) {
+      const { checkpoint } = await local.quorum(this.#mirror, { bucket: this.#bucket });
+      member.remember(this.#bucket, checkpoint);
+      this.#position = checkpoint;
+    }
+    const page = await (this.#prefetched ?? this.#request(this.#position.cursor));
+    this.#prefetched = undefined;
+    const own = local.mirror(this.#bucket);
+    if (!this.isFor(own)) return 0;
+    if (page.next === undefined || !canReplicate(page.mirror, own)) return POLL_MS;
+    if (page.end === undefined) {
+      this.#prefetched = this.#request(page.next);
+      // The next step reports the failure, if there is a next step.
+      this.#prefetched.catch(() => {});
+    }
+    await this.#store(page);
+    const checkpoint = this.#advance(page);
+    this.#position = checkpoint;
+    if (page.records.length > 0) this.#receivedAt = begun;
+    if (page.end === undefined) return page.records.length > 0 ? 0 : 1;
+    await this.#onCaughtUp(page, checkpoint);
+    const intervalMs = begun - this.#receivedAt > IDLE_AFTER_MS ? IDLE_POLL_MS : POLL_MS;
+    return begun + intervalMs - clock.now();
+  }
+
+  async #request(after: string | undefined): Promise<Pulled> {
+    const { clock, local, peer } = this.#modules;
+    const requestedMs = clock.wallMs();
+    const page = await peer.request(this.#bucket, local.mirror(this.#bucket), {
+      kind: "changes",
+      after,
+    });
+    return { ...page, requestedMs };
+  }
+
+  async #store({ records }: Pulled): Promise<void> {
+    const { local, member, writer } = this.#modules;
+    const [bucket, mirror] = [this.#bucket, this.#mirror];
+    const newest = records.reduce((max, { record }) => Math.max(max, record.stamp), 0);
+    if (newest > this.#storedCeiling) {
+      const checkpoint = updateCheckpoint(bucket, mirror, member, ({ ceiling }) => ({
+        ceiling: highest(ceiling, newest + CEILING_STEP),
+      }));
+      await local.quorum(mirror, { bucket, checkpoint });
+      this.#storedCeiling = checkpoint.ceiling;
+    }
+    await writer.write(records, { bucket, mirror, origin: "peer" });
+  }
+
+  #advance({ records, next, end, requestedMs, timestamp }: Pulled): Checkpoint {
+    return updateCheckpoint(this.#bucket, this.#mirror, this.#modules.member, (before) => ({
+      cursor: next,
+      receivedRecords: before.receivedRecords + records.length,
+      timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
+      ...(end && {
+        watermark: highest(before.watermark, end.watermark),
+        complete: { senderMs: end.wallMs, localMs: requestedMs },
+      }),
+    }));
+  }
+
+  /** Ends the first copy, or the drain of a planned promotion. */
+  async #onCaughtUp(page: Pulled, checkpoint: Checkpoint): Promise<void> {
+    const { feed, local } = this.#modules;
+    const bucket = this.#bucket;
+    const { phase, revision, role } = this.#mirror;
+    const isDrained = page.mirror.phase === "demoting" && page.mirror.peerRevision === revision;
+    if (phase !== "copying" && !(phase === "promoting" && isDrained)) return;
+    await local.quorum(this.#mirror, { bucket, checkpoint });
+    // No client has written here yet, so the peer needs nothing before this cursor.
+    const cursor = await feed.end(bucket);
+    const own = local.mirror(bucket);
+    if (!this.isFor(own)) return;
+    const copied = {
+      completeUpToMs: page.end?.wallMs,
+      startCursor: role === "two-way" ? cursor : undefined,
+    };
+    const next =
+      phase === "copying" ? enter(own, "active", copied) : promoted(own, page, checkpoint, cursor);
+    await local.change(bucket, own, next);
+  }
+}

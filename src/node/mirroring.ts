@@ -1,0 +1,136 @@
+import { RecordWriter } from "../coordinator/mirror/record-writer.ts";
+import type { BucketName } from "../core/ids.ts";
+import type { Mirror } from "../core/mirror/mirror.ts";
+import { highest } from "../core/mirror/transitions.ts";
+import type { Mirrors } from "../ports/mirrors.ts";
+import type { BaseNodeParts } from "./base-node.ts";
+import type { Maintenance, MaintenanceOptions } from "./maintenance.ts";
+import { LocalSite } from "./mirror/local-site.ts";
+import { MirrorMember } from "./mirror/mirror-member.ts";
+import { MirrorService } from "./mirror/mirror-service.ts";
+import type { MirrorServiceModules } from "./mirror/mirror-service.ts";
+import { MirrorWorker } from "./mirror/mirror-worker.ts";
+import type { MirrorWorkerModules } from "./mirror/mirror-worker.ts";
+import { PeerSite } from "./mirror/peer-site.ts";
+import type { Ownership } from "./ownership.ts";
+import type { Store } from "./store/store.ts";
+import type { TimestampLease } from "./store/timestamp-lease.ts";
+import type { Hedging } from "../coordinator/rounds/hedging.ts";
+import type { LocalSequencer } from "../coordinator/sequencing/local-sequencer.ts";
+import type { Replicas } from "../ports/replicas.ts";
+
+type CommonParts = Omit<BaseNodeParts, "mirrors">;
+
+interface MemberParts extends CommonParts {
+  readonly maintenance: Maintenance;
+  readonly ownership: Ownership;
+  readonly store: Store;
+  readonly timestamps: TimestampLease;
+  readonly hedging: Hedging;
+  readonly replicas: Replicas;
+  readonly sequencer: LocalSequencer;
+}
+
+/** What either kind of node needs to serve operators and other sites. */
+export function mirrorModulesOf(
+  { clockOffsetMaxMs }: Pick<MaintenanceOptions, "clockOffsetMaxMs">,
+  { environment, cluster, coordination: { coordinator }, changes }: CommonParts,
+  member?: MirrorMember,
+): MirrorServiceModules {
+  const feed = coordinator.recordFeed;
+  const { transport } = cluster.membership;
+  const local = new LocalSite({ ...environment, transport, changes, member });
+  const peer = new PeerSite({ ...environment, feed });
+  return {
+    ...environment,
+    ...cluster.guards,
+    clockOffsetMaxMs,
+    feed,
+    local,
+    peer,
+    operations: coordinator,
+  };
+}
+
+/** A member's part in the mirrors. It has a worker for each mirror in the cluster configuration. */
+export class Mirroring {
+  readonly member: MirrorMember;
+  readonly service: Mirrors;
+  readonly #options: MaintenanceOptions;
+  readonly #parts: MemberParts;
+  readonly #modules: MirrorWorkerModules;
+  readonly #workers = new Map<
+    BucketName,
+    { readonly worker: MirrorWorker; readonly mirror: Mirror }
+  >();
+  #isClosed = false;
+
+  constructor(options: MaintenanceOptions, parts: MemberParts) {
+    const { environment, maintenance, ownership, store, timestamps } = parts;
+    const { self, clusterConfig } = environment;
+    const { guards, membership, running } = parts.cluster;
+    this.#options = options;
+    this.#parts = parts;
+    this.member = new MirrorMember({
+      ...environment,
+      fence: () => ownership.tombstoneGc.highestFence,
+      timestamp: () => highest(timestamps.lastAssigned, timestamps.reading()),
+      isQuiescent: () => {
+        const { layout } = clusterConfig();
+        const arePrompt = layout.others(self).every((peer) => membership.isAtLeast(peer, "prompt"));
+        return arePrompt && layout.transfer === undefined && ownership.resync.isFullyInSync;
+      },
+      retainedBytes: (bucket) => maintenance.retainedBytes(bucket),
+      store,
+    });
+    const common = mirrorModulesOf(options, parts, this.member);
+    this.service = new MirrorService(common);
+    this.#modules = {
+      ...common,
+      self,
+      clusterWatermark: () => ownership.tombstoneGc.clusterWatermark,
+      isDiskLow: () => store.space.readOnly,
+      isUp: (node) => node === self || membership.isAtLeast(node, "late"),
+      member: this.member,
+      writer: new RecordWriter(options, { ...parts, ...environment, ...guards, running }),
+    };
+  }
+
+  start(): void {
+    this.#parts.cluster.configManager.watch(() => this.#onConfig());
+    this.#onConfig();
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true;
+    for (const { worker } of this.#workers.values()) worker.stop();
+    return this.member.close();
+  }
+
+  #onConfig(): void {
+    if (this.#isClosed) return;
+    const { clusterConfig, telemetry } = this.#modules;
+    const { mirrors } = clusterConfig();
+    for (const [bucket, { worker, mirror }] of this.#workers) {
+      if (mirrors?.get(bucket)?.id === mirror.id) continue;
+      worker.stop();
+      this.#workers.delete(bucket);
+      // A checkpoint that remains is ignored, because it names its mirror.
+      this.member.drop(bucket).catch(() => {});
+    }
+    for (const [bucket, mirror] of mirrors ?? []) {
+      const known = this.#workers.get(bucket);
+      if (known?.mirror.revision === mirror.revision) continue;
+      const worker = known?.worker ?? new MirrorWorker(bucket, this.#options, this.#modules);
+      this.#workers.set(bucket, { worker, mirror });
+      if (known === undefined) worker.start();
+      // A site revokes no lease while it is read-only.
+      this.#parts.store.leases.needsRestore = true;
+      const { role, phase, epoch, isDetached } = mirror;
+      telemetry.log.info(
+        { bucket, role, phase, epoch, isDetached },
+        "a mirror has entered a phase",
+      );
+    }
+  }
+}
