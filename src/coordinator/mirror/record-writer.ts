@@ -18,9 +18,6 @@ import type { PlannedRecord } from "../batching/replicate-group.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import type { RoundModules } from "../rounds/round.ts";
-import type { LocalSequencer } from "../sequencing/local-sequencer.ts";
-import type { Applied, OperationBatch } from "../strong/operation-batch.ts";
-import type { Ground } from "../strong/ground.ts";
 import { propertiesOf } from "../target.ts";
 
 /** Groups in flight: enough to overlap the replicas' fsyncs, and few enough not to delay client writes. */
@@ -45,7 +42,13 @@ const NO_REQUEST = {
 interface RecordWriterModules
   extends RoundModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
   readonly clusterConfig: () => ClusterConfig;
-  readonly sequencer: Pick<LocalSequencer, "propose">;
+  readonly sequencer: {
+    proposeMirrored(
+      plan: SequencerPlan,
+      register: StrongRecord,
+      fence: () => HlcTimestamp,
+    ): Promise<void>;
+  };
 }
 
 interface RecordWrite {
@@ -124,9 +127,9 @@ export class RecordWriter {
     const { clock, sequencer } = this.#modules;
     const deadline = new Deadline(clock, this.#timeoutMs);
     try {
-      const batch = registerUpdate(record, () => this.#fence(write));
-      const [response] = await sequencer.propose(this.#plan(key, write, deadline), batch);
-      if (response?.kind === "failed") throw response.error;
+      await sequencer.proposeMirrored(this.#plan(key, write, deadline), record, () =>
+        this.#fence(write),
+      );
     } finally {
       deadline.cancel();
     }
@@ -167,23 +170,6 @@ export class RecordWriter {
     }
     throw new KvError("mirror-refused", `the mirror of '${bucket}' has just changed; retry`);
   }
-}
-
-/** A proposal that keeps the higher timestamp. An expiry's tombstone is as old as its value, so it passes the fence. */
-function registerUpdate({ held, window }: StrongRecord, fence: () => HlcTimestamp): OperationBatch {
-  const apply = (ground: Ground): Applied | undefined => {
-    const fenced = fence();
-    if (held === undefined || held.stamp <= (ground.held?.stamp ?? NO_TIMESTAMP)) return undefined;
-    return held.isDeleted || held.stamp > fenced ? { held, ...(window && { window }) } : undefined;
-  };
-  return {
-    purpose: "repair",
-    apply,
-    changesNothing: (ground) => apply(ground) === undefined,
-    markUnknown: () => {},
-    responses: () => [],
-    failures: (error) => [{ kind: "failed", error }],
-  };
 }
 
 function* groupsOf(records: readonly KeyedRecord[]): Generator<readonly KeyedRecord[]> {

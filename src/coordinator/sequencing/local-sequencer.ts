@@ -33,7 +33,9 @@ import { KeyLocks } from "./key-locks.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import { sequenceEach } from "./sequence-each.ts";
 import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
-import type { OperationBatch } from "../strong/operation-batch.ts";
+import { mirroredRegister } from "../strong/mirrored-register.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 
 /** How long a stopping node waits for the writes that it is sequencing. */
 const CLOSE_MS_MAX = 2_000;
@@ -171,10 +173,16 @@ export class LocalSequencer implements Sequencer {
   }
 
   /** Proposes a mirrored register under the key's lock. This node need not be one of its replicas. */
-  async propose(plan: SequencerPlan, batch: OperationBatch): Promise<readonly SequencerResponse[]> {
+  async proposeMirrored(
+    plan: SequencerPlan,
+    register: StrongRecord,
+    fence: () => HlcTimestamp,
+  ): Promise<void> {
     if (this.#isStopping) throw notSequenced(plan, "is stopping");
     const unlock = await this.#lock(plan);
-    return this.#proposer.propose(plan, batch).finally(unlock);
+    const batch = mirroredRegister(register, fence);
+    const [response] = await this.#proposer.propose(plan, batch).finally(unlock);
+    if (response?.kind === "failed") throw response.error;
   }
 
   async #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {

@@ -3,8 +3,8 @@ import type { NodeId } from "../ids.ts";
 import { transferLimitChange } from "../limits/transfer-limit.ts";
 import type { TransferLimitChange } from "../limits/transfer-limit.ts";
 import { FEATURES } from "../releases/features.ts";
-import { changedBuckets, parseBucketChange, withoutNames } from "./bucket-change.ts";
-import type { BucketChange, NamesChange } from "./bucket-change.ts";
+import { changedBuckets, parseBucketChange, withoutNames, changedMirror } from "./bucket-change.ts";
+import type { BucketChange, NamesChange, MirrorChange } from "./bucket-change.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { propertiesJson } from "./config-json.ts";
 import { finalised, isFinal, notFinal, parseFinalisation } from "./finalisation.ts";
@@ -23,8 +23,6 @@ import {
   voterChangeJson,
 } from "./voters.ts";
 import type { VoterChange } from "./voters.ts";
-import { changedMirror } from "./mirror-change.ts";
-import type { MirrorChange } from "./mirror-change.ts";
 
 /** Changes that require majority voting, because release 0.2.0 does not support them. */
 type LaterChange = PlanChange | CancelPlanChange | VoterChange;

@@ -1,23 +1,11 @@
 import type { BucketProperties } from "../buckets/bucket.ts";
-import { copyBytes, utf8, utf8Text } from "../encoding/bytes.ts";
-import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
-import { crc32 } from "../encoding/hash.ts";
-import { fieldsOf } from "../encoding/json-fields.ts";
-import { KvError } from "../errors.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import { parseJson } from "../messages/error.ts";
-import { decodeKey, encodeKey } from "../messages/key-group.ts";
 import type { RecordKey } from "../record-key.ts";
-import { recordOf } from "../version/record.ts";
 import type { KvRecord } from "../version/record.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import type { Mirror } from "./mirror.ts";
 
-// The messages between two sites. A request is JSON. A response is:
-//
-//     format | header length, 4 | its CRC-32, 4 | header: JSON | number of records, 4 | each: key, length, record
-
-const FORMAT = 1;
+// The messages between two sites. `messages/mirror.ts` encodes them.
 
 export interface SiteRequest {
   /** `changes` reads the change feed from a cursor. `scan` reads all keys in order, after a key in base64url. */
@@ -50,58 +38,3 @@ export interface RecordPage {
 }
 
 export type SiteResponse = SiteState & RecordPage;
-
-export function encodeSiteRequest(request: SiteRequest): Uint8Array {
-  return utf8(JSON.stringify({ format: FORMAT, ...request }));
-}
-
-/** @throws KvError `request-invalid` */
-export function decodeSiteRequest(bytes: Uint8Array): SiteRequest {
-  let fields: ReadonlyMap<string, unknown> | undefined;
-  try {
-    fields = fieldsOf(JSON.parse(utf8Text(bytes) ?? ""));
-  } catch {
-    // Reported below.
-  }
-  const [format, kind, after] = ["format", "kind", "after"].map((name) => fields?.get(name));
-  const isKnown = kind === "state" || kind === "changes" || kind === "scan";
-  if (format === FORMAT && isKnown && (after === undefined || typeof after === "string"))
-    return { kind, after };
-  throw new KvError("request-invalid", `the body is not a mirror request of format ${FORMAT}`);
-}
-
-export function encodeSiteResponse({ records, ...rest }: SiteResponse): Uint8Array {
-  const header = utf8(JSON.stringify(rest));
-  const size = records.reduce(
-    (sum, { key, record }) => sum + 6 + key.length + record.bytes.length,
-    0,
-  );
-  const writer = new ByteWriter(13 + header.length + size);
-  writer.u8(FORMAT);
-  writer.u32(header.length);
-  writer.u32(crc32(header));
-  writer.bytes(header);
-  writer.u32(records.length);
-  for (const { key, record } of records) {
-    encodeKey(writer, key);
-    writer.u32(record.bytes.length);
-    writer.bytes(record.bytes);
-  }
-  return writer.written();
-}
-
-/** Copies each record, so that a cached one does not pin the entire response. @throws DecodeError */
-export function decodeSiteResponse(bytes: Uint8Array): SiteResponse {
-  const reader = new ByteReader(bytes);
-  if (reader.u8() !== FORMAT) throw new DecodeError("unknown format");
-  const [length, checksum] = [reader.u32(), reader.u32()];
-  const header = reader.bytes(length);
-  if (crc32(header) !== checksum) throw new DecodeError("corrupted in transit");
-  const records: KeyedRecord[] = [];
-  for (let left = reader.u32(); left > 0; left--) {
-    const key = copyBytes(decodeKey(reader)) as RecordKey;
-    records.push({ key, record: recordOf(key, copyBytes(reader.bytes(reader.u32()))) });
-  }
-  reader.finish();
-  return { ...(parseJson(header) as SiteResponse), records };
-}

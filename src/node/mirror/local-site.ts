@@ -2,7 +2,7 @@ import { majority } from "../../core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import type { MirrorChange } from "../../core/layout/mirror-change.ts";
+import type { MirrorChange } from "../../core/layout/bucket-change.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { decodeReportResponse } from "../../core/messages/response.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";

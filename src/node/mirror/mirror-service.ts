@@ -9,7 +9,7 @@ import type { BucketName, Key } from "../../core/ids.ts";
 import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
 import { checkReadable, isSending, isWritable } from "../../core/mirror/mirror.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
-import { decodeSiteRequest, encodeSiteResponse } from "../../core/mirror/site-messages.ts";
+import { decodeSiteRequest, encodeSiteResponse } from "../../core/messages/mirror.ts";
 import type { RecordPage, SiteRequest } from "../../core/mirror/site-messages.ts";
 import type { MirrorAction, MirrorStatus } from "../../core/mirror/status.ts";
 import { arePaired, obstacleOf } from "../../core/mirror/transitions.ts";

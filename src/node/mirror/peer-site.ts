@@ -9,7 +9,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { haveSameValues, liveVersions, pairRecords } from "../../core/mirror/differences.ts";
 import type { RecordPair } from "../../core/mirror/differences.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
-import { decodeSiteResponse, encodeSiteRequest } from "../../core/mirror/site-messages.ts";
+import { decodeSiteResponse, encodeSiteRequest } from "../../core/messages/mirror.ts";
 import type { SiteRequest, SiteResponse } from "../../core/mirror/site-messages.ts";
 import { isInBucket, isPlacedBy } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";

@@ -1,0 +1,25 @@
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
+import type { Ground } from "./ground.ts";
+import type { Applied, OperationBatch } from "./operation-batch.ts";
+
+/** A proposal that keeps the higher timestamp. An expiry's tombstone is as old as its value, so it passes the fence. */
+export function mirroredRegister(
+  { held, window }: StrongRecord,
+  fence: () => HlcTimestamp,
+): OperationBatch {
+  const apply = (ground: Ground): Applied | undefined => {
+    const fenced = fence();
+    if (held === undefined || held.stamp <= (ground.held?.stamp ?? NO_TIMESTAMP)) return undefined;
+    return held.isDeleted || held.stamp > fenced ? { held, ...(window && { window }) } : undefined;
+  };
+  return {
+    purpose: "repair",
+    apply,
+    changesNothing: (ground) => apply(ground) === undefined,
+    markUnknown: () => {},
+    responses: () => [],
+    failures: (error) => [{ kind: "failed", error }],
+  };
+}
