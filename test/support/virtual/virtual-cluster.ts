@@ -20,6 +20,7 @@ import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { COORDINATOR } from "./coordinator-program.ts";
 import { Forgotten } from "./garbage-collected.ts";
 import { addressOf, VirtualNode } from "./virtual-node.ts";
+import type { MirrorLinkFactory } from "./virtual-node.ts";
 import { fullBytes } from "./full-bytes.ts";
 
 const immediate = setImmediate;
@@ -51,6 +52,9 @@ export interface VirtualClusterOptions {
   /** Programs to run instead of the current release, by node number. */
   readonly programs?: Readonly<Record<number, Program>>;
   readonly seed?: number | string;
+  /** A timeline to share with another cluster. */
+  readonly time?: VirtualTime;
+  readonly mirrorLink?: MirrorLinkFactory;
 }
 
 export interface SentRequest {
@@ -64,7 +68,7 @@ export interface SentRequest {
 
 /** A cluster of real nodes in one process, with virtual time, in-memory disks and no sockets. */
 export class VirtualCluster {
-  readonly time = new VirtualTime({ drain });
+  readonly time: VirtualTime;
   readonly network = new InProcessNetwork();
   readonly clusterConfig: ClusterConfig;
   readonly rng: SeededRng;
@@ -77,6 +81,7 @@ export class VirtualCluster {
   fate: Fate = () => [LATENCY_MS];
   readonly #silenced = new Set<NodeId>();
   readonly #options: Partial<Config>;
+  readonly #mirrorLink: MirrorLinkFactory | undefined;
 
   private constructor(opts: VirtualClusterOptions) {
     const {
@@ -89,7 +94,9 @@ export class VirtualCluster {
     } = opts;
     const ids = Array.from({ length: nodes }, (_, i) => parseNodeId(`n${i + 1}`));
     this.clusterConfig = clusterConfigOf(ids, bucket);
+    this.time = opts.time ?? new VirtualTime({ drain });
     this.#options = options;
+    this.#mirrorLink = opts.mirrorLink;
     this.rng = new SeededRng(seed);
     this.network.fate = (message) => this.#carry(message);
     this.nodes = ids.map((id) => this.#machine(id, this.clusterConfig));
@@ -144,7 +151,8 @@ export class VirtualCluster {
 
   #machine(id: NodeId, clusterConfig: ClusterConfig): VirtualNode {
     const { forgotten, network, rng, time } = this;
-    const modules = { clusterConfig, forgotten, network, rng: rng.fork(id), time };
+    const mirrorLink = this.#mirrorLink;
+    const modules = { clusterConfig, forgotten, mirrorLink, network, rng: rng.fork(id), time };
     return new VirtualNode({ ...QUIET, ...this.#options, id }, modules);
   }
 

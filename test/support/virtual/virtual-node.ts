@@ -15,6 +15,8 @@ import type { Increment } from "../../../src/core/version/strong/update.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import { Node } from "../../../src/node/node.ts";
 import type { ServedNode } from "../../../src/node/served-node.ts";
+import type { Clock } from "../../../src/ports/clock.ts";
+import type { MirrorLink, Mirrors } from "../../../src/ports/mirrors.ts";
 import type { MemberView } from "../../../src/ports/node-view.ts";
 import { LIST_LIMIT_MAX } from "../../../src/ports/operations.ts";
 import type {
@@ -35,10 +37,14 @@ import type { MachineModules, MachineOptions, Program } from "../../../src/simul
 import type { Forgotten } from "./garbage-collected.ts";
 import { fullBytes } from "./full-bytes.ts";
 
+/** Creates the link of the process that has this clock. */
+export type MirrorLinkFactory = (clock: Clock) => MirrorLink;
+
 interface VirtualNodeModules extends MachineModules {
   readonly clusterConfig: ClusterConfig;
   /** Is notified of everything that the disk drops. */
   readonly forgotten: Forgotten;
+  readonly mirrorLink?: MirrorLinkFactory | undefined;
 }
 
 export interface ListOptions extends Partial<Omit<ListRequest, "prefix">> {
@@ -64,14 +70,16 @@ export class VirtualNode extends Machine {
   /** Overrides fields of the node's introduction, to imitate a later release. */
   pretence: Partial<Introduction> = {};
   readonly #forgotten: Forgotten;
+  readonly #mirrorLink: MirrorLinkFactory | undefined;
 
   constructor(
     options: MachineOptions,
-    { clusterConfig, forgotten, ...modules }: VirtualNodeModules,
+    { clusterConfig, forgotten, mirrorLink, ...modules }: VirtualNodeModules,
   ) {
     super(options, modules);
     this.toldDocument = clusterConfig;
     this.#forgotten = forgotten;
+    this.#mirrorLink = mirrorLink;
   }
 
   async start(options: Partial<Config> = {}): Promise<void> {
@@ -81,6 +89,7 @@ export class VirtualNode extends Machine {
         { ...usual, ...options },
         {
           ...equipment,
+          ...(this.#mirrorLink && { mirrorLink: this.#mirrorLink(equipment.clock) }),
           clusterConfig: this.toldDocument,
           transport: this.#disguised(transport),
           onStorageError: (error) => this.storageErrors.push(error),
@@ -112,6 +121,10 @@ export class VirtualNode extends Machine {
 
   get operations(): Node["operations"] {
     return this.#running.operations;
+  }
+
+  get mirrors(): Mirrors {
+    return this.#running.mirrors;
   }
 
   get reports(): Node["reports"] {
