@@ -17,7 +17,7 @@ const UNIT_CI = [
   "test/unit/core/layout/{replica-set,weights}.test.ts",
   "test/unit/deploy/alerts.test.ts",
   "test/unit/io/http/openapi.test.ts",
-  "test/unit/node/{cluster-config,convergence,membership,repair,resync,tombstone-gc,transfer,upgrade,usage}/*.test.ts",
+  "test/unit/node/{cluster-config,convergence,membership,mirror,repair,resync,tombstone-gc,transfer,upgrade,usage}/*.test.ts",
   "test/unit/node/stopping.test.ts",
 ];
 

@@ -1,0 +1,152 @@
+import { describe, expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { parseBucketName } from "../../../../src/core/ids.ts";
+import { TwoSites } from "../../../support/virtual/two-sites.ts";
+import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
+
+describe("a one-way mirror", () => {
+  test.each(MODES)(
+    "of a %s bucket copies versions unchanged, and rejects writes at the target",
+    async (mode) => {
+      const sites = await TwoSites.open({ bucket: { mode } });
+      const { a, b } = sites;
+      const large = "x".repeat(100_000);
+      await writeAt(sites, "a", { old: "1", deleted: "1", large });
+      await sites.mirror();
+      await writeAt(sites, "a", { deleted: undefined });
+      await a.run(a.node(1).put("new", "2", { ttlSeconds: 600 }));
+      await sites.caughtUp("b");
+
+      expect(await valuesAt(sites, "b", "old", "deleted", "large")).toEqual([
+        "1",
+        undefined,
+        large,
+      ]);
+      const { version } = await a.run(a.node(1).get("new"));
+      expect((await b.run(b.node(1).get("new"))).version).toEqual(version);
+      const error = await b.errorOf(b.node(2).put("old", "3"));
+      expect([error.code, error.outcome]).toEqual(["bucket-read-only", "not-applied"]);
+      expect(error.message).toContain(sites.urls("a")[0]);
+    },
+  );
+
+  test("creates the target bucket, which rejects reads until the copy is complete", async () => {
+    const sites = await TwoSites.open({ nodes: 1 });
+    const { a, b } = sites;
+    const bucket = parseBucketName("orders");
+    const given = { mode: "strong", ttlSeconds: 60, partitionSegments: 1 } as const;
+    await a.run(a.node(1).change({ kind: "put", name: bucket, given, expect: "absent" }));
+    await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") }, bucket);
+    await sites.apply("b", { action: "add", direction: "from", peerUrls: sites.urls("a") }, bucket);
+
+    expect(b.node(1).clusterConfig.buckets.get(bucket)).toMatchObject(given);
+    expect((await b.errorOf(b.node(1).get("k/1", { bucket }))).code).toBe("bucket-not-ready");
+  });
+
+  test("continues on another member when its worker is killed", async () => {
+    const sites = await TwoSites.open();
+    await sites.mirror();
+    const { worker } = await sites.until("b", (status) => status.worker !== null);
+    sites.b.nodes.find(({ id }) => id === worker)?.kill();
+    await writeAt(sites, "a", { k: "1" });
+    await sites.caughtUp("b");
+
+    expect(sites.b.stored("k").filter((value) => value === "1")).toHaveLength(2);
+  });
+
+  test.each(["a", "b"] as const)(
+    "copies nothing while paused at site %s, and its lag grows",
+    async (site) => {
+      const sites = await TwoSites.open({ nodes: 1 });
+      await sites.mirror();
+      await sites.apply(site, { action: "pause" });
+      await writeAt(sites, "a", { k: "1" });
+      await sites.time.advance(5_000);
+
+      for (const { state, lagSeconds } of [await sites.status("a"), await sites.status("b")]) {
+        expect(state).toBe("paused");
+        expect(lagSeconds).toBeGreaterThanOrEqual(5);
+      }
+      expect(await differingKeys(sites, "b")).toEqual(["k"]);
+      await sites.apply(site, { action: "resume" });
+      await sites.caughtUp("b");
+      expect(await differingKeys(sites, "b")).toEqual([]);
+    },
+  );
+
+  test("stops until it is reseeded if the source's mirror was removed and added again", async () => {
+    const sites = await TwoSites.open({ nodes: 1, options: { requestTimeoutMaxMs: 2_000 } });
+    await sites.mirror();
+    await sites.a.run(sites.a.node(1).mirrors.remove(DEFAULT_BUCKET));
+    await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
+    await writeAt(sites, "a", { k: "1" });
+    await sites.until("b", ({ problem }) => problem?.includes("not paired") === true);
+
+    expect(await valuesAt(sites, "b", "k")).toEqual([undefined]);
+    await reseed(sites, "b");
+    expect(await valuesAt(sites, "b", "k")).toEqual(["1"]);
+  });
+});
+
+describe("a two-way mirror", () => {
+  test.each(["lww", "siblings"] as const)(
+    "of a %s bucket converges after a link failure, without echoes",
+    async (mode) => {
+      const sites = await TwoSites.open({ bucket: { mode } });
+      await writeAt(sites, "a", { deleted: "1" });
+      await sites.mirror({ twoWay: true });
+      sites.network.cut();
+      await writeAt(sites, "a", { east: "1", east2: "1" });
+      await writeAt(sites, "b", { west: "2", deleted: undefined });
+      sites.network.heal();
+      for (const site of ["b", "a", "b", "a"] as const) await sites.caughtUp(site);
+
+      expect(await valuesAt(sites, "a", "east", "west", "deleted")).toEqual(["1", "2", undefined]);
+      expect(await differingKeys(sites, "a")).toEqual([]);
+      expect((await sites.status("a")).receivedRecords).toBe(2);
+    },
+  );
+});
+
+describe("adding a mirror", () => {
+  test("is refused for a two-way strong bucket, with the reason", async () => {
+    const sites = await TwoSites.open({ nodes: 1, bucket: { mode: "strong" } });
+    await expect(sites.mirror({ twoWay: true })).rejects.toThrow(
+      "both sites could grant the same lock",
+    );
+  });
+
+  test("is refused if the target has keys, and leaves it writable", async () => {
+    const sites = await TwoSites.open({ nodes: 1 });
+    await writeAt(sites, "b", { own: "1" });
+    await expect(sites.mirror()).rejects.toThrow("already has keys");
+    await writeAt(sites, "b", { more: "2" });
+    expect(await valuesAt(sites, "b", "own", "more")).toEqual(["1", "2"]);
+  });
+
+  test("is refused if the modes differ", async () => {
+    const sites = await TwoSites.open({ nodes: 1, b: { bucket: { mode: "strong" } } });
+    await expect(sites.mirror()).rejects.toThrow("mode strong here, but lww at the peer");
+  });
+
+  test("is refused for a URL that is not a plain origin, without repeating it", async () => {
+    const { a } = await TwoSites.open({ nodes: 1 });
+    for (const url of ["west", "ftp://west", "http://user:secret@west", "http://west/v1"]) {
+      const add = { action: "add", direction: "to", peerUrls: [url] } as const;
+      const error = await a.errorOf(a.node(1).mirrors.apply(DEFAULT_BUCKET, add));
+      expect(error.code).toBe("parameter-invalid");
+      expect(error.message).not.toContain("west");
+    }
+  });
+
+  test("protects the bucket's change feed and durability", async () => {
+    const sites = await TwoSites.open({ nodes: 1 });
+    await sites.mirror();
+    for (const given of [{ changes: "off" }, { durability: "async" }] as const) {
+      const change = sites.a
+        .node(1)
+        .change({ kind: "put", name: DEFAULT_BUCKET, given, expect: "present" });
+      expect((await sites.a.errorOf(change)).code).toBe("bucket-property-invalid");
+    }
+  });
+});

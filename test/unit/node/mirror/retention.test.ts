@@ -1,0 +1,72 @@
+import { expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { TwoSites } from "../../../support/virtual/two-sites.ts";
+import { differingKeys, reseed, valuesAt, writeAt } from "./support.ts";
+
+const RETENTION_SECONDS = 3_600;
+/** Several rounds of tombstone collection. */
+const COLLECTION_MS = 60_000;
+
+function openSites(): Promise<TwoSites> {
+  const options = {
+    forgetAfterMs: 4_000,
+    requestTimeoutMaxMs: 2_000,
+    antiEntropyKeysPerSecond: 10_000,
+    antiEntropyEveryMs: 4_000,
+    clockOffsetMaxMs: 500,
+  };
+  return TwoSites.open({ nodes: 1, bucket: { deletesKeptSeconds: RETENTION_SECONDS }, options });
+}
+
+async function passRetention({ a, b, time }: TwoSites): Promise<void> {
+  for (const node of [...a.nodes, ...b.nodes]) node.wallOffsetMs += 1_000 * RETENTION_SECONDS;
+  await time.advance(COLLECTION_MS);
+}
+
+test("a tombstone outlives its retention until the peer has it, and is then collected at both sites", async () => {
+  const sites = await openSites();
+  await writeAt(sites, "a", { k: "1" });
+  await sites.mirror({ twoWay: true });
+  sites.network.cut();
+  await writeAt(sites, "a", { k: undefined });
+  await passRetention(sites);
+  expect((await sites.status("a")).retainedBytes).toBeGreaterThan(0);
+
+  sites.network.heal();
+  await sites.time.advance(COLLECTION_MS);
+  expect([sites.a.node(1).record("k"), sites.b.node(1).record("k")]).toEqual([
+    undefined,
+    undefined,
+  ]);
+});
+
+test("after both sites have detached, a reseed keeps the writes and the deletes of both", async () => {
+  const sites = await openSites();
+  await writeAt(sites, "a", { deletedAtA: "1", deletedAtB: "1", changed: "1" });
+  await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
+  sites.network.cut();
+  await sites.time.advance(5_000);
+  await writeAt(sites, "a", { deletedAtA: undefined, newAtA: "2" });
+  await writeAt(sites, "b", { deletedAtB: undefined, newAtB: "2", changed: "2" });
+  await passRetention(sites);
+  expect(sites.a.node(1).record("deletedAtA")).toBeUndefined();
+  expect(sites.b.node(1).record("deletedAtB")).toBeUndefined();
+  expect((await sites.status("b")).state).toBe("detached");
+
+  sites.network.heal();
+  await reseed(sites, "b");
+  expect(await valuesAt(sites, "b", "deletedAtA", "deletedAtB")).toEqual([undefined, undefined]);
+  expect(await valuesAt(sites, "b", "newAtA", "newAtB", "changed")).toEqual(["2", "2", "2"]);
+  expect(await differingKeys(sites, "a")).toEqual([]);
+});
+
+test("a removed mirror leaves a writable bucket, and eventually leaves the configuration", async () => {
+  const sites = await openSites();
+  await sites.mirror();
+  await sites.b.run(sites.b.node(1).mirrors.remove(DEFAULT_BUCKET));
+  await writeAt(sites, "b", { k: undefined });
+  await passRetention(sites);
+
+  expect(sites.b.node(1).clusterConfig.mirrors).toBeUndefined();
+  expect(sites.b.node(1).record("k")).toBeUndefined();
+});
