@@ -31,7 +31,7 @@ export async function copy(options: BackgroundOptions): Promise<string> {
     keySet,
     VALUE_BYTES,
   );
-  await cluster.mend();
+  await cluster.recoverNodes();
   const [n1, n2, wiped] = nodes;
   if (n1 === undefined || n2 === undefined || wiped === undefined) throw new Error("three nodes");
   await wiped.stop();

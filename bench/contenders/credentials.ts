@@ -2,16 +2,16 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Agent, setGlobalDispatcher } from "undici";
 import { NODE_NAMES } from "../../test/support/front/front-tls.ts";
-import { Authority } from "../../test/support/processes/certificate-authority.ts";
-import type { Issued } from "../../test/support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../../test/support/processes/certificate-authority.ts";
+import type { IssuedCertificate } from "../../test/support/processes/certificate-authority.ts";
 import { kv } from "../../test/support/processes/real-kv.ts";
 
 export interface Credentials {
-  readonly authority: Authority;
+  readonly authority: CertificateAuthority;
   /** The CA certificate, as PEM. */
   readonly ca: string;
   /** The operator's certificate. */
-  readonly ada: Issued;
+  readonly ada: IssuedCertificate;
   /** The token of a user with write access. */
   readonly token: string;
   /** The variables of one node, with a new certificate. */
@@ -20,7 +20,7 @@ export interface Credentials {
 
 /** Creates a CA and users in `folder` with the given `kv` command. This process then acts as the operator. */
 export async function setUpCredentials(folder: string, command: string): Promise<Credentials> {
-  const authority = Authority.found(folder, "authority");
+  const authority = CertificateAuthority.create(folder, "authority");
   const ca = await readFile(authority.ca, "utf8");
   const users = join(folder, "users.json");
   const addUser = async (...flags: readonly string[]): Promise<string> => {
@@ -53,7 +53,7 @@ export async function setUpCredentials(folder: string, command: string): Promise
 }
 
 /** Makes this process use the certificate for its own requests to the nodes. */
-async function actAs({ cert, key }: Issued, ca: string): Promise<void> {
+async function actAs({ cert, key }: IssuedCertificate, ca: string): Promise<void> {
   const connect = { ca, cert: await readFile(cert, "utf8"), key: await readFile(key, "utf8") };
   setGlobalDispatcher(new Agent({ connect }));
 }

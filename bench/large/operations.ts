@@ -79,7 +79,7 @@ export async function catchUp(
   await writeAll(session, missed);
   // Hints are in memory.
   await Promise.all(["n1", "n2"].map((id) => cluster.node(id).stop()));
-  await cluster.mend();
+  await cluster.recoverNodes();
   const { seconds, share } = await untilRepaired(stale.url, missed, options.waitSeconds);
   return {
     "missed writes": missed.count,
@@ -103,7 +103,7 @@ export async function upgrade(
       const added = { prefix: `added:${10 + written.length}`, count: RECORDS_PER_RESTART };
       await writeAll(session, added);
       written.push(added);
-      await cluster.mend();
+      await cluster.recoverNodes();
       await operator.untilHealthy();
     }
     return secondsSince(began);

@@ -55,7 +55,7 @@ export async function timeCommands(
   const start = (script: string, file: string): RealKv =>
     new RealKv([...args, "sh", "-c", script, file], { command: program });
   const first = start(GATE, gate);
-  await first.shows(/holding/);
+  await first.waitForOutput(/holding/);
   const all = [first, ...Array.from({ length: processes }, () => start(STAMP, stamps))];
   await waitFor(`${program} to queue`, async () => (await areQueued(all)) || undefined);
   await sleep(SETTLE_MS);

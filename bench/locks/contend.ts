@@ -132,7 +132,7 @@ class Driver implements AsyncDisposable {
     if (kills) await node?.kill();
     else node?.pause();
     await sleep(this.#faultMs);
-    await this.#cluster.mend();
+    await this.#cluster.recoverNodes();
     this.#nodeFault = undefined;
   }
 

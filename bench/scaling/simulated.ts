@@ -74,7 +74,7 @@ export async function countMessages(members: number): Promise<Counted> {
 
 async function trafficOf(cluster: VirtualCluster, seconds: number): Promise<Traffic> {
   let [requests, bytes] = [0, 0];
-  cluster.fate = ({ leg, payload }) => {
+  cluster.deliveryPolicy = ({ leg, payload }) => {
     if (leg === "request") requests += 1;
     bytes += payload.length;
     return [LATENCY_MS];

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { Pool } from "undici";
 import { NODE_NAMES } from "../../test/support/front/front-tls.ts";
-import type { Issued } from "../../test/support/processes/certificate-authority.ts";
+import type { IssuedCertificate } from "../../test/support/processes/certificate-authority.ts";
 import { startCluster } from "../../test/support/processes/cluster.ts";
 import type { Cluster } from "../../test/support/processes/cluster.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
@@ -88,7 +88,10 @@ async function open(
 }
 
 /** TLS to the nodes and to clients. It edits the text, because the former release has no `kv proxy-config`. */
-function withTls(conf: string, { ca, cert, key }: Issued & { readonly ca: string }): string {
+function withTls(
+  conf: string,
+  { ca, cert, key }: IssuedCertificate & { readonly ca: string },
+): string {
   return conf.replaceAll("proxy_pass http://", "proxy_pass https://").replace(
     /listen (\S+);/,
     `listen $1 ssl; ssl_certificate ${cert}; ssl_certificate_key ${key};

@@ -5,7 +5,7 @@ import { flagOf } from "../../src/core/config/config.ts";
 import { Certificates } from "../../src/node/io/certificates.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
-import { Authority } from "../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { needs } from "../support/needs.ts";
 
@@ -16,7 +16,7 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
 
   beforeAll(async () => {
     folder = await mkdtemp(folderPrefix("test"));
-    const authority = Authority.found(folder, "authority");
+    const authority = CertificateAuthority.create(folder, "authority");
     const { cert, key } = authority.issue("IP:127.0.0.1");
     files = { tlsCert: cert, tlsKey: key, tlsCa: authority.ca };
     otherKey = authority.issue("IP:127.0.0.1").key;

@@ -11,7 +11,7 @@ import type { Operations, ReadResult } from "../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { needs } from "../support/needs.ts";
 import { openApi } from "../unit/io/http/api.ts";
-import { certified } from "./support/certified.ts";
+import { issueCertificates } from "./support/certified.ts";
 
 const HOST = "Host: n1\r\n";
 const PUT = `PUT /v1/kv/default/k HTTP/1.1\r\n${HOST}`;
@@ -126,7 +126,7 @@ async function statuses(client: Socket): Promise<number[]> {
 
 describe.skipIf(!needs("openssl"))("client connections", () => {
   beforeAll(async () => {
-    [certificates] = await certified("IP:127.0.0.1");
+    [certificates] = await issueCertificates("IP:127.0.0.1");
   });
 
   describe.each(TRANSPORTS)("over $name", (transport) => {

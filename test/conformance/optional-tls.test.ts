@@ -9,7 +9,7 @@ import type { HttpApi, HttpApiOptions } from "../../src/node/io/http/http-api.ts
 import { send } from "../support/http/raw-http.ts";
 import { needs } from "../support/needs.ts";
 import { fetchFrom, openApi } from "../unit/io/http/api.ts";
-import { certified } from "./support/certified.ts";
+import { issueCertificates } from "./support/certified.ts";
 
 describe.skipIf(!needs("openssl"))(
   "a server that accepts both TLS and plaintext connections",
@@ -17,7 +17,7 @@ describe.skipIf(!needs("openssl"))(
     async function listen(
       headersTimeout = 60_000,
     ): Promise<{ server: Server; port: number; ca: string }> {
-      const [certificates] = await certified("IP:127.0.0.1");
+      const [certificates] = await issueCertificates("IP:127.0.0.1");
       const server = certificates.createServer({ headersTimeout, allowPlaintext: true });
       server.on("request", (request, response) => {
         response.setHeader("tls", String(request.socket instanceof TLSSocket));
@@ -77,7 +77,7 @@ describe.skipIf(!needs("openssl"))(
 
 describe.skipIf(!needs("openssl"))("a client port where TLS is optional", () => {
   const openWith = async (options: Partial<HttpApiOptions>): Promise<HttpApi> => {
-    const [certificates] = await certified("IP:127.0.0.1");
+    const [certificates] = await issueCertificates("IP:127.0.0.1");
     return openApi({ certificates, options: { tlsOptional: "clients", ...options } });
   };
   const BUCKETS = "/v1/buckets";

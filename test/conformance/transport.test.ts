@@ -11,7 +11,7 @@ import { InProcessNetwork } from "../../src/testing/in-process-network.ts";
 import { InProcessTransport } from "../../src/testing/in-process-transport.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../src/testing/virtual-clock.ts";
-import { Authority } from "../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { needs } from "../support/needs.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
@@ -52,7 +52,7 @@ describe.skipIf(!needs("openssl"))("with certificates", () => {
   let certificates: Certificates | undefined;
   beforeAll(async () => {
     folder = await mkdtemp(folderPrefix("test"));
-    const authority = Authority.found(folder, "authority");
+    const authority = CertificateAuthority.create(folder, "authority");
     const { cert, key } = authority.issue("IP:127.0.0.1");
     const files = { tlsCert: cert, tlsKey: key, tlsCa: authority.ca };
     const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };

@@ -66,11 +66,11 @@ test("kv watch misses no change while each node is killed in turn, and resumes f
   };
   const first = watch("--prefix", "copy/");
   const writing = write();
-  await first.shows(/copy/);
+  await first.waitForOutput(/copy/);
   for (const node of Object.values(cluster.nodes)) {
     await node.kill();
     await sleep(500);
-    await cluster.mend();
+    await cluster.recoverNodes();
   }
   first.child.kill("SIGINT");
   expect((await first.ended).exitCode).toBe(130);

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ClusterUsage } from "../../src/client/client.ts";
 import { openBrowser } from "../support/browser.ts";
 import { needs } from "../support/needs.ts";
-import { Authority } from "../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
@@ -32,7 +32,7 @@ describe.skipIf(!needs("openssl"))(
 
     beforeAll(async () => {
       folder = await mkdtemp(folderPrefix("test"));
-      const authority = Authority.found(folder, "authority");
+      const authority = CertificateAuthority.create(folder, "authority");
       setGlobalDispatcher(new Agent({ connect: { ca: await readFile(authority.ca, "utf8") } }));
       const { cert, key } = authority.issue("IP:127.0.0.1");
       const tls = { KV_TLS_CA: authority.ca, KV_TLS_CERT: cert, KV_TLS_KEY: key };

@@ -1,7 +1,7 @@
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { Agent, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { Authority } from "../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
@@ -15,7 +15,7 @@ describe.skipIf(!needs("openssl"))("three members and a coordinator-only node, w
 
   beforeAll(async () => {
     folder = await mkdtemp(folderPrefix("test"));
-    const authority = Authority.found(folder, "authority");
+    const authority = CertificateAuthority.create(folder, "authority");
     const { cert, key } = authority.issue("IP:127.0.0.1");
     env = { KV_CA: authority.ca, KV_CERT: cert, KV_KEY: key };
     setGlobalDispatcher(new Agent({ connect: { ca: await readFile(authority.ca, "utf8") } }));
@@ -49,7 +49,7 @@ describe.skipIf(!needs("openssl"))("three members and a coordinator-only node, w
       env,
     });
     expect(String(elsewhere.stdout)).toBe("apple");
-    await cluster.mend();
+    await cluster.recoverNodes();
     // Members never dial a coordinator-only node, so wait for it to reconnect to the restarted member.
     await waitConnected(cluster.node("c1"));
   });

@@ -7,7 +7,7 @@ import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
 import { kv } from "../support/processes/shell.ts";
-import { untilFinal } from "./backup/until-final.ts";
+import { untilFinalised } from "./backup/until-final.ts";
 
 const bucket = "strong";
 const TIMEOUT_MS = 30_000;
@@ -18,7 +18,7 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: TIMEOUT_MS });
   await client.putBucket(bucket, { mode: "strong" });
-  await untilFinal(cluster, client);
+  await untilFinalised(cluster, client);
 });
 afterAll(async () => {
   await client.close();
@@ -162,7 +162,7 @@ describeFronts("increments without write ids through the proxy", (program) => {
     await countTo(200);
     await cluster.node(preferenceList[0]?.node ?? "").kill();
     await counting;
-    await cluster.mend();
+    await cluster.recoverNodes();
     const total = Number((await client.get(key, { bucket })).text());
     console.info(`${total} counted, ${results.length} acknowledged, ${unknown} unknown`);
     expect(new Set(results).size).toBe(results.length);

@@ -2,8 +2,8 @@ import { afterEach, describe, expect, test } from "vitest";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster, ClusterOptions } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
-import { KeptConnection } from "../support/http/kept-connection.ts";
-import type { KeptAnswer } from "../support/http/kept-connection.ts";
+import { KeepAliveConnection } from "../support/http/kept-connection.ts";
+import type { KeepAliveResponse } from "../support/http/kept-connection.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
 
 const CONNECTIONS = 1_000;
@@ -20,7 +20,7 @@ const LARGE_READS = 16;
 const CLOSING = /^connection: close$/m;
 
 let cluster: Cluster | undefined;
-const connections: KeptConnection[] = [];
+const connections: KeepAliveConnection[] = [];
 afterEach(async () => {
   for (const connection of connections.splice(0)) connection.close();
   await cluster?.stop();
@@ -39,19 +39,21 @@ async function start(
   return Object.values(cluster.nodes);
 }
 
-async function connectTo(node: ClusterNode | undefined): Promise<KeptConnection> {
-  const connection = await KeptConnection.open(Number(new URL(node?.url ?? "").port));
+async function connectTo(node: ClusterNode | undefined): Promise<KeepAliveConnection> {
+  const connection = await KeepAliveConnection.open(Number(new URL(node?.url ?? "").port));
   connections.push(connection);
   return connection;
 }
 
 /** Opens keep-alive connections and completes one request on each. */
-async function idleConnections(node: ClusterNode | undefined): Promise<readonly KeptConnection[]> {
-  const idle: KeptConnection[] = [];
+async function idleConnections(
+  node: ClusterNode | undefined,
+): Promise<readonly KeepAliveConnection[]> {
+  const idle: KeepAliveConnection[] = [];
   for (let nth = 0; nth < CONNECTIONS; nth += 1) idle.push(await connectTo(node));
   const [first, ...others] = idle;
-  expect(await first?.ask(PUT)).toMatchObject({ status: 204 });
-  const responses = await Promise.all(others.map((connection) => connection.ask(GET)));
+  expect(await first?.request(PUT)).toMatchObject({ status: 204 });
+  const responses = await Promise.all(others.map((connection) => connection.request(GET)));
   expect(new Set(responses.map(statusOf))).toEqual(new Set([200]));
   return idle;
 }
@@ -66,7 +68,8 @@ const waitForMetric = (node: ClusterNode | undefined, line: string): Promise<tru
     return (await response.text()).split("\n").includes(line) || undefined;
   });
 
-const statusOf = (answer: KeptAnswer | undefined): number | "closed" => answer?.status ?? "closed";
+const statusOf = (answer: KeepAliveResponse | undefined): number | "closed" =>
+  answer?.status ?? "closed";
 
 describe("a draining node", () => {
   test(`exits cleanly although ${CONNECTIONS} clients keep idle connections open`, async () => {
@@ -87,7 +90,7 @@ describe("a draining node", () => {
     const [node] = await start(1, { drainTimeoutMs: NEVER_MS });
     const idle = await idleConnections(node);
     node?.signal("SIGTERM");
-    const responses = idle.map((connection, nth) => connection.ask(nth % 2 === 0 ? GET : PUT));
+    const responses = idle.map((connection, nth) => connection.request(nth % 2 === 0 ? GET : PUT));
     const seen = new Set((await Promise.all(responses)).map(statusOf));
     expect([...seen].filter((status) => ![200, 204, "closed"].includes(status))).toEqual([]);
     expect(await node?.ended()).toEqual(CLEAN_EXIT);
@@ -103,7 +106,7 @@ describe("a draining node", () => {
     n1?.signal("SIGTERM");
     await waitForDrain(n1);
     n2?.resume();
-    const answer = await writer.answer();
+    const answer = await writer.nextResponse();
     expect(answer?.status).toBe(204);
     expect(answer?.head).toMatch(CLOSING);
     expect(await n1?.ended()).toEqual(CLEAN_EXIT);
@@ -112,7 +115,7 @@ describe("a draining node", () => {
   test("exits after --drain-timeout-ms if a client never finishes sending its request", async () => {
     const [node] = await start(1, { drainTimeoutMs: "300" });
     const slow = await connectTo(node);
-    await slow.holdNode();
+    await slow.startUnfinishedRequest();
     expect(await node?.stop()).toEqual(CLEAN_EXIT);
     expect(node?.log()).toContain("drain timed out; stopping with requests still in flight");
   });
@@ -120,7 +123,7 @@ describe("a draining node", () => {
   test(`sends pending responses in full to a slow reader before it closes the connection (${LARGE_READS} of 1 MiB)`, async () => {
     const [node] = await start(1, { drainTimeoutMs: NEVER_MS });
     const reader = await connectTo(node);
-    expect(await reader.ask(PUT_LARGE)).toMatchObject({ status: 204 });
+    expect(await reader.request(PUT_LARGE)).toMatchObject({ status: 204 });
     reader.pause();
     reader.send(GET.repeat(LARGE_READS));
     await waitForMetric(node, `kv_requests_total{op="read",mode="lww",result="ok"} ${LARGE_READS}`);
@@ -140,8 +143,8 @@ describe("a draining node", () => {
     await waitForDrain(node);
     const prober = await connectTo(node);
     const responses = await Promise.all([
-      prober.ask(READYZ),
-      ...idle.slice(0, 100).map((connection, nth) => connection.ask(nth % 2 === 0 ? GET : PUT)),
+      prober.request(READYZ),
+      ...idle.slice(0, 100).map((connection, nth) => connection.request(nth % 2 === 0 ? GET : PUT)),
     ]);
     const [ready, ...served] = responses;
     expect([ready?.status, ready?.body]).toEqual([503, expect.stringContaining("draining")]);

@@ -2,16 +2,16 @@ import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { base64url, fromBase64url } from "../../src/core/encoding/bytes.ts";
 import {
-  answersOf,
-  draw,
-  heapOf,
-  objectionTo,
-  comesDown,
-  socketsOf,
-  strikeAll,
+  parseResponses,
+  generateCases,
+  heapUsedBytes,
+  responseViolation,
+  waitUntilAtMost,
+  openSocketCount,
+  sendMalformedInputs,
   tally,
 } from "../support/processes/barrage.ts";
-import type { Answer, Strike, Struck } from "../support/processes/barrage.ts";
+import type { ParsedResponse, MalformedInput, InputResult } from "../support/processes/barrage.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { send } from "../support/http/raw-http.ts";
@@ -264,14 +264,18 @@ const KINDS: Readonly<Record<string, fc.Arbitrary<string>>> = {
 const strikes = fc.oneof(
   ...Object.entries(KINDS).map(([kind, arbitrary]) => ({
     weight: 4,
-    arbitrary: fc.record<Strike>({ kind: fc.constant(kind), bytes: arbitrary, manner }),
+    arbitrary: fc.record<MalformedInput>({
+      kind: fc.constant(kind),
+      bytes: arbitrary,
+      sendMode: manner,
+    }),
   })),
   {
     weight: 1,
-    arbitrary: fc.constant<Strike>({
+    arbitrary: fc.constant<MalformedInput>({
       kind: "slow",
       bytes: valid.padEnd(400, "x"),
-      manner: "trickle",
+      sendMode: "trickle",
     }),
   },
 );
@@ -308,38 +312,41 @@ async function expectServing(): Promise<void> {
 }
 
 /** The problems with the node's responses to one case, each with the case attached. */
-function problemsOf(one: Struck): readonly string[] {
-  const answers = answersOf(one);
-  const problems = answers.flatMap((answer) => objectionTo(answer) ?? []);
+function problemsOf(one: InputResult): readonly string[] {
+  const answers = parseResponses(one);
+  const problems = answers.flatMap((answer) => responseViolation(answer) ?? []);
   // On a busy machine the request may time out instead.
-  const isRefusal = ({ body }: Answer): boolean => /"(key-invalid|request-timeout)"/.test(body);
+  const isRefusal = ({ body }: ParsedResponse): boolean =>
+    /"(key-invalid|request-timeout)"/.test(body);
   if (one.kind === "dotPaths" && !answers.every(isRefusal)) {
     problems.push("a path with dots was read as another one");
   }
-  const { bytes, answer } = one;
+  const { bytes, received: answer } = one;
   const seen = { ...one, bytes: bytes.slice(0, 500), answer: answer.slice(0, 500) };
   return problems.map((it) => `${it}: ${JSON.stringify(seen)}`);
 }
 
 test(`${CASES} malformed requests each get a well-formed response or a closed connection, and leak no sockets or memory`, async () => {
   await expectServing();
-  const before = { sockets: socketsOf(node().pid), heap: await heapOf(url) };
-  const cases = draw(strikes, CASES);
-  const all: Struck[] = [];
+  const before = { sockets: openSocketCount(node().pid), heap: await heapUsedBytes(url) };
+  const cases = generateCases(strikes, CASES);
+  const all: InputResult[] = [];
   for (let batch = 0; batch < BATCHES; batch += 1) {
     const some = cases.filter((_, index) => index % BATCHES === batch);
-    const struck = await strikeAll(some, port);
+    const struck = await sendMalformedInputs(some, port);
     expect(struck.flatMap(problemsOf)).toEqual([]);
     await expectServing();
-    await comesDown("open sockets", before.sockets, () => socketsOf(node().pid));
+    await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node().pid));
     all.push(...struck);
   }
   expect(all).toHaveLength(CASES);
-  const statusesOf = (one: Struck) => answersOf(one).map(({ status }) => status);
+  const statusesOf = (one: InputResult) => parseResponses(one).map(({ status }) => status);
   for (const line of tally(all, statusesOf)) console.info(line);
   const kinds = new Set(all.map(({ kind }) => kind));
   expect([...kinds].toSorted()).toEqual([...Object.keys(KINDS), "slow"].toSorted());
-  await comesDown("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () => heapOf(url));
+  await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
+    heapUsedBytes(url),
+  );
   expect(node().running).toBe(true);
   expect(node().log()).not.toContain('"msg":"bug"');
 });
@@ -372,7 +379,7 @@ test("300 forged causal contexts are all rejected without a write", async () => 
     String(first.headers["kv-context"]),
     String(other.headers["kv-context"]),
   );
-  for (const context of draw(forged, 300)) {
+  for (const context of generateCases(forged, 300)) {
     const answer = await send({
       port,
       target,
@@ -400,7 +407,7 @@ test("300 forged cursors are all rejected with cursor-invalid", async () => {
   };
   const first = JSON.parse((await pageOf("page/")).body) as { cursor: string };
   const other = JSON.parse((await pageOf("side/")).body) as { cursor: string };
-  for (const cursor of draw(forgeries(first.cursor, other.cursor), 300)) {
+  for (const cursor of generateCases(forgeries(first.cursor, other.cursor), 300)) {
     const { status, body } = await pageOf("page/", cursor);
     expect([cursor, status, JSON.parse(body)]).toEqual([
       cursor,

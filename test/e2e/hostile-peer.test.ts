@@ -17,14 +17,14 @@ import { frame, RawDialler, requestText, upgradeText } from "../conformance/supp
 import type { Headers } from "../conformance/support/raw-peer.ts";
 import { message, requestBytes } from "../unit/core/messages/support.ts";
 import {
-  draw,
-  heapOf,
-  comesDown,
-  socketsOf,
-  strikeAll,
+  generateCases,
+  heapUsedBytes,
+  waitUntilAtMost,
+  openSocketCount,
+  sendMalformedInputs,
   tally,
 } from "../support/processes/barrage.ts";
-import type { Strike } from "../support/processes/barrage.ts";
+import type { MalformedInput } from "../support/processes/barrage.ts";
 import { membersOf, startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
@@ -85,7 +85,7 @@ function flipped(text: string, changes: readonly (readonly [number, number])[]):
 }
 
 /** Handshakes without a valid proof of the secret, all of which must be rejected. */
-function invalidHandshakes(): fc.Arbitrary<Strike> {
+function invalidHandshakes(): fc.Arbitrary<MalformedInput> {
   const offer = requestText(validHeaders);
   const proof = "0".repeat(64);
   const upgrade = upgradeText({ ...validHeaders, [PROOF_HEADER]: proof });
@@ -120,7 +120,7 @@ function invalidHandshakes(): fc.Arbitrary<Strike> {
   );
   return fc.oneof(
     ...Object.entries(kinds).map(([kind, arbitrary]) =>
-      fc.record<Strike>({ kind: fc.constant(kind), bytes: arbitrary, manner }),
+      fc.record<MalformedInput>({ kind: fc.constant(kind), bytes: arbitrary, sendMode: manner }),
     ),
   );
 }
@@ -137,18 +137,23 @@ async function withoutN3(action: () => Promise<void>): Promise<void> {
 
 test(`${HANDSHAKE_CASES} unauthenticated peer connections are all rejected and closed, and leak no sockets or memory`, () =>
   withoutN3(async () => {
-    const before = { sockets: socketsOf(node.pid), heap: await heapOf(node.url) };
-    const struck = await strikeAll(draw(invalidHandshakes(), HANDSHAKE_CASES), peer.port);
+    const before = { sockets: openSocketCount(node.pid), heap: await heapUsedBytes(node.url) };
+    const struck = await sendMalformedInputs(
+      generateCases(invalidHandshakes(), HANDSHAKE_CASES),
+      peer.port,
+    );
     expect(struck).toHaveLength(HANDSHAKE_CASES);
-    expect(struck.filter(({ answer }) => / 101 /.test(answer))).toEqual([]);
+    expect(struck.filter(({ received }) => / 101 /.test(received))).toEqual([]);
     const odd = struck.filter(
-      ({ answer }) => !/^($|HTTP\/1\.1 (200|400|403|408|431) )/.test(answer),
+      ({ received }) => !/^($|HTTP\/1\.1 (200|400|403|408|431) )/.test(received),
     );
     expect(odd).toEqual([]);
-    await comesDown("open sockets", before.sockets, () => socketsOf(node.pid));
-    await comesDown("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () => heapOf(node.url));
-    const statuses = ({ answer }: { answer: string }) =>
-      [...answer.matchAll(/^HTTP\/1\.1 (\d+)/gm)].map(([, status]) => status);
+    await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node.pid));
+    await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
+      heapUsedBytes(node.url),
+    );
+    const statuses = ({ received }: { received: string }) =>
+      [...received.matchAll(/^HTTP\/1\.1 (\d+)/gm)].map(([, status]) => status);
     for (const line of tally(struck, statuses)) console.info(line);
   }));
 
@@ -219,11 +224,11 @@ const frames = fc.oneof(
 
 test(`${FRAME_CASES} corrupt frames from an authenticated peer leak no sockets or memory, and the cluster keeps serving`, () =>
   withoutN3(async () => {
-    const before = { sockets: socketsOf(node.pid), heap: await heapOf(node.url) };
+    const before = { sockets: openSocketCount(node.pid), heap: await heapUsedBytes(node.url) };
     const counts = new Map<string, number>();
-    for (const { kind, bytes: sent } of draw(frames, FRAME_CASES)) {
+    for (const { kind, bytes: sent } of generateCases(frames, FRAME_CASES)) {
       using dialler = await RawDialler.open(peer);
-      expect((await dialler.shakeHands(validHeaders, SECRET)).status).toBe(101);
+      expect((await dialler.handshake(validHeaders, SECRET)).status).toBe(101);
       dialler.socket.end(sent);
       // n1 must close the connection, whatever it has received.
       if (!dialler.closed) await new Promise((resolve) => dialler.socket.once("close", resolve));
@@ -231,8 +236,10 @@ test(`${FRAME_CASES} corrupt frames from an authenticated peer leak no sockets o
     }
     expect([...counts.values()].reduce((sum, it) => sum + it, 0)).toBe(FRAME_CASES);
     console.info(JSON.stringify(Object.fromEntries(counts)));
-    await comesDown("open sockets", before.sockets, () => socketsOf(node.pid));
-    await comesDown("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () => heapOf(node.url));
+    await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node.pid));
+    await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
+      heapUsedBytes(node.url),
+    );
   }));
 
 test("a handshake proof is rejected when it is replayed on another connection", () =>

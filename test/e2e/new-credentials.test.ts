@@ -6,7 +6,7 @@ import { startFront } from "../support/front/front.ts";
 import { NGINX } from "../support/front/front-programs.ts";
 import { NODE_NAMES } from "../support/front/front-tls.ts";
 import { needs } from "../support/needs.ts";
-import { Authority } from "../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { healthyStatus } from "../support/processes/healthy.ts";
@@ -79,7 +79,7 @@ const secureUrls = ({ urls }: Cluster): readonly string[] =>
 test.skipIf(!needs("openssl"))(
   "no request fails while rolling restarts rotate the secret and then enable TLS",
   async () => {
-    const authority = Authority.found(temporaryFolder(), "authority");
+    const authority = CertificateAuthority.create(temporaryFolder(), "authority");
     const { cert, key } = authority.issue("IP:127.0.0.1");
     const ca = await readFile(authority.ca, "utf8");
     await using cluster = await startCluster({
@@ -131,7 +131,7 @@ test.skipIf(!needs("openssl"))(
 test.skipIf(!needs("openssl") || !needs("nginx"))(
   "no request fails while one reload switches nginx to TLS towards the nodes",
   async () => {
-    const authority = Authority.found(temporaryFolder(), "authority");
+    const authority = CertificateAuthority.create(temporaryFolder(), "authority");
     const { cert, key } = authority.issue(NODE_NAMES);
     await using cluster = await startCluster({ nodes: 3 });
     const [one = "", two = "", three = ""] = cluster.urls.map((url) => new URL(url).host);

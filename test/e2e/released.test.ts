@@ -13,7 +13,7 @@ import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster, ClusterOptions } from "../support/processes/cluster.ts";
 import { kv, RealKv } from "../support/processes/real-kv.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
-import { untilFinal } from "./backup/until-final.ts";
+import { untilFinalised } from "./backup/until-final.ts";
 
 const run = promisify(execFile);
 
@@ -130,7 +130,7 @@ test.each([
     await client.put("large", "f".repeat(20_000));
     expect(await readAll(client, wanted)).toEqual(wanted);
     await Promise.all(Object.values(cluster.nodes).map((node) => node.restart()));
-    await cluster.mend();
+    await cluster.recoverNodes();
     expect(await readAll(client, wanted)).toEqual(wanted);
     await cluster.stop();
   },
@@ -142,7 +142,7 @@ test.each([RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
     const stored = await storedFiles(commit);
     await using cluster = await startCluster({ nodes: 3 });
     await using client = new KvClient({ endpoints: cluster.urls });
-    await untilFinal(cluster, client);
+    await untilFinalised(cluster, client);
     const restore = ["backup", "restore", join(stored, "increment"), "-e", cluster.urls.join()];
     expect(await kv(restore)).toMatchObject({ exitCode: 0 });
     expect(await readAll(client, CONTENTS_WITH_FEED)).toEqual(CONTENTS_WITH_FEED);
@@ -237,7 +237,7 @@ test.skipIf(!needsFormer())(
     for (const node of Object.values(cluster.nodes)) {
       upgraded.add(node.id);
       await node.restart();
-      await cluster.mend();
+      await cluster.recoverNodes();
       expect(await readAll(client, CLUSTER_CONTENTS)).toEqual(CLUSTER_CONTENTS);
     }
     await client.finaliseUpgrade(FORMAT_RELEASE);
@@ -246,11 +246,11 @@ test.skipIf(!needsFormer())(
     upgraded.delete("n1");
     await n1.stop();
     n1.start();
-    n1.expectEnd();
+    n1.expectExit();
     expect((await n1.ended()).code).not.toBe(0);
     expect(n1.log()).toContain(`the cluster's upgrade to ${FORMAT_RELEASE} is final`);
     upgraded.add("n1");
-    await cluster.mend();
+    await cluster.recoverNodes();
     expect(await readAll(client, CLUSTER_CONTENTS)).toEqual(CLUSTER_CONTENTS);
     await cluster.stop();
   },

@@ -29,7 +29,7 @@ beforeAll(async () => {
   nodes = [cluster.node("n1"), cluster.node("n2"), cluster.node("n3")];
   await open({ endpoints: cluster.urls }).putBucket(BUCKET, { mode: "strong" });
 });
-beforeEach(() => cluster.mend());
+beforeEach(() => cluster.recoverNodes());
 afterEach(async () => {
   await Promise.all(clients.splice(0).map((client) => client.close()));
   await front?.stop();
@@ -102,7 +102,7 @@ async function countUnderKills(key: string, endpoints: readonly string[]): Promi
     await counting.more(INCREMENTS);
     await proposer.kill();
     await counting.more(INCREMENTS);
-    await cluster.mend();
+    await cluster.recoverNodes();
   }
   await counting.stop();
   const { acknowledged, inDoubt } = counting;
@@ -163,7 +163,7 @@ describe("a strong bucket on three nodes", () => {
     await n3.kill();
     expect((await run("del", "job", "--if-match", "other")).exitCode).toBe(4);
     expect((await run("del", "job", "--if-match", etag)).exitCode).toBe(0);
-    await cluster.mend();
+    await cluster.recoverNodes();
     expect((await run("key", "inspect", "job")).stdout.toString()).toContain("! n3 is behind");
     const repaired = await run("key", "repair", "job");
     expect([repaired.exitCode, repaired.stdout.toString()]).toEqual([

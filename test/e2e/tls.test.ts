@@ -16,8 +16,8 @@ import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { Agent, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { hasCode, KvClient } from "../../src/client/client.ts";
-import { Authority } from "../support/processes/certificate-authority.ts";
-import type { Issued } from "../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
+import type { IssuedCertificate } from "../support/processes/certificate-authority.ts";
 import { memberStates, startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
@@ -31,15 +31,15 @@ const LOOPBACK = "IP:127.0.0.1";
 
 describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clients", () => {
   let folder: string;
-  let authority: Authority;
-  let foreign: Authority;
-  let client: Issued;
+  let authority: CertificateAuthority;
+  let foreign: CertificateAuthority;
+  let client: IssuedCertificate;
   let cluster: Cluster;
 
   beforeAll(async () => {
     folder = await mkdtemp(folderPrefix("test"));
-    authority = Authority.found(folder, "authority");
-    foreign = Authority.found(folder, "foreign");
+    authority = CertificateAuthority.create(folder, "authority");
+    foreign = CertificateAuthority.create(folder, "foreign");
     client = authority.issue("DNS:a-client");
     for (const id of ["n1", "n2", "n3"]) await mount(id, authority.issue(LOOPBACK));
     await trust(authority);
@@ -65,7 +65,11 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
   });
 
   /** Mounts the files as Kubernetes mounts a Secret: as symlinks through a directory symlink that is swapped atomically. */
-  async function mount(id: string, { cert, key }: Issued, ca = authority.ca): Promise<void> {
+  async function mount(
+    id: string,
+    { cert, key }: IssuedCertificate,
+    ca = authority.ca,
+  ): Promise<void> {
     const at = join(folder, id);
     await mkdir(at, { recursive: true });
     const version = await mkdtemp(join(at, "..version-"));
@@ -81,7 +85,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
 
   const runKv = (
     argv: readonly string[],
-    files: Partial<Issued> & { readonly ca?: string; readonly "token-file"?: string },
+    files: Partial<IssuedCertificate> & { readonly ca?: string; readonly "token-file"?: string },
     of = "n1",
   ) =>
     kv([
@@ -224,7 +228,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     const both = join(folder, "both.pem");
     await writeFile(both, (await text(authority.ca)) + (await text(foreign.ca)));
     const nodes = Object.values(cluster.nodes);
-    const mountOnAll = async (issuer: Authority, ca: string) => {
+    const mountOnAll = async (issuer: CertificateAuthority, ca: string) => {
       const renewals = nodes.map((one) => renewalsOf(one));
       for (const { id } of nodes) await mount(id, issuer.issue(LOOPBACK), ca);
       await waitFor(
@@ -256,7 +260,7 @@ async function waitForLog(node: ClusterNode, what: RegExp): Promise<void> {
 const text = (file: string): Promise<string> => readFile(file, "utf8");
 
 /** Makes the tests' own `fetch` calls trust this CA and present a certificate from it. */
-async function trust(authority: Authority): Promise<void> {
+async function trust(authority: CertificateAuthority): Promise<void> {
   const { cert, key } = authority.issue("DNS:the-tests");
   const connect = { ca: await text(authority.ca), cert: await text(cert), key: await text(key) };
   setGlobalDispatcher(new Agent({ connect }));

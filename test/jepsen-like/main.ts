@@ -6,7 +6,7 @@ import process from "node:process";
 import { Command, InvalidArgumentError } from "commander";
 import { majority } from "../../src/core/buckets/bucket.ts";
 import { exitOnSignals, setup as sweepLeftovers } from "../support/processes/leftovers.ts";
-import { examine, examineText } from "./harness/doctor.ts";
+import { checkRequirements, requirementsText } from "./harness/doctor.ts";
 import { checkAgain, replay, runAndJudge } from "./harness/commands.ts";
 import { MATRICES, runMatrix } from "./harness/matrix.ts";
 import type { Shard } from "./harness/matrix.ts";
@@ -86,7 +86,7 @@ program
   .command("doctor")
   .description("show which faults this machine can inject")
   .action(() => {
-    console.log(examineText(examine()));
+    console.log(requirementsText(checkRequirements()));
   });
 
 program

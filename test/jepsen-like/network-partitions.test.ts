@@ -3,7 +3,7 @@ import { memberStates, startCluster, waitConnected } from "../support/processes/
 import type { Cluster } from "../support/processes/cluster.ts";
 import { needsNetwork, Network } from "./nemesis/network.ts";
 import type { Link } from "../../src/harness/links/links.ts";
-import { expectUnhurt, runFault } from "./workload/fault-run.ts";
+import { expectLimitedClientImpact, runFault } from "./workload/fault-run.ts";
 
 const IDS = ["n1", "n2", "n3"] as const;
 const PARTITION_MS = 6_000;
@@ -52,7 +52,7 @@ describe.skipIf(!needsNetwork())(
     ])(`through all nodes for ${SECONDS} s of: $name`, async ({ links }) => {
       const begin = (): void => links.forEach((link) => network.cut(link));
       const fault = { ms: PARTITION_MS, begin, end: recordStatesAndHeal };
-      expectUnhurt(await runFault(fault, cluster.urls));
+      expectLimitedClientImpact(await runFault(fault, cluster.urls));
       expect(reportedN3States).toEqual([expect.not.stringMatching(/^connected$/), REACHED]);
       await waitConnected(cluster.node("n1"));
     });
@@ -60,7 +60,7 @@ describe.skipIf(!needsNetwork())(
     test(`through n1 and n2 while n3 is isolated for ${SECONDS} s`, async () => {
       const begin = (): void => N3_LINKS.forEach((link) => network.cut(link));
       const fault = { ms: PARTITION_MS, begin, end: recordStatesAndHeal };
-      expectUnhurt(await runFault(fault, othersThanN3()));
+      expectLimitedClientImpact(await runFault(fault, othersThanN3()));
       expect(reportedN3States).not.toContain("connected");
       await waitConnected(cluster.node("n1"));
       await waitConnected(cluster.node("n2"));
@@ -71,7 +71,7 @@ describe.skipIf(!needsNetwork())(
         network.cut(N1_TO_N3, "connects");
         await cluster.node("n3").restart();
       };
-      expectUnhurt(
+      expectLimitedClientImpact(
         await runFault({ ms: PARTITION_MS, begin, end: recordStatesAndHeal }, othersThanN3()),
       );
       expect(reportedN3States).toEqual([expect.not.stringMatching(/^connected$/), REACHED]);

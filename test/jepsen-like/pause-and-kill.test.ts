@@ -4,7 +4,7 @@ import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
 import { needsFsyncFaults, slowFsync } from "./nemesis/fsync.ts";
-import { expectUnhurt, runFault } from "./workload/fault-run.ts";
+import { expectLimitedClientImpact, runFault } from "./workload/fault-run.ts";
 
 const SLOW_FSYNC_MS = 20;
 const STUTTER_MS = 5_000;
@@ -30,7 +30,7 @@ describe("64 clients on healthy nodes see no error, no false absence and few slo
       begin: () => n3.kill(),
       end: () => n3.restart(),
     };
-    expectUnhurt(await runFault(fault, healthy));
+    expectLimitedClientImpact(await runFault(fault, healthy));
   });
 
   test("while the third node is paused for 20 s and resumed", async () => {
@@ -39,7 +39,7 @@ describe("64 clients on healthy nodes see no error, no false absence and few slo
       begin: () => n3.pause(),
       end: () => n3.resume(),
     };
-    expectUnhurt(await runFault(fault, healthy));
+    expectLimitedClientImpact(await runFault(fault, healthy));
   });
 
   test(`while the third runs ${RUNNING_MS} of every ${RUNNING_MS + STOPPED_MS} ms`, async () => {
@@ -51,7 +51,7 @@ describe("64 clients on healthy nodes see no error, no false absence and few slo
       },
       end: () => stuttering,
     };
-    expectUnhurt(await runFault(fault, healthy));
+    expectLimitedClientImpact(await runFault(fault, healthy));
   });
 
   test.skipIf(!needsFsyncFaults())(
@@ -63,7 +63,7 @@ describe("64 clients on healthy nodes see no error, no false absence and few slo
         begin: () => n3.restart({ wrap: slowFsync({ delayMs: SLOW_FSYNC_MS }) }),
         end: () => n3.restart(),
       };
-      expectUnhurt(await runFault(fault, healthy));
+      expectLimitedClientImpact(await runFault(fault, healthy));
     },
   );
 });

@@ -6,17 +6,17 @@ import { formerNode } from "../support/former/former-node.ts";
 import { checkersOf } from "./checkers.ts";
 import { Coordination } from "./coordination/coordination.ts";
 import { Workload } from "./clients/workload.ts";
-import { LoneFaults } from "./nemesis/lone-faults.ts";
+import { SingleNodeFaults } from "./nemesis/lone-faults.ts";
 import { Nemesis } from "./nemesis/nemesis.ts";
 import { BucketOwner } from "./operators/bucket-owner.ts";
-import { Followers } from "./operators/subscribers.ts";
+import { Subscribers } from "./operators/subscribers.ts";
 import { RangeReaders } from "./operators/range-readers.ts";
 import { Scaler } from "./operators/scaler.ts";
-import { Steward } from "./operators/steward.ts";
+import { MembershipOperator } from "./operators/steward.ts";
 import { Upgrade } from "./operators/upgrade.ts";
 import { checkTrees } from "./recovery/trees.ts";
 import { checkCaughtUp } from "./recovery/caught-up.ts";
-import { heal, HEAL_MS_MAX, isHealed, repairRotten } from "./recovery/heal.ts";
+import { heal, HEAL_MS_MAX, isHealed, repairCorruptRecords } from "./recovery/heal.ts";
 import { rejectPartialWrite, readLast } from "./recovery/liveness.ts";
 import { readEverywhere } from "./recovery/replicas.ts";
 import { isStrong, keysOf } from "./scenario/scenario.ts";
@@ -60,12 +60,12 @@ export async function simulate(
     const isFinal = (): boolean => world.now.members.every((it) => it.clusterConfig?.finality);
     await time.runUntil(isFinal, { withinMs: RUN_MS_MAX });
   }
-  const nemesis = scenario.loneFaults === true ? new LoneFaults(world) : new Nemesis(world);
-  const steward = new Steward(world);
+  const nemesis = scenario.loneFaults === true ? new SingleNodeFaults(world) : new Nemesis(world);
+  const steward = new MembershipOperator(world);
   const owner = new BucketOwner(world);
   const operator = new Upgrade(world);
   const scaler = new Scaler(world);
-  const followers = new Followers(world);
+  const followers = new Subscribers(world);
   const ranges = new RangeReaders(world);
   const coordination = scenario.coordination && new Coordination(world, scenario.coordination);
   const workload = coordination ?? new Workload(world);
@@ -84,7 +84,7 @@ export async function simulate(
   // A node may have finished its resync when a long-lost request timed out. Its peer is then
   // suspect until the next heartbeat.
   if (scenario.joiners !== undefined) await time.advance(2 * scenario.heartbeatEveryMs);
-  await repairRotten(world);
+  await repairCorruptRecords(world);
   if (scenario.antiEntropy === true) await checkCaughtUp(world, keysOf(scenario));
   const recorded = await time.settled<Partial<History>>(workload.end(), { withinMs: RUN_MS_MAX });
   await rejectPartialWrite(world, keysOf(scenario));
@@ -100,10 +100,10 @@ export async function simulate(
   if (isStrong(scenario)) countStrong(world);
   // A get returns no siblings once all have expired.
   const tellsExpired = scenario.siblings === undefined;
-  const documents = world.documents?.history(world.now.members, [
-    ...owner.asked,
-    ...followers.asked,
-    ...ranges.asked,
+  const documents = world.seenConfigs?.history(world.now.members, [
+    ...owner.requestedChanges,
+    ...followers.requestedChanges,
+    ...ranges.requestedChanges,
   ]);
   const { operations } = world;
   const n = world.now.clusterConfig.buckets.get(DEFAULT_BUCKET)?.n;

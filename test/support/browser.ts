@@ -21,7 +21,7 @@ export function openBrowser(): Promise<Browser> {
 }
 
 /** The accessibility violations that axe finds: each rule with the elements that violate it. */
-export async function barriersOn(page: Page): Promise<readonly unknown[]> {
+export async function accessibilityViolations(page: Page): Promise<readonly unknown[]> {
   // Injected through the DevTools protocol, which the page's CSP does not restrict.
   await page.evaluate(axe.source);
   return page.evaluate(

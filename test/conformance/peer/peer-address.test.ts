@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { parseNodeId } from "../../../src/core/ids.ts";
 import { needs } from "../../support/needs.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { certified } from "../support/certified.ts";
+import { issueCertificates } from "../support/certified.ts";
 import {
   connected,
   echo,
@@ -14,7 +14,7 @@ import {
   openPeer,
   pair,
   reasonOf,
-  rerouted,
+  withMemberAddress,
   TWO,
   until,
 } from "../support/peers.ts";
@@ -22,7 +22,7 @@ import {
 test("connects to a member once its wrong address is corrected", async () => {
   const { members, one, two } = await pair();
   await using _two = await openPeer(two, members, { handler: echo });
-  const mistaken = rerouted(members, TWO, { host: "127.0.0.1", port: 1 });
+  const mistaken = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
   await using dialler = await openPeer(one, mistaken, { peers: [] });
   // The join was cancelled and repeated with the right address, while the old link still exists.
   dialler.transport.reach(members);
@@ -34,7 +34,7 @@ test("connects to a member that left and rejoined at another address", async () 
   const { members, one, two } = await pair();
   await using _two = await openPeer(two, members, { handler: echo });
   // The peer list is stale, because `--peers` must not change once the node has data.
-  const before = rerouted(members, TWO, { host: "127.0.0.1", port: 1 });
+  const before = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
   await using dialler = await openPeer(one, before);
   dialler.transport.reach([one]);
   dialler.transport.reach(members);
@@ -58,7 +58,7 @@ test("distinguishes a stopped member from an unresponsive one", async () => {
 
 test("connects to a moved member at the address that it announces", async () => {
   const { members, one, two } = await pair();
-  const before = rerouted(members, TWO, { host: "127.0.0.1", port: 1 });
+  const before = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
   await using dialler = await openPeer(one, before);
   await using _moved = await openPeer(two, members, { handler: echo });
   await connected(dialler.transport, TWO);
@@ -74,11 +74,15 @@ test("two members that have moved find each other through a third that has not",
   // Each is configured with its own new address and the other's old one.
   await using _unmoved = await openPeer(
     unmoved,
-    rerouted(rerouted(members, ONE, nowhere), TWO, nowhere),
+    withMemberAddress(withMemberAddress(members, ONE, nowhere), TWO, nowhere),
   );
-  await using first = await openPeer(one, rerouted(members, TWO, nowhere), { handler: echo });
+  await using first = await openPeer(one, withMemberAddress(members, TWO, nowhere), {
+    handler: echo,
+  });
   await connected(first.transport, three);
-  await using second = await openPeer(two, rerouted(members, ONE, nowhere), { handler: echo });
+  await using second = await openPeer(two, withMemberAddress(members, ONE, nowhere), {
+    handler: echo,
+  });
   await connected(first.transport, TWO);
   await connected(second.transport, ONE);
   expect(await echoOf(second.transport, ONE)).toBe(ECHOED);
@@ -86,7 +90,7 @@ test("two members that have moved find each other through a third that has not",
 
 test("a connection stays open when the configuration catches up with the member's new address", async () => {
   const { members, one, two } = await pair();
-  const before = rerouted(members, TWO, { host: "127.0.0.1", port: 1 });
+  const before = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
   await using dialler = await openPeer(one, before);
   await using _moved = await openPeer(two, members, { handler: echo });
   await connected(dialler.transport, TWO);
@@ -95,7 +99,7 @@ test("a connection stays open when the configuration catches up with the member'
   expect(dialler.telemetry.count("peerConnections", TWO, "lost")).toBe(0);
   // A process at any other address may predate a leave and rejoin, so its connection is closed.
   const [port = 0] = await freePorts(1);
-  dialler.transport.reach(rerouted(members, TWO, { host: "127.0.0.1", port }));
+  dialler.transport.reach(withMemberAddress(members, TWO, { host: "127.0.0.1", port }));
   await until(
     "the old connection is closed",
     () => dialler.telemetry.count("peerConnections", TWO, "lost") === 1,
@@ -104,7 +108,7 @@ test("a connection stays open when the configuration catches up with the member'
 
 test("a connection stays open when the configuration replaces a host name with its IP address", async () => {
   const { members, one, two } = await pair();
-  const byName = rerouted(members, TWO, { host: "localhost", port: two.address.port });
+  const byName = withMemberAddress(members, TWO, { host: "localhost", port: two.address.port });
   await using dialler = await openPeer(one, byName);
   await using moved = await openPeer(two, members, { handler: echo });
   await connected(dialler.transport, TWO);
@@ -117,7 +121,7 @@ test("a connection stays open when the configuration replaces a host name with i
 
 test("logs a connection failure once for each address of a peer", async () => {
   const { members, one } = await pair();
-  const before = rerouted(members, TWO, { host: "127.0.0.1", port: 1 });
+  const before = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
   await using dialler = await openPeer(one, before, { peers: members });
   const failed = (): number => dialler.telemetry.count("peerConnections", TWO, "failed");
   await until("each was tried three times", () => failed() >= 6);
@@ -128,14 +132,14 @@ test("logs a connection failure once for each address of a peer", async () => {
 test.skipIf(!needs("openssl"))(
   "with TLS, a moved member is accepted only with a certificate for its new address",
   async () => {
-    const [own, ofClient, ofMoved] = await certified(
+    const [own, ofClient, ofMoved] = await issueCertificates(
       "IP:127.0.0.1",
       "DNS:a-client",
       "IP:127.0.0.2",
     );
     const { members, one, two } = await pair();
     const moved = { ...two, address: { host: "127.0.0.2", port: two.address.port } };
-    const now = rerouted(members, TWO, moved.address);
+    const now = withMemberAddress(members, TWO, moved.address);
     await using dialler = await openPeer(one, members, {
       certificates: own,
     });

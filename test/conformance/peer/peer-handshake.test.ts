@@ -8,7 +8,7 @@ import { PROTOCOL_VERSION } from "../../../src/core/messages/request.ts";
 import { proofOf } from "../../../src/node/io/peer/handshake.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";
 import {
-  ask,
+  sendRequest,
   connected,
   echo,
   ECHOED,
@@ -18,7 +18,7 @@ import {
   openPeer,
   pair,
   reasonOf,
-  rerouted,
+  withMemberAddress,
   TWO,
   until,
 } from "../support/peers.ts";
@@ -48,7 +48,7 @@ describe("the handshake fails with a reason when", () => {
     await using dialler = await openPeer(one, members, ofDialler);
     await until("it is refused", () => reason.test(reasonOf(dialler.transport, TWO)));
     expect(reasonOf(dialler.transport, TWO)).toMatch(/^refused: /);
-    expect(ask(dialler.transport, TWO, "let me in")).toEqual([{ kind: "not-sent" }]);
+    expect(sendRequest(dialler.transport, TWO, "let me in")).toEqual([{ kind: "not-sent" }]);
     expect(dialler.telemetry.count("peerConnections", TWO, "connected")).toBe(0);
     expect(dialler.telemetry.count("peerConnections", TWO, "failed")).toBeGreaterThan(0);
     expect(dialler.telemetry.gauge("peerConnected", TWO)).toBe(0);
@@ -66,7 +66,7 @@ describe("the handshake fails with a reason when", () => {
     await connected(dialler.transport, TWO);
     await until("n3 is refused", () => reasonOf(dialler.transport, three).includes("refused"));
     expect(reasonOf(dialler.transport, three)).toMatch(/this is node 'n2', not 'n3'/);
-    expect(ask(dialler.transport, three, "hello")).toEqual([{ kind: "not-sent" }]);
+    expect(sendRequest(dialler.transport, three, "hello")).toEqual([{ kind: "not-sent" }]);
   });
 
   test("the peer lists differ", async () => {
@@ -163,7 +163,7 @@ describe("the handshake fails with a reason when", () => {
   test("the protocol versions differ (dialler's side)", async () => {
     const { members, one } = await pair();
     await using old = await openFakePeer({ refusal: "protocol version 1 is not 7" });
-    await using dialler = await openPeer(one, rerouted(members, TWO, old.address));
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, old.address));
     await until("it is refused", () => reasonOf(dialler.transport, TWO).includes("refused"));
     expect(reasonOf(dialler.transport, TWO)).toBe("refused: protocol version 1 is not 7");
   });
@@ -171,12 +171,12 @@ describe("the handshake fails with a reason when", () => {
   test("the listener cannot prove that it knows the secret", async () => {
     const { members, one } = await pair();
     await using impostor = await openFakePeer({ knows: "guess", serve: (s) => s.resume() });
-    await using dialler = await openPeer(one, rerouted(members, TWO, impostor.address), {
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, impostor.address), {
       secret: "right",
     });
     await until("it is refused", () => /secret/.test(reasonOf(dialler.transport, TWO)));
     expect(reasonOf(dialler.transport, TWO)).toBe("the peer does not know the secret");
-    expect(ask(dialler.transport, TWO, "hello")).toEqual([{ kind: "not-sent" }]);
+    expect(sendRequest(dialler.transport, TWO, "hello")).toEqual([{ kind: "not-sent" }]);
     await until("its connection is closed", () => impostor.sockets[0]?.destroyed === true);
   });
 
@@ -197,7 +197,7 @@ describe("the handshake fails with a reason when", () => {
     const bound = server.address();
     const port = bound !== null && typeof bound === "object" ? bound.port : 0;
     {
-      const routed = rerouted(members, TWO, { host: "127.0.0.1", port });
+      const routed = withMemberAddress(members, TWO, { host: "127.0.0.1", port });
       await using dialler = await openPeer(one, routed);
       await until("it has failed", () => dialler.telemetry.lines.length > 0);
       expect(reasonOf(dialler.transport, TWO)).toBe("the address is not a Quorate peer port");
@@ -216,7 +216,7 @@ describe("the handshake fails with a reason when", () => {
     const bound = server.address();
     const port = bound !== null && typeof bound === "object" ? bound.port : 0;
     {
-      const routed = rerouted(members, TWO, { host: "127.0.0.1", port });
+      const routed = withMemberAddress(members, TWO, { host: "127.0.0.1", port });
       await using dialler = await openPeer(one, routed, { peerConnectTimeoutMs: 40 });
       await until("the dialler times out and retries", () => sockets.length > 1);
       expect(reasonOf(dialler.transport, TWO)).toBe("no handshake within 40 ms");
@@ -239,11 +239,13 @@ describe("challenge-response authentication", () => {
     await using _two = await openPeer(two, members, { secret, handler });
     await using proxy = await openRecordingProxy(two.address);
     {
-      await using dialler = await openPeer(one, rerouted(members, TWO, proxy.address), { secret });
+      await using dialler = await openPeer(one, withMemberAddress(members, TWO, proxy.address), {
+        secret,
+      });
       await connected(dialler.transport, TWO);
       expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
     }
-    const said = proxy.said();
+    const said = proxy.sentBytes();
     const upgradeAt = said.indexOf("GET /peer", 1);
     const framesAt = said.indexOf("\r\n\r\n", upgradeAt) + 4;
     expect(upgradeAt).toBeGreaterThan(0);

@@ -3,7 +3,7 @@ import type { Introduction } from "../../../src/core/releases/features.ts";
 import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";
 import {
-  ask,
+  sendRequest,
   connected,
   echo,
   ECHOED,
@@ -79,7 +79,7 @@ test("a peer's announced release is discarded when it disconnects", async () => 
   }
   await until("it is gone", () => first.transport.peerState(TWO).kind === "unreachable");
   expect(first.transport.introductionOf(TWO)).toBeUndefined();
-  expect(ask(first.transport, TWO, "still there?")).toEqual([{ kind: "not-sent" }]);
+  expect(sendRequest(first.transport, TWO, "still there?")).toEqual([{ kind: "not-sent" }]);
 });
 
 const OWN = "aaaaaaaaaaaaaaaa";

@@ -11,7 +11,7 @@ import {
   openPeer,
   pair,
   reasonOf,
-  rerouted,
+  withMemberAddress,
   TWO,
   until,
 } from "../support/peers.ts";
@@ -86,7 +86,7 @@ test.each<[string, Secret]>([
 test.each(["new", "old"])("connects to a 0.2.0 peer that has only the %s secret", async (knows) => {
   const { members, one } = await pair();
   await using former = await openFakePeer({ knows, isStrict: true, serve: (s) => s.resume() });
-  await using dialler = await openPeer(one, rerouted(members, TWO, former.address), {
+  await using dialler = await openPeer(one, withMemberAddress(members, TWO, former.address), {
     secret: "new",
     former: ["old"],
   });

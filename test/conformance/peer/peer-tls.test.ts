@@ -3,7 +3,7 @@ import type { Config } from "../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
 import type { Certificates } from "../../../src/node/io/certificates.ts";
 import { needs } from "../../support/needs.ts";
-import { certified } from "../support/certified.ts";
+import { issueCertificates } from "../support/certified.ts";
 import {
   connected,
   echo,
@@ -24,8 +24,8 @@ describe.skipIf(!needs("openssl"))("migrating peer connections to TLS", () => {
   let foreign: Certificates;
 
   beforeAll(async () => {
-    [certificates] = await certified("IP:127.0.0.1");
-    [foreign] = await certified("IP:127.0.0.1");
+    [certificates] = await issueCertificates("IP:127.0.0.1");
+    [foreign] = await issueCertificates("IP:127.0.0.1");
   });
 
   test("rolling restarts take three nodes from plaintext to TLS and back", async () => {

@@ -12,7 +12,7 @@ import type { RequestHandler } from "../../../src/ports/transport.ts";
 import type { PeerTransport } from "../../../src/node/io/peer/peer-transport.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 import {
-  ask,
+  sendRequest,
   connected,
   echo,
   ECHOED,
@@ -22,7 +22,7 @@ import {
   openPeer,
   pair,
   reasonOf,
-  rerouted,
+  withMemberAddress,
   TWO,
   until,
   VALUE_BYTES_MAX,
@@ -71,7 +71,7 @@ describe("a peer port under invalid or excessive input", () => {
     await using dialler = await openPeer(one, members);
     await connected(dialler.transport, TWO);
     using raw = await RawDialler.open(two.address);
-    expect((await raw.shakeHands(hello(three, TWO, members), undefined)).status).toBe(101);
+    expect((await raw.handshake(hello(three, TWO, members), undefined)).status).toBe(101);
     raw.socket.write(bytes);
     await until("the connection is closed", () => raw.closed);
     expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
@@ -85,9 +85,9 @@ describe("a peer port under invalid or excessive input", () => {
       await using fake = await openFakePeer({
         serve: (socket) => socket.once("data", () => socket.write(bytes)),
       });
-      await using dialler = await openPeer(one, rerouted(members, TWO, fake.address));
+      await using dialler = await openPeer(one, withMemberAddress(members, TWO, fake.address));
       await connected(dialler.transport, TWO);
-      const replies = ask(dialler.transport, TWO, "hello");
+      const replies = sendRequest(dialler.transport, TWO, "hello");
       await until("it is answered", () => replies.length > 0);
       expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
       await connected(dialler.transport, TWO);
@@ -99,7 +99,7 @@ describe("a peer port under invalid or excessive input", () => {
     await using _two = await openPeer(two, members, { handler: echo });
     await using dialler = await openPeer(one, members);
     await connected(dialler.transport, TWO);
-    const replies = ask(dialler.transport, TWO, new Uint8Array(PAYLOAD_BYTES_MAX).fill(7));
+    const replies = sendRequest(dialler.transport, TWO, new Uint8Array(PAYLOAD_BYTES_MAX).fill(7));
     await until("it is answered", () => replies.length > 0);
     expect(replies[0]).toMatchObject({ kind: "payload" });
     const [reply] = replies;
@@ -110,7 +110,7 @@ describe("a peer port under invalid or excessive input", () => {
     const { members, one, two } = await pair();
     await using _two = await openPeer(two, members, { handler: echo });
     using raw = await RawDialler.open(two.address);
-    expect((await raw.shakeHands(hello(one.id, TWO, members), undefined)).status).toBe(101);
+    expect((await raw.handshake(hello(one.id, TWO, members), undefined)).status).toBe(101);
     const long = frame(1, new Uint8Array(50_000).fill(7));
     let at = 0;
     await until("a keepalive arrives", () => {
@@ -134,7 +134,7 @@ describe("a peer port under invalid or excessive input", () => {
     };
     await using _two = await openPeer(two, members, { handler });
     using raw = await RawDialler.open(two.address);
-    expect((await raw.shakeHands(hello(one.id, TWO, members), undefined)).status).toBe(101);
+    expect((await raw.handshake(hello(one.id, TWO, members), undefined)).status).toBe(101);
     raw.socket.pause();
     const request = frame(1, utf8("give"));
     raw.socket.write(Buffer.concat(Array.from({ length: 300 }, () => request)));
@@ -160,9 +160,9 @@ describe("a peer port under invalid or excessive input", () => {
           );
         }),
     });
-    await using dialler = await openPeer(one, rerouted(members, TWO, fake.address));
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, fake.address));
     await connected(dialler.transport, TWO);
-    const replies = ask(dialler.transport, TWO, "hello");
+    const replies = sendRequest(dialler.transport, TWO, "hello");
     await until("it is answered", () => replies.length > 0);
     expect(await echoOf(dialler.transport, TWO)).toBe("yours");
     expect(replies.map((reply) => reply.kind === "payload" && utf8Text(reply.payload))).toEqual([
@@ -179,7 +179,7 @@ describe("a peer port under invalid or excessive input", () => {
     await using _two = await openPeer(two, members, { handler });
     await using dialler = await openPeer(one, members);
     await connected(dialler.transport, TWO);
-    const replies = ask(dialler.transport, TWO, "poison");
+    const replies = sendRequest(dialler.transport, TWO, "poison");
     await until("it is answered", () => replies.length > 0);
     expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
     await connected(dialler.transport, TWO);
@@ -232,11 +232,11 @@ describe("connections", () => {
   test("a silent peer loses its connection after peerSilenceMs: open requests become unknown", async () => {
     const { members, one } = await pair();
     await using mute = await openFakePeer({ serve: (socket) => socket.resume() });
-    await using dialler = await openPeer(one, rerouted(members, TWO, mute.address), {
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, mute.address), {
       peerSilenceMs: 150,
     });
     await connected(dialler.transport, TWO);
-    const asked = [1, 2, 3].map((i) => ask(dialler.transport, TWO, `request ${i}`));
+    const asked = [1, 2, 3].map((i) => sendRequest(dialler.transport, TWO, `request ${i}`));
     await until("all are answered", () => asked.every((replies) => replies.length > 0));
     for (const replies of asked) {
       expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
@@ -260,11 +260,11 @@ describe("connections", () => {
     await using slow = await openFakePeer({
       serve: (socket) => void socket.once("data", (asked: Buffer) => void dribble(socket, asked)),
     });
-    await using dialler = await openPeer(one, rerouted(members, TWO, slow.address), {
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, slow.address), {
       peerSilenceMs: 300,
     });
     await connected(dialler.transport, TWO);
-    const replies = ask(dialler.transport, TWO, "a question of some length");
+    const replies = sendRequest(dialler.transport, TWO, "a question of some length");
     await until("it is answered", () => replies.length > 0);
     expect(replies).toMatchObject([{ kind: "payload" }]);
   });
@@ -272,7 +272,7 @@ describe("connections", () => {
   test("an idle connection does not trigger the silence timeout", async () => {
     const { members, one } = await pair();
     await using fake = await openFakePeer({ serve: echoFrames });
-    await using dialler = await openPeer(one, rerouted(members, TWO, fake.address), {
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, fake.address), {
       peerSilenceMs: 40,
     });
     await connected(dialler.transport, TWO);
@@ -291,7 +291,9 @@ describe("connections", () => {
     await connected(dialler.transport, TWO);
     await connected(listener.transport, ONE);
     writes.byLocalPort.clear();
-    const asked = Array.from({ length: 300 }, (_, i) => ask(dialler.transport, TWO, `${i}`));
+    const asked = Array.from({ length: 300 }, (_, i) =>
+      sendRequest(dialler.transport, TWO, `${i}`),
+    );
     await until("all are answered", () => asked.every((replies) => replies.length > 0));
     const { port } = two.address;
     const counts = [...writes.byLocalPort].toSorted(([a], [b]) => +(a === port) - +(b === port));
@@ -304,7 +306,7 @@ describe("connections", () => {
   test("requests beyond peerQueueBytesMax fail as not-sent and are counted", async () => {
     const { members, one } = await pair();
     await using stuck = await openFakePeer({ serve: (socket) => socket.pause() });
-    await using dialler = await openPeer(one, rerouted(members, TWO, stuck.address), {
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, stuck.address), {
       peerQueueBytesMax: 2 * 1024 * 1024,
       peerSilenceMs: 60_000,
     });
@@ -313,7 +315,7 @@ describe("connections", () => {
     // The peer does not read, so whatever the kernel does not buffer stays queued, up to the limit.
     let refused = false;
     await until("the queue is full for good", () => {
-      refused = ask(dialler.transport, TWO, payload)[0]?.kind === "not-sent";
+      refused = sendRequest(dialler.transport, TWO, payload)[0]?.kind === "not-sent";
       return refused && dialler.telemetry.count("refused", "peerQueueBytesMax") > 20;
     });
     expect(dialler.transport.peerState(TWO).kind).toBe("connected");
@@ -322,14 +324,16 @@ describe("connections", () => {
   test("a small request overtakes queued large ones, which fail as not-sent on disconnect", async () => {
     const { members, one } = await pair();
     await using slow = await openFakePeer({ serve: (socket) => socket.pause() });
-    await using dialler = await openPeer(one, rerouted(members, TWO, slow.address), {
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, slow.address), {
       peerSilenceMs: 60_000,
     });
     await connected(dialler.transport, TWO);
     // Far more than the kernel buffers hold.
-    const large = Array.from({ length: 60 }, () => ask(dialler.transport, TWO, Buffer.alloc(MiB)));
+    const large = Array.from({ length: 60 }, () =>
+      sendRequest(dialler.transport, TWO, Buffer.alloc(MiB)),
+    );
     await turnsOfTheEventLoop(8);
-    ask(dialler.transport, TWO, "small");
+    sendRequest(dialler.transport, TWO, "small");
     const [socket] = slow.sockets;
     let before = 0;
     socket?.on("data", (chunk: Buffer) => {
@@ -347,12 +351,12 @@ describe("connections", () => {
   test("on a reset connection, the first large request is unknown and the rest are not-sent", async () => {
     const { members, one } = await pair();
     await using dying = await openFakePeer({ serve: (socket) => socket.resume() });
-    await using dialler = await openPeer(one, rerouted(members, TWO, dying.address));
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, dying.address));
     await connected(dialler.transport, TWO);
     await until("the peer has accepted the connection", () => dying.sockets.length === 1);
     dying.sockets[0]?.resetAndDestroy();
     // Sent in the same tick, so a write detects the reset before a read does.
-    const large = [1, 2, 3].map(() => ask(dialler.transport, TWO, Buffer.alloc(MiB)));
+    const large = [1, 2, 3].map(() => sendRequest(dialler.transport, TWO, Buffer.alloc(MiB)));
     await until("all are answered", () => large.every((replies) => replies.length === 1));
     const kinds = large.map(([reply]) => reply?.kind);
     expect(kinds).toEqual(["unknown", "not-sent", "not-sent"]);
@@ -370,7 +374,7 @@ describe("connections", () => {
       },
     });
     using greedy = await RawDialler.open(two.address);
-    await greedy.shakeHands(hello(ONE, TWO, members), undefined);
+    await greedy.handshake(hello(ONE, TWO, members), undefined);
     greedy.socket.pause();
     // Far more than the queue and the kernel buffers hold together.
     const requests = 200;
@@ -387,13 +391,13 @@ describe("connections", () => {
     const { members, one } = await pair();
     const received: Buffer[] = [];
     await using slow = await openFakePeer({ serve: (socket) => socket.pause() });
-    await using dialler = await openPeer(one, rerouted(members, TWO, slow.address), {
+    await using dialler = await openPeer(one, withMemberAddress(members, TWO, slow.address), {
       peerSilenceMs: 60_000,
     });
     await connected(dialler.transport, TWO);
     const payloads = Array.from({ length: 300 }, (_, i) => Buffer.alloc(40_000, i % 251));
     for (const payload of payloads) {
-      ask(dialler.transport, TWO, payload);
+      sendRequest(dialler.transport, TWO, payload);
       await turnsOfTheEventLoop(8);
     }
     const [socket] = slow.sockets;
@@ -410,9 +414,9 @@ describe("connections", () => {
     await using _two = await openPeer(two, members, { handler: echo });
     const headers = hello(ONE, TWO, members);
     using first = await RawDialler.open(two.address);
-    await first.shakeHands(headers, undefined);
+    await first.handshake(headers, undefined);
     using second = await RawDialler.open(two.address);
-    await second.shakeHands(headers, undefined);
+    await second.handshake(headers, undefined);
     await until("the first is closed", () => first.closed);
     second.socket.write(frame(9, utf8("hello")));
     await until("it is answered", () => second.received.byteLength > 0);
@@ -424,7 +428,7 @@ describe("connections", () => {
     await using _two = await openPeer(two, members, { handler: echo });
     using raw = await RawDialler.open(two.address);
     raw.socket.setNoDelay(true);
-    await raw.shakeHands(hello(ONE, TWO, members), undefined);
+    await raw.handshake(hello(ONE, TWO, members), undefined);
     const sent = Buffer.concat([3, 1, 4, 1, 5].map((n, i) => frame(i, Buffer.alloc(n * 7, n))));
     for (const byte of sent)
       await new Promise((resolve) => raw.socket.write(Buffer.of(byte), resolve));

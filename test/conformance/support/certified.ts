@@ -2,18 +2,18 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { Certificates } from "../../../src/node/io/certificates.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
-import { Authority } from "../../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
 
 /**
  * Certificates issued by one new CA, loaded as a node loads them.
  * @param names the subject alternative name of each, e.g. `IP:127.0.0.1`
  */
-export async function certified<const Names extends readonly string[]>(
+export async function issueCertificates<const Names extends readonly string[]>(
   ...names: Names
 ): Promise<{ readonly [K in keyof Names]: Certificates }> {
   const folder = await mkdtemp(folderPrefix("test"));
-  const authority = Authority.found(folder, "authority");
+  const authority = CertificateAuthority.create(folder, "authority");
   const opened = await Promise.all(
     names.map((name) => {
       const { cert, key } = authority.issue(name);

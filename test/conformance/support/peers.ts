@@ -124,7 +124,11 @@ export async function openPeer(
   return { secret: shared, transport, telemetry, [Symbol.asyncDispose]: () => transport.close() };
 }
 
-export function ask(transport: PeerTransport, to: NodeId, payload: Uint8Array | string): Reply[] {
+export function sendRequest(
+  transport: PeerTransport,
+  to: NodeId,
+  payload: Uint8Array | string,
+): Reply[] {
   const replies: Reply[] = [];
   transport.send(to, {
     deadline: tickClock.now() + LONG_MS,
@@ -144,7 +148,7 @@ export function reasonOf(transport: PeerTransport, peer: NodeId): string {
 }
 
 export async function echoOf(transport: PeerTransport, peer: NodeId): Promise<string | undefined> {
-  const replies = ask(transport, peer, ECHOED);
+  const replies = sendRequest(transport, peer, ECHOED);
   await until("it answers", () => replies.length > 0);
   return replies[0]?.kind === "payload" ? utf8Text(replies[0].payload) : undefined;
 }
@@ -158,6 +162,10 @@ export async function pair(): Promise<{ members: readonly Member[]; one: Member;
 }
 
 /** The same members with one address changed. Addresses do not affect the epoch. */
-export function rerouted(members: readonly Member[], id: NodeId, address: Member["address"]) {
+export function withMemberAddress(
+  members: readonly Member[],
+  id: NodeId,
+  address: Member["address"],
+) {
   return members.map((member) => (member.id === id ? { ...member, address } : member));
 }

@@ -111,7 +111,7 @@ export class RawDialler implements Disposable {
   }
 
   /** The whole handshake, as a node does it. */
-  async shakeHands(headers: Headers, secret: string | undefined): Promise<ResponseHead> {
+  async handshake(headers: Headers, secret: string | undefined): Promise<ResponseHead> {
     const offer = await this.offer(headers);
     const challenge = offer.headers.get(CHALLENGE_HEADER) ?? "";
     return this.upgrade(headers, proofOf("dialler", { secret, challenge, headers }));
@@ -221,7 +221,7 @@ export async function openFakePeer(opts: {
 export interface RecordingProxy extends AsyncDisposable {
   readonly address: Address;
   /** All bytes that the first dialler sent. */
-  readonly said: () => Buffer;
+  readonly sentBytes: () => Buffer;
 }
 
 /** Forwards connections to `target` and records what the first dialler sends. */
@@ -247,7 +247,7 @@ export async function openRecordingProxy(target: Address): Promise<RecordingProx
   await once(server, "listening");
   return {
     address: { host: "127.0.0.1", port: (server.address() as AddressInfo).port },
-    said: () => Buffer.concat(chunks),
+    sentBytes: () => Buffer.concat(chunks),
     async [Symbol.asyncDispose]() {
       for (const socket of sockets) socket.destroy();
       server.close();

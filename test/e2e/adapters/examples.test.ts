@@ -9,7 +9,7 @@ import { PROJECT } from "../../support/project.ts";
 import { useCluster } from "./use-cluster.ts";
 
 const cluster = useCluster();
-afterEach(() => cluster.processes.mend());
+afterEach(() => cluster.processes.recoverNodes());
 
 /** The commands of an example's README, with free ports in place of 3000 and 3001. */
 class Readme {
@@ -44,7 +44,7 @@ class Readme {
       program.child.kill("SIGKILL");
       await program.ended;
     });
-    await program.shows(/\n/);
+    await program.waitForOutput(/\n/);
     return program;
   }
 
@@ -89,7 +89,7 @@ test("session store: a login survives the loss of a node, and a logout survives 
   await killNodeOf("sessions", String(id));
   await readme.run();
   await readme.run();
-  await cluster.processes.mend();
+  await cluster.processes.recoverNodes();
   const headers = { cookie: readme.cookie() };
   expect(headers.cookie).toContain(id);
   expect((await fetch(`${readme.urls[0]}/me`, { headers })).status).toBe(401);
@@ -149,12 +149,12 @@ test("feature flags: the copy follows every change while a node is dead", async 
   const readme = await Readme.of("feature-flags");
   const app = await readme.start();
   await readme.run();
-  await app.shows(/flags: {"dark-mode":"on"}\n$/);
+  await app.waitForOutput(/flags: {"dark-mode":"on"}\n$/);
   await cluster.processes.node("n1").kill();
   await readme.run();
-  await app.shows(/flags: {"dark-mode":"on","new-checkout":"10%"}\n$/);
+  await app.waitForOutput(/flags: {"dark-mode":"on","new-checkout":"10%"}\n$/);
   await readme.run();
-  await app.shows(/flags: {"new-checkout":"10%"}\n$/);
+  await app.waitForOutput(/flags: {"new-checkout":"10%"}\n$/);
   expect([app.child.exitCode, app.stderr]).toEqual([null, ""]);
 });
 
@@ -177,7 +177,7 @@ test("leader election: a paused leader is replaced with a node down, and cannot 
   const second = await reportBy("grace");
   expect(second.token).toBeGreaterThan(first.token);
   ada.child.kill("SIGCONT");
-  await ada.shows(/candidate\n[^]*candidate\n/);
+  await ada.waitForOutput(/candidate\n[^]*candidate\n/);
   const { token } =
     (await cluster.client.get("report", { bucket })).json<{ token: number }>() ?? {};
   expect(token).toBeGreaterThanOrEqual(second.token);
@@ -189,7 +189,7 @@ test("leader election: a paused leader is replaced with a node down, and cannot 
   // The fence itself: after a write with a higher token, the leader steps down instead of overwriting it.
   const newer = { leader: "newer", token: Number.MAX_SAFE_INTEGER };
   await cluster.client.put("report", newer, { bucket });
-  await ada.shows(/there is a newer leader/);
+  await ada.waitForOutput(/there is a newer leader/);
   expect((await cluster.client.get("report", { bucket })).json()).toEqual(newer);
 });
 

@@ -8,7 +8,7 @@ import type { Cluster } from "../../support/processes/cluster.ts";
 import { kv, RealKv, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { haltingProxy } from "./halting.ts";
-import { untilFinal } from "./until-final.ts";
+import { untilFinalised } from "./until-final.ts";
 import { Writers } from "./writers.ts";
 import type { Window } from "./writers.ts";
 
@@ -112,7 +112,7 @@ test("full and incremental backups taken under load restore into a smaller clust
   const folder = temporaryFolder();
   await using cluster = await startCluster({ nodes: 3 });
   await using client = clientOf(cluster);
-  await untilFinal(cluster, client);
+  await untilFinalised(cluster, client);
   await fill(client);
   const writers = new Writers(client, Object.keys(BUSY));
   await client.put("short", "v", { bucket: "sessions", ttlSeconds: TTL_SECONDS });
@@ -129,7 +129,7 @@ test("full and incremental backups taken under load restore into a smaller clust
 
   await using small = await startCluster({ nodes: 1 });
   await using copy = clientOf(small);
-  await untilFinal(small, copy);
+  await untilFinalised(small, copy);
   await restoreWithInterruption(small, increment.file);
   for (const [bucket, key, allowed] of writers.allowed(increment)) {
     const found = textOf(await copy.get(key, { bucket }));
@@ -178,7 +178,7 @@ test("full and incremental backups taken under load restore into a smaller clust
   await run(cluster, "backup", "restore", last.file, ...only);
   await using equal = await startCluster({ nodes: 1 });
   await using other = clientOf(equal);
-  await untilFinal(equal, other);
+  await untilFinalised(equal, other);
   await run(equal, "backup", "restore", last.file);
   expect(await checksums(equal, join(folder, "copy"))).toEqual(
     await checksums(cluster, join(folder, "original")),

@@ -7,7 +7,7 @@ import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { untilFinal } from "./until-final.ts";
+import { untilFinalised } from "./until-final.ts";
 
 const HOUR_AHEAD = ["faketime", "-f", "+1h"];
 const bucket = "locks";
@@ -15,7 +15,7 @@ const bucket = "locks";
 /** Acquires and releases a lock, which is therefore in no backup. */
 async function nextToken(cluster: Cluster): Promise<number> {
   await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
-  await untilFinal(cluster, client);
+  await untilFinalised(cluster, client);
   await client.putBucket(bucket, { mode: "strong" });
   const { fencingToken = 0 } = await client.put("lock", "", { bucket, ifAbsent: true, wait: true });
   await client.delete("lock", { bucket });

@@ -7,7 +7,7 @@ import { needsCommit } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { untilFinal } from "./until-final.ts";
+import { untilFinalised } from "./until-final.ts";
 
 /** The commit of release 0.3.0, which has no change feed. */
 const EARLIER = "ff792800";
@@ -21,7 +21,7 @@ test.skipIf(!needsFormer())(
     let { main } = former;
     await using cluster = await startCluster({ nodes: 1, main: () => main });
     await using client = new KvClient({ endpoints: cluster.urls });
-    await untilFinal(cluster, client);
+    await untilFinalised(cluster, client);
     await client.putBucket("carts", { changes: "on" });
     for (const key of ["changed", "deleted", "kept"]) {
       await client.put(key, "before", { bucket: "carts" });
@@ -32,7 +32,7 @@ test.skipIf(!needsFormer())(
 
     main = kvMain(undefined);
     await cluster.node("n1").restart();
-    await cluster.mend();
+    await cluster.recoverNodes();
     await client.put("changed", "after", { bucket: "carts" });
     await client.delete("deleted", { bucket: "carts" });
     const more = ["backup", "create", increment, "--since", full, "-o", "json", ...endpoints];
@@ -40,7 +40,7 @@ test.skipIf(!needsFormer())(
 
     await using other = await startCluster({ nodes: 1 });
     await using copy = new KvClient({ endpoints: other.urls });
-    await untilFinal(other, copy);
+    await untilFinalised(other, copy);
     const restored = await kv(["backup", "restore", increment, "-e", other.urls.join()]);
     expect(restored.exitCode).toBe(0);
     const readings = await Promise.all(
@@ -61,7 +61,7 @@ test.skipIf(!needsCommit(EARLIER))(
     const file = join(folder, "backup");
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls });
-    await untilFinal(cluster, client);
+    await untilFinalised(cluster, client);
     await client.putBucket("carts", { changes: "on", ttlSeconds: 3_600 });
     await client.put("k", "v", { bucket: "carts" });
     const made = await kv(["backup", "create", file, "-e", cluster.urls.join()]);

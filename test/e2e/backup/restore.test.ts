@@ -8,10 +8,10 @@ import { FakeNode } from "../../support/fakes/fake-node.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/shell.ts";
-import type { Ran } from "../../support/processes/shell.ts";
+import type { CommandResult } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { pass } from "./halting.ts";
-import { untilFinal } from "./until-final.ts";
+import { untilFinalised } from "./until-final.ts";
 
 const MODES = ["lww", "siblings", "strong"] as const;
 const REPLACE_AND_DELETE = ["--existing", "replace", "--apply-deletes"];
@@ -25,7 +25,7 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 1 });
   url = cluster.urls.join();
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
-  await untilFinal(cluster, client);
+  await untilFinalised(cluster, client);
 });
 
 afterAll(async () => {
@@ -55,7 +55,7 @@ class Pair {
     if (ran.exitCode !== 0) throw new Error(`the backup failed: ${ran.stderr}`);
   }
 
-  restore(...flags: readonly string[]): Promise<Ran> {
+  restore(...flags: readonly string[]): Promise<CommandResult> {
     return kv([...this.#restoreArgv(flags), "-e", url]);
   }
 
@@ -63,7 +63,7 @@ class Pair {
   async restoreWith(
     beforeWrite: (interrupt: () => void) => Promise<unknown> | void,
     ...flags: readonly string[]
-  ): Promise<Ran> {
+  ): Promise<CommandResult> {
     const abort = new AbortController();
     let lastRead = "";
     await using proxy = await FakeNode.open(async (request) => {

@@ -3,7 +3,10 @@ import type { Cluster } from "../../support/processes/cluster.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
 /** Waits until a new cluster has finalised its release, which change feeds require. */
-export async function untilFinal({ urls: [url = ""] }: Cluster, client: KvClient): Promise<void> {
+export async function untilFinalised(
+  { urls: [url = ""] }: Cluster,
+  client: KvClient,
+): Promise<void> {
   await waitFor("the new cluster to be finalised", async () => {
     const { upgrade } = await client.cluster(url);
     return upgrade?.final ?? undefined;

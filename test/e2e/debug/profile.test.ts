@@ -60,7 +60,7 @@ describe("a node with a planted leak and a planted busy loop", () => {
     const argv = line.replace("kv1:7080", url).replace(/--seconds \d+/, "--seconds 3");
     await using client = new KvClient({ endpoints: url });
     const command = new RealKv(argv.split(" "), { cwd });
-    await command.shows(/recording/);
+    await command.waitForOutput(/recording/);
     while (command.child.exitCode === null) await client.get("k").catch(() => undefined);
     expect((await command.ended).exitCode, command.stderr).toBe(0);
     return command.stdout;

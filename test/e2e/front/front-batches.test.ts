@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Answer, Delivery } from "../../support/fakes/stub-node.ts";
+import type { StubResponse, Delivery } from "../../support/fakes/stub-node.ts";
 import { NGINX } from "../../support/front/front-programs.ts";
 import { expectProblem } from "../../support/front/fronted-stubs.ts";
 import { describeFrontSizes } from "../../support/front/fronts.ts";
@@ -7,11 +7,11 @@ import { send, sendBytes } from "../../support/http/raw-http.ts";
 
 const MiB = 1024 * 1024;
 const BATCH = { method: "POST", target: "/v1/batch", body: "{}" };
-const DONE: Answer = { status: 207, body: "results" };
+const DONE: StubResponse = { status: 207, body: "results" };
 const ID = expect.stringMatching(/^[0-9a-f-]{32,36}$/) as string;
 const TIMEOUT_MS = 1_500;
 
-function problem(status: number): Answer {
+function problem(status: number): StubResponse {
   return { status, body: `the node's ${status}` };
 }
 

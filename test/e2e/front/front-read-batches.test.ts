@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { eventually } from "../../support/eventually.ts";
-import type { Answer } from "../../support/fakes/stub-node.ts";
+import type { StubResponse } from "../../support/fakes/stub-node.ts";
 import { NGINX } from "../../support/front/front-programs.ts";
 import { frontStubs } from "../../support/front/fronted-stubs.ts";
 import { send } from "../../support/http/raw-http.ts";
@@ -9,7 +9,7 @@ import { needs } from "../../support/needs.ts";
 
 const MARK = "quorate-read-only";
 const BATCH = { method: "POST", target: "/v1/batch?timeout=2400", body: "{}" };
-const DONE: Answer = { status: 207, body: "results" };
+const DONE: StubResponse = { status: 207, body: "results" };
 const MAX_FAILS = 3;
 /** No timer of nginx expires during a test, and one worker sees all events in order. */
 const UNTIMED = {

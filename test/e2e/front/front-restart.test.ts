@@ -14,7 +14,7 @@ const CLEAN_EXIT = { code: 0, signal: null };
 
 /** Runs what `kv proxy-config --discover` prints when it is given one node of the cluster. */
 async function startDiscovered(program: FrontProgram, cluster: Cluster): Promise<Front> {
-  await cluster.mend();
+  await cluster.recoverNodes();
   const flags = ["--discover", "--listen", "here:1", "--request-timeout-ms", REQUEST_TIMEOUT_MS];
   const ran = await kv(["proxy-config", program.program, "-e", cluster.node("n1").url, ...flags]);
   const text = ran.stdout.toString();
@@ -40,17 +40,17 @@ describe.each([3, 7])("%i nodes", (nodes) => {
       const front = await startDiscovered(program, cluster);
       const load = new FrontLoad({ port: front.port, clients: 8 });
       onTestFinished(() => load.stop());
-      await load.more(100);
+      await load.waitForRequests(100);
       for (const node of Object.values(cluster.nodes)) {
         expect(await node.stop()).toEqual(CLEAN_EXIT);
-        await load.more(50);
-        await cluster.mend();
+        await load.waitForRequests(50);
+        await cluster.recoverNodes();
         await front.waitForNodes();
-        await load.more(50);
+        await load.waitForRequests(50);
       }
       await load.stop();
       expect(load.failures).toEqual([]);
-      for (const url of cluster.urls) expect(await load.misread(url)).toEqual([]);
+      for (const url of cluster.urls) expect(await load.keysWithWrongValue(url)).toEqual([]);
     });
   });
 });
@@ -68,7 +68,7 @@ describeFronts("a restart of the only node", (program) => {
     expect(await cluster.node("n1").stop()).toEqual(CLEAN_EXIT);
     const during = client.put("during", "during");
     expect((await front.accessLog(2)).map(({ status }) => status)).toContain("502");
-    await cluster.mend();
+    await cluster.recoverNodes();
     await during;
     for (const key of ["before", "during"]) {
       expect(await (await fetch(`${front.url}/v1/kv/default/${key}`)).text()).toBe(key);

@@ -48,12 +48,16 @@ async function failuresThrough(program: FrontProgram): Promise<readonly string[]
   const front = await startFront(program, { upstreams: [host(n1), host(n2), host(n3)] });
   const load = new FrontLoad({ port: front.port, clients: CLIENTS });
   try {
-    await load.more(REQUESTS);
+    await load.waitForRequests(REQUESTS);
   } finally {
     await load.stop();
     await front.stop();
   }
-  return [...load.failures, ...(await load.misread(n1.url)), ...(await load.misread(n2.url))];
+  return [
+    ...load.failures,
+    ...(await load.keysWithWrongValue(n1.url)),
+    ...(await load.keysWithWrongValue(n2.url)),
+  ];
 }
 
 describeFronts("one of three nodes is unhealthy (N=3 R=W=2)", (program) => {

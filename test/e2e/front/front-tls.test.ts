@@ -5,9 +5,9 @@ import { expect, onTestFinished, test } from "vitest";
 import { startFront } from "../../support/front/front.ts";
 import { NGINX } from "../../support/front/front-programs.ts";
 import { describeFronts } from "../../support/front/fronts.ts";
-import { joinedWithKey, NODE_NAMES } from "../../support/front/front-tls.ts";
+import { writePemBundle, NODE_NAMES } from "../../support/front/front-tls.ts";
 import { needs } from "../../support/needs.ts";
-import { Authority } from "../../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -18,7 +18,7 @@ describeFronts("TLS to clients and to the nodes", (program) => {
   test.skipIf(!needs("openssl"))(
     "the proxy waits for the TLS handshake of a briefly paused node, and verifies the node's name",
     async () => {
-      const authority = Authority.found(temporaryFolder(), "authority");
+      const authority = CertificateAuthority.create(temporaryFolder(), "authority");
       const own = { ca: authority.ca, ...authority.issue("DNS:proxy,IP:127.0.0.1") };
       const originalDispatcher = getGlobalDispatcher();
       const [ca, cert, key] = await Promise.all(
@@ -39,7 +39,7 @@ describeFronts("TLS to clients and to the nodes", (program) => {
       const node = cluster.node("n1");
       const { host } = new URL(node.url);
       // Every attempt goes to the same node, as it does when the others are down or equally busy.
-      const certificate = program === NGINX ? own : { cert: joinedWithKey(own) };
+      const certificate = program === NGINX ? own : { cert: writePemBundle(own) };
       const start = async (name: string): Promise<string> => {
         const upstreamTls = { ca: authority.ca, name, certificate };
         const front = await startFront(program, { upstreams: [host], certificate, upstreamTls });

@@ -8,18 +8,18 @@ import { needs } from "../../support/needs.ts";
 import { send } from "../../support/http/raw-http.ts";
 import type { RawRequest } from "../../support/http/raw-http.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
-import type { Answer } from "../../support/fakes/stub-node.ts";
+import type { StubResponse } from "../../support/fakes/stub-node.ts";
 
 const KEY = "/v1/kv/b/k";
 const MiB = 1024 * 1024;
-const DONE: Answer = { status: 204 };
-const FOUND: Answer = { status: 200, body: "value" };
+const DONE: StubResponse = { status: 204 };
+const FOUND: StubResponse = { status: 200, body: "value" };
 const SHORT_READ_TIMEOUT_MS = 400;
 /** The retry has the same timeout as the first attempt, and must succeed on a busy machine too. */
 const FAIR_READ_TIMEOUT_MS = 1_500;
 
 /** An error response from a node. Its code distinguishes it from the proxy's own errors. */
-function problemOfNode(status: number): Answer {
+function problemOfNode(status: number): StubResponse {
   return {
     status,
     headers: { "content-type": "application/problem+json", "retry-after": "1" },
@@ -233,7 +233,7 @@ describeFrontSizes("rate limits and quotas", ({ size, start }) => {
   test.each([429, 507])(
     "%i reaches the client unchanged, is not retried and marks no node as down",
     async (status) => {
-      const { port, nodes, deliveries } = await start(({ node }): Answer =>
+      const { port, nodes, deliveries } = await start(({ node }): StubResponse =>
         node === nodes[0].address ? problemOfNode(status) : DONE,
       );
       const requests = [
@@ -354,8 +354,8 @@ describeFrontSizes("dead and hung nodes", ({ size, start }) => {
   test.each(["PUT", "GET"])(
     "%s with ?timeout= above 2,400 gets the longer read timeout",
     async (method) => {
-      let release: (answer: Answer) => void = () => undefined;
-      const slow = new Promise<Answer>((resolve) => (release = resolve));
+      let release: (answer: StubResponse) => void = () => undefined;
+      const slow = new Promise<StubResponse>((resolve) => (release = resolve));
       const { port, deliveries } = await start(() => slow, {
         readTimeoutMs: SHORT_READ_TIMEOUT_MS,
       });

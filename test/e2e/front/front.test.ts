@@ -43,7 +43,7 @@ interface Fronted {
 
 /** Restarts any shared node that the previous test left dead, and starts a new proxy in front of the nodes. */
 async function start(program: FrontProgram): Promise<Fronted> {
-  await cluster.mend();
+  await cluster.recoverNodes();
   const [n1, n2, n3] = [cluster.node("n1"), cluster.node("n2"), cluster.node("n3")];
   const host = ({ url }: ClusterNode): string => new URL(url).host;
   const upstreams = [host(n1), host(n2), host(n3)] as const;
@@ -76,12 +76,12 @@ describeFronts("in front of real nodes", (program) => {
     const { nodes, front: proxy } = await start(program);
     const [killed, ...others] = nodes;
     const clients = startLoad(proxy);
-    await clients.more(200);
+    await clients.waitForRequests(200);
     await killed.kill();
-    await clients.more(400);
+    await clients.waitForRequests(400);
     await clients.stop();
     expect(clients.failures).toEqual([]);
-    for (const { url } of others) expect(await clients.misread(url)).toEqual([]);
+    for (const { url } of others) expect(await clients.keysWithWrongValue(url)).toEqual([]);
   });
 
   test("batches without write ids count once while one node hangs and another drains", async () => {
@@ -117,15 +117,15 @@ describeFronts("in front of real nodes", (program) => {
     const { nodes, front: proxy } = await start(program);
     const [hung] = nodes;
     const clients = startLoad(proxy);
-    await clients.more(200);
+    await clients.waitForRequests(200);
     hung.pause();
-    await clients.more(400);
+    await clients.waitForRequests(400);
     await clients.stop();
     expect(clients.failures).toEqual([]);
     hung.resume();
     await Promise.all(nodes.map(waitConnected));
     await waitUntilIdle(hung);
-    for (const { url } of nodes) expect(await clients.misread(url)).toEqual([]);
+    for (const { url } of nodes) expect(await clients.keysWithWrongValue(url)).toEqual([]);
   });
 
   test(`when two of three nodes hang, every request fails in time and reports a correct outcome (N=3 R=W=2)`, async () => {

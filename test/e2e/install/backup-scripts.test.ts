@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { expect, test } from "vitest";
-import { Authority } from "../../support/processes/certificate-authority.ts";
+import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
 import { documentedScripts } from "../../support/manual.ts";
@@ -13,7 +13,7 @@ test.skipIf(!needs("openssl"))(
   "the scripts of docs/operate/backup.md back up a cluster with TLS and users, and restore it into a new one",
   async () => {
     const folder = await mkdtemp(folderPrefix("test"));
-    const authority = Authority.found(folder, "authority");
+    const authority = CertificateAuthority.create(folder, "authority");
     const { cert, key } = authority.issue("IP:127.0.0.1");
     const users = join(folder, "users.json");
     // The user name is the certificate's common name.

@@ -80,7 +80,7 @@ describe("the package that npm pack builds", () => {
       cwd: project.folder,
       command: join(project.folder, "node_modules/.bin/kv"),
     });
-    await dev.shows(/"nodes"/);
+    await dev.waitForOutput(/"nodes"/);
     url = `http://127.0.0.1:${port}`;
   });
   afterAll(async () => {

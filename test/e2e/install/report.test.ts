@@ -7,7 +7,7 @@ import { reportPage } from "../../../src/harness/report/page.ts";
 import { openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { get, put } from "../../unit/checker/support/operations.ts";
-import { judged } from "../../unit/jepsen/support/run-folder.ts";
+import { checkRunFiles } from "../../unit/jepsen/support/run-folder.ts";
 
 /** Unescaped, this would close an element, an attribute and a script. */
 const TEXT = `</td></script><img src="x" onerror='alert(1)'>`;
@@ -20,7 +20,7 @@ test.skipIf(!needs("chromium"))(
     const faults = [{ fault: TEXT, what: TEXT, begin: 1, end: null }];
     const folder = await mkdtemp(join(tmpdir(), "quorate-browser-"));
     const file = join(folder, "report.html");
-    await writeFile(file, reportPage(judged({ operations, faults })));
+    await writeFile(file, reportPage(checkRunFiles({ operations, faults })));
     const browser = await openBrowser();
     try {
       const page = await browser.newPage();

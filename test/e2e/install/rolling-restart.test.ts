@@ -4,7 +4,7 @@ import { KvClient } from "../../../src/client/client.ts";
 import { documentedScripts } from "../../support/manual.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { KV, kv, RealKv, waitFor } from "../../support/processes/real-kv.ts";
-import { untilFinal } from "../backup/until-final.ts";
+import { untilFinalised } from "../backup/until-final.ts";
 
 /** Stand-ins for ssh and docker. To restart a node, they print its id and wait until the test has done it. */
 const COMMANDS = `
@@ -31,7 +31,7 @@ test.each(["With systemd", "With Docker Compose"])(
 
     const nodes = Object.values(cluster.nodes);
     for (const node of nodes) {
-      await shell.shows(new RegExp(`restart ${node.id}`));
+      await shell.waitForOutput(new RegExp(`restart ${node.id}`));
       await node.stop();
       for (const { url } of nodes.filter((other) => other !== node)) {
         for (const bucket of ["default", "locks"]) {
@@ -42,7 +42,7 @@ test.each(["With systemd", "With Docker Compose"])(
       stdin.write("\n");
       // The node starts only once the loop has noticed that it is missing.
       if (node !== nodes.at(-1))
-        await shell.shows(new RegExp(`waiting: ${node.id} sends no status`));
+        await shell.waitForOutput(new RegExp(`waiting: ${node.id} sends no status`));
       node.start();
     }
     expect(await shell.ended).toMatchObject({ exitCode: 0 });
@@ -58,7 +58,7 @@ test("ok-to-stop says 'not now' rather than 'never' while a dead member is being
   const env = { KV_ENDPOINTS: cluster.node("n2").url };
   // A new cluster needs all members until it has decided a change after its finalisation.
   await using client = new KvClient({ endpoints: [...cluster.urls] });
-  await untilFinal(cluster, client);
+  await untilFinalised(cluster, client);
   expect(await kv(["bucket", "create", "b"], { env })).toMatchObject({ exitCode: 0 });
   await cluster.node("n4").kill();
   await waitFor("the removal to start", async () => {

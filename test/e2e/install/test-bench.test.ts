@@ -25,7 +25,7 @@ test("from the installed package, one command finds a stale read at R=W=1, and n
     dev.child.kill("SIGINT");
     await dev.ended;
   });
-  await dev.shows(/is ready[^]*Ctrl-C/);
+  await dev.waitForOutput(/is ready[^]*Ctrl-C/);
   const testAt = async (quorum: string) => {
     const flags = ["--nemesis", "dev", "--r", quorum, "--w", quorum, "--time", "8"];
     // With this many clients, some read from a node in the moment before it has caught up.

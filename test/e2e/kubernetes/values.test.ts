@@ -67,7 +67,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the chart without a cluster", (
     writeFileSync(join(folder, "kv"), `#!/bin/sh\n${slowKv}`, { mode: 0o755 });
     const env = { PATH: folder + delimiter + (process.env["PATH"] ?? "") };
     const shell = new RealKv([...args, "kv; touch continued"], { command, env, cwd: folder });
-    await shell.shows(/started/);
+    await shell.waitForOutput(/started/);
     shell.child.kill("SIGTERM");
     // A container's other processes are killed as soon as PID 1 exits.
     expect(await once(shell.child, "exit")).toEqual([143, null]);

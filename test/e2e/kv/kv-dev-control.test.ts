@@ -13,7 +13,7 @@ let dev: DevRun;
 beforeAll(async () => {
   dev = await DevRun.open();
 });
-beforeEach(() => dev.whole());
+beforeEach(() => dev.ensureServing());
 afterAll(() => dev[Symbol.asyncDispose]());
 
 /** Sends a control request for `node` to the node `by`, as the console does. */
@@ -58,7 +58,9 @@ test("kill terminates a node immediately, and start restarts it with its data", 
   await kv(["put", "kept", "v", "-e", dev.url(0)]);
   expect(await control("n1", "kill", "n3")).toEqual(DONE);
   expect(commandOf(pid)).toBeUndefined();
-  await dev.kv.shows(/n3 was killed in the console\n {2}start it again there, or .*n3\.json/);
+  await dev.kv.waitForOutput(
+    /n3 was killed in the console\n {2}start it again there, or .*n3\.json/,
+  );
   // Kill is idempotent.
   expect(await control("n1", "kill", "n3")).toEqual(DONE);
   expect(await control("n1", "pause", "n3")).toMatchObject({

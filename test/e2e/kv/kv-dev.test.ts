@@ -5,7 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
-import { KeptConnection } from "../../support/http/kept-connection.ts";
+import { KeepAliveConnection } from "../../support/http/kept-connection.ts";
 import { needs } from "../../support/needs.ts";
 import { DEV_IDS, DevRun } from "../../support/processes/dev-run.ts";
 import { RealKv, waitFor } from "../../support/processes/real-kv.ts";
@@ -20,7 +20,7 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
     dev = await DevRun.open();
   });
   // The tests share one `kv dev`, which is restarted if a test has stopped it or one of its nodes.
-  beforeEach(() => dev.whole());
+  beforeEach(() => dev.ensureServing());
   afterAll(() => dev[Symbol.asyncDispose]());
 
   test("the example commands that it prints work verbatim", async () => {
@@ -76,8 +76,8 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
   });
 
   test("Ctrl-C kills a node that hangs while it stops", async () => {
-    const client = await KeptConnection.open(dev.port + 2);
-    await client.holdNode();
+    const client = await KeepAliveConnection.open(dev.port + 2);
+    await client.startUnfinishedRequest();
     dev.kv.child.kill("SIGINT");
     const log = join(dev.home, "data", "n3.log");
     await waitFor("the drain", async () =>
@@ -99,15 +99,19 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
     await dev.kv.ended;
     expect(existsSync(join(dev.home, "data", "dev.lock"))).toBe(true);
     dev.kv = dev.start();
-    await dev.kv.shows(new RegExp(`waiting for n3 of an earlier run, process ${paused}, to stop`));
-    await dev.kv.shows(/is ready/);
+    await dev.kv.waitForOutput(
+      new RegExp(`waiting for n3 of an earlier run, process ${paused}, to stop`),
+    );
+    await dev.kv.waitForOutput(/is ready/);
     expect(dev.kv.stderr).not.toContain("kill");
     expect((await kv(["get", "kept", "-e", dev.url(2)])).stdout.toString()).toBe("v");
   });
 
   test("a killed node is reported, the others serve, and the printed command starts it again", async () => {
     process.kill(await dev.pidOf("n2"), "SIGKILL");
-    const [, command = ""] = await dev.kv.shows(/n2 was terminated by SIGKILL[^]*terminal: (.*)/);
+    const [, command = ""] = await dev.kv.waitForOutput(
+      /n2 was terminated by SIGKILL[^]*terminal: (.*)/,
+    );
     expect(await dev.isServing(0)).toBe(true);
     expect(await kv(["put", "k", "v", "-e", dev.url(0)])).toMatchObject({ exitCode: 0 });
     expect(existsSync(join(dev.home, "data", "n2.pid"))).toBe(false);

@@ -38,7 +38,7 @@ const lock = (name: string, script: string, ...flags: readonly string[]): RealKv
   start(["lock", name, ...flags, "--", "sh", "-c", script]);
 
 async function childOf(run: RealKv): Promise<number> {
-  return Number((await run.shows(/child (\d+)/))[1]);
+  return Number((await run.waitForOutput(/child (\d+)/))[1]);
 }
 
 /** In a container nothing may reap an orphan, so a zombie counts as gone. */
@@ -65,7 +65,7 @@ describe("kv lock", () => {
   test("waits for the holder, or exits with 4 after --wait or with --no-wait", async () => {
     const held = await client.lock("b", { bucket, value: "me", ttlSeconds: 60 });
     const waiter = lock("b", "echo ran");
-    await waiter.shows(/'b' is held by 'me'; waiting/);
+    await waiter.waitForOutput(/'b' is held by 'me'; waiting/);
     for (const flags of [["--no-wait"], ["--wait", "0.2"]]) {
       const { exitCode, stdout } = await lock("b", "echo ran", ...flags).ended;
       expect([exitCode, stdout.toString()]).toEqual([4, ""]);
@@ -78,14 +78,14 @@ describe("kv lock", () => {
   test("forwards every signal, and holds the lock until the command ends", async () => {
     const traps = 'trap "echo int" INT; trap "echo usr" USR1; trap "exit 7" TERM';
     const run = lock("c", `${traps}; echo ready; while :; do sleep 0.05; done`);
-    await run.shows(/ready/);
+    await run.waitForOutput(/ready/);
     for (const [signal, seen] of [
       ["SIGINT", /int/],
       ["SIGUSR1", /usr/],
       ["SIGINT", /usr\nint/],
     ] as const) {
       run.child.kill(signal);
-      await run.shows(seen);
+      await run.waitForOutput(seen);
     }
     expect(await client.tryLock("c", { bucket })).toBeUndefined();
     run.child.kill("SIGTERM");
@@ -97,9 +97,9 @@ describe("kv lock", () => {
     const stdin = new PassThrough();
     const worker = `trap "echo term; head -n 1; exit" TERM; echo ready; while :; do sleep 0.05; done`;
     const run = start(["lock", "h", "--", "sh", "-c", `sh -c '${worker}'; true`], { stdin });
-    await run.shows(/ready/);
+    await run.waitForOutput(/ready/);
     run.child.kill("SIGTERM");
-    await run.shows(/waiting for the command's children/);
+    await run.waitForOutput(/waiting for the command's children/);
     expect(await client.tryLock("h", { bucket })).toBeUndefined();
     stdin.end("finished\n");
     expect([(await run.ended).exitCode, run.stdout]).toEqual([143, "ready\nterm\nfinished\n"]);
@@ -110,7 +110,7 @@ describe("kv lock", () => {
     const run = lock("i", `sh -c '${job}' & wait`, "--ttl", "6");
     const child = await childOf(run);
     run.child.kill("SIGINT");
-    await run.shows(/term/);
+    await run.waitForOutput(/term/);
     run.child.kill("SIGINT");
     expect([(await run.ended).exitCode, await gone(child)]).toEqual([130, true]);
   });
@@ -120,7 +120,7 @@ describe("kv lock", () => {
     const granted = { ...WRITTEN, headers: { ...WRITTEN.headers, etag: '"a-1"' } };
     await using node = await FakeNode.open(() => (isDown ? problem("read-unavailable") : granted));
     const run = lock("j", "echo ran", "--wait", "60", "--endpoints", node.url);
-    await run.shows(/cannot read 'j' .*; waiting/);
+    await run.waitForOutput(/cannot read 'j' .*; waiting/);
     isDown = false;
     expect([(await run.ended).exitCode, run.stdout]).toEqual([0, "ran\n"]);
   });
@@ -152,9 +152,9 @@ describe("kv lock", () => {
       const script = `echo asking; read word </dev/tty; echo "got $word"; trap "" HUP; ${STUBBORN}`;
       const line = `exec "${KV}" lock f --ttl 6 -- sh -c '${script}'`;
       const run = start(["-qec", line, "/dev/null"], { command: "script", stdin });
-      await run.shows(/asking/);
+      await run.waitForOutput(/asking/);
       stdin.write("typed\n");
-      await run.shows(/got typed/);
+      await run.waitForOutput(/got typed/);
       const child = await childOf(run);
       await client.delete("f", { bucket });
       expect([(await run.ended).exitCode, await gone(child)]).toEqual([10, true]);
@@ -193,14 +193,14 @@ test("the write of an aborted lock() is refused if it arrives after the cleanup"
 
 test("kv elect: the second candidate leads once the first is interrupted, and a listener sees both", async () => {
   const listener = start(["elect", "leader", "--listen", "-o", "jsonl"]);
-  await listener.shows(/"leader":null/);
+  await listener.waitForOutput(/"leader":null/);
   const first = start(["elect", "leader", "one"]);
-  const [token] = await first.shows(/^\d+/);
-  await listener.shows(new RegExp(`"value":"one","encoding":"utf8","token":${token}`));
+  const [token] = await first.waitForOutput(/^\d+/);
+  await listener.waitForOutput(new RegExp(`"value":"one","encoding":"utf8","token":${token}`));
   const second = start(["elect", "leader", "two"]);
-  await second.shows(/held by 'one'/);
+  await second.waitForOutput(/held by 'one'/);
   first.child.kill("SIGINT");
-  await listener.shows(/"two"/);
+  await listener.waitForOutput(/"two"/);
   for (const run of [second, listener]) run.child.kill("SIGTERM");
   const ended = await Promise.all([first, second, listener].map((run) => run.ended));
   expect(ended.map(({ exitCode }) => exitCode)).toEqual([0, 0, 130]);

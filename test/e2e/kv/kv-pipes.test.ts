@@ -1,7 +1,7 @@
 import { readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
-import { FakeNode, found, keepsValues } from "../../support/fakes/fake-node.ts";
+import { FakeNode, found, storesValues } from "../../support/fakes/fake-node.ts";
 import { KV, RealKv, kv, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -49,7 +49,7 @@ describe("when the reader closes the pipe", () => {
     [["put", "k", "v"], 0],
     [["get", "nothing"], 3],
   ] as const)("%j still exits with %i if only stderr is closed", async ([argv, code]) => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const run = new RealKv(argv, { env: { KV_ENDPOINTS: node.url } });
     run.child.stderr.destroy();
     expect((await run.ended).exitCode).toBe(code);
@@ -79,7 +79,7 @@ test("kv user add makes the users file world-readable, even under umask 077", as
 });
 
 test("arguments that are not valid UTF-8 are rejected before any request is sent", async () => {
-  await using node = await FakeNode.open(keepsValues());
+  await using node = await FakeNode.open(storesValues());
   for (const words of ["$'\\xff' v", "k $'a\\xff'"]) {
     const ran = await pipeline(`kv put ${words}`, node.url);
     expect(ran.stderr).toMatch(/was not UTF-8 on the command line\n.*\ncodes 2\n$/);

@@ -8,10 +8,10 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
-import { killIfStill } from "../../support/processes/dev-run.ts";
+import { killIfCommandMatches } from "../../support/processes/dev-run.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { KV, RealKv, waitFor } from "../../support/processes/real-kv.ts";
-import { KeptConnection } from "../../support/http/kept-connection.ts";
+import { KeepAliveConnection } from "../../support/http/kept-connection.ts";
 import { run } from "../../support/processes/run.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -38,8 +38,8 @@ describe("kv serve", () => {
   test("exits immediately with 130 on a second signal during the drain", async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const [n1] = Object.values(cluster.nodes);
-    const client = await KeptConnection.open(Number(new URL(n1?.url ?? "").port));
-    await client.holdNode();
+    const client = await KeepAliveConnection.open(Number(new URL(n1?.url ?? "").port));
+    await client.startUnfinishedRequest();
     n1?.signal("SIGTERM");
     await waitFor("the drain", () => n1?.log().includes("draining") || undefined);
     n1?.signal("SIGTERM");
@@ -65,10 +65,10 @@ describe("kv serve", () => {
     await writeFile(join(folder, "data/n3.json"), JSON.stringify(config));
     await symlink(KV, join(folder, "kv"));
     const before = new RealKv(["serve", "--config", "data/n3.json"], { cwd: folder });
-    await before.shows(/node is ready/);
+    await before.waitForOutput(/node is ready/);
     await waitFor("the pid file", () => existsSync(config.pidFile) || undefined);
-    const client = await KeptConnection.open(Number(port));
-    await client.holdNode();
+    const client = await KeepAliveConnection.open(Number(port));
+    await client.startUnfinishedRequest();
     // The cluster has only this node.
     const script = restart.replace("--wait", "--wait --accept-downtime");
     const after = new RealKv(["-c", script.replace("./kv serve", "exec ./kv serve")], {
@@ -76,7 +76,7 @@ describe("kv serve", () => {
       cwd: folder,
       command: "sh",
     });
-    await after.shows(/node is ready/);
+    await after.waitForOutput(/node is ready/);
     expect(await before.ended).toMatchObject({ exitCode: 0 });
     after.child.kill();
     expect(await after.ended).toMatchObject({ exitCode: 0 });
@@ -133,7 +133,7 @@ describe("kv serve", () => {
       await waitFor("the node's end", () => (commandOf(pid) === undefined ? true : undefined));
       expect(commandOf(pid)).toBeUndefined();
     } finally {
-      killIfStill(pid, folder);
+      killIfCommandMatches(pid, folder);
     }
   });
 
@@ -152,7 +152,7 @@ describe("kv serve", () => {
     await killed.ended;
     await rm(join(database, "CURRENT"));
     const next = new RealKv(argv);
-    await next.shows(/node is ready/);
+    await next.waitForOutput(/node is ready/);
     next.child.kill();
     expect(await next.ended).toMatchObject({ exitCode: 0 });
   });

@@ -35,7 +35,7 @@ test("kv watch exits as soon as its pipe is closed, without waiting for the next
 test("SIGHUP does not end a command without a terminal, as under nohup; SIGTERM still does", async () => {
   await using node = await oneValue("ready");
   const run = new RealKv(["watch", "job"], { env: { KV_ENDPOINTS: node.url } });
-  await run.shows(/ready/);
+  await run.waitForOutput(/ready/);
   run.child.kill("SIGHUP");
   run.child.kill("SIGTERM");
   expect(await run.ended).toMatchObject({ exitCode: 130, stderr: "kv: interrupted (SIGTERM)\n" });

@@ -89,7 +89,7 @@ describe("on a running cluster without background repair (N=3)", () => {
     await succeeds("put", "user/joe", "new", "-w", "1");
     expect((await run("test", "quorum")).exitCode).toBe(5);
     expect((await run("test", "quorum", "user/joe", "--r", "1", "--w", "1")).exitCode).toBe(9);
-    await cluster.mend();
+    await cluster.recoverNodes();
     await succeeds("test", "quorum");
     for (let pass = 0; pass < 2; pass++) {
       const { exitCode, text } = await run("test", "quorum", "--prefix", "user/");

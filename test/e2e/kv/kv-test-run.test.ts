@@ -168,7 +168,7 @@ test.for([
 test("after SIGKILL, kv test report lists the remaining fault, and kv test heal removes it", async () => {
   const { cwd, folder, leftovers, results } = workspace();
   const run = new RealKv(LONG, { cwd });
-  await run.shows(/kill a/);
+  await run.waitForOutput(/kill a/);
   const faults = join(folder(), "faults.jsonl");
   await waitFor("the fault", () => readFileSync(faults, "utf8").includes('"a"') || undefined);
   run.child.kill("SIGKILL");

@@ -11,7 +11,7 @@ beforeAll(async () => {
   // A resync starts only after the maximum request timeout, so keep that short.
   cluster = await startCluster({ nodes: 3, nodeOptions: { requestTimeoutMaxMs: "5000" } });
 });
-beforeEach(() => cluster.mend());
+beforeEach(() => cluster.recoverNodes());
 afterAll(() => cluster.stop());
 
 /** Polls `kv status` on these endpoints until its output matches. */

@@ -6,7 +6,7 @@ import { KvClient } from "../../../src/client/client.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
-import { untilFinal } from "../backup/until-final.ts";
+import { untilFinalised } from "../backup/until-final.ts";
 
 const PAGE = readFileSync("docs/reference/locks.md", "utf8");
 const [, RECIPE = ""] = /```python\n(.*?)```/s.exec(PAGE) ?? [];
@@ -60,7 +60,7 @@ describe.skipIf(!needs("python3"))("the Python recipe of docs/reference/locks.md
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 3 });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
-    await untilFinal(cluster, client);
+    await untilFinalised(cluster, client);
     await client.putBucket("locks", { mode: "strong" });
   });
 

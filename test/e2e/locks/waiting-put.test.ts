@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
-import { untilFinal } from "../backup/until-final.ts";
+import { untilFinalised } from "../backup/until-final.ts";
 
 const bucket = "locks";
 const WAITING = { bucket, ifAbsent: true, wait: true, timeoutMs: 60_000 };
@@ -13,7 +13,7 @@ let client: KvClient;
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
-  await untilFinal(cluster, client);
+  await untilFinalised(cluster, client);
   await client.putBucket(bucket, { mode: "strong" });
 });
 

@@ -1,6 +1,6 @@
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { barriersOn, openBrowser } from "../../support/browser.ts";
+import { accessibilityViolations, openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
@@ -43,7 +43,7 @@ describe.skipIf(!needs("chromium"))("the pages of a node", () => {
         page.setDefaultTimeout(90_000);
         await page.goto(`${cluster.urls[0]}/${path}`);
         await page.getByText(shown).first().waitFor();
-        expect(await barriersOn(page)).toEqual([]);
+        expect(await accessibilityViolations(page)).toEqual([]);
         await page.setViewportSize(PHONE);
         // The layout adapts to the new width asynchronously.
         const width = (): Promise<unknown> => page.evaluate("document.documentElement.scrollWidth");

@@ -1,11 +1,11 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { barriersOn, openBrowser } from "../../support/browser.ts";
+import { accessibilityViolations, openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
-import { untilFinal } from "../backup/until-final.ts";
+import { untilFinalised } from "../backup/until-final.ts";
 
 /** A browser is slow on a busy machine. */
 const TIMEOUT_MS = 60_000;
@@ -100,7 +100,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     await open("carts/bob");
     await press("Merge");
     expect(await page.getByLabel("Dropped values").innerText()).toContain("ring twice");
-    expect(await barriersOn(page)).toEqual([]);
+    expect(await accessibilityViolations(page)).toEqual([]);
   });
 
   it("keeps the expiry of the overwritten value, not of the value that was opened", async () => {
@@ -193,12 +193,12 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
   it("increments a counter and removes its expiry without undoing concurrent writes", async () => {
     const bucket = "counters";
     await otherClient.putBucket(bucket, { mode: "strong", ttlSeconds: 3_600 });
-    await untilFinal(cluster, otherClient);
+    await untilFinalised(cluster, otherClient);
     await otherClient.increment("stock", { bucket, by: 40 });
     await open("counters/stock");
     await press("Add to counter");
     await page.getByLabel("Amount").fill("-3");
-    expect(await barriersOn(page)).toEqual([]);
+    expect(await accessibilityViolations(page)).toEqual([]);
     await otherClient.increment("stock", { bucket, by: 100 });
     await press("Add");
     await expectValue("137");
@@ -251,7 +251,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     for (const place of ["", "default/seen", "default/seen?pane=replicas", "users/?pane=changes"]) {
       await open(place);
       await page.getByRole("heading", { level: 1 }).waitFor({ state: "attached" });
-      const found = await barriersOn(page);
+      const found = await accessibilityViolations(page);
       expect([place, found]).toEqual([place, []]);
     }
   });

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { barriersOn, openBrowser } from "../../support/browser.ts";
+import { accessibilityViolations, openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 
@@ -24,7 +24,7 @@ test.skipIf(!needs("chromium"))(
     await press("Take");
     await page.getByText("Fencing token").waitFor();
     expect(await holder()).toBe("<b>ada</b>");
-    expect(await barriersOn(page)).toEqual([]);
+    expect(await accessibilityViolations(page)).toEqual([]);
 
     await press("Force release");
     await client.delete("job", { bucket });

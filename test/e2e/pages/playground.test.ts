@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { extname, join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { barriersOn, openBrowser } from "../../support/browser.ts";
+import { accessibilityViolations, openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { PROJECT } from "../../support/project.ts";
 
@@ -123,7 +123,7 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
     await page.goto(url);
     await page.getByRole("button", { name: "n2 stores nothing" }).press("Enter");
     await page.getByRole("button", { name: "Disconnect from n3" }).waitFor();
-    const found = await barriersOn(page);
+    const found = await accessibilityViolations(page);
     expect(found).toEqual([]);
   });
 });

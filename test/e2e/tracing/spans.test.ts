@@ -202,7 +202,7 @@ test("read repair is traced to the stale replica's fsync", async () => {
   await send(at("n1", `kv/default/${MARKER}-stale`), PUT);
   // The coordinator loses its hint, and anti-entropy is off, so only the read repairs the key.
   await cluster.node("n1").kill();
-  await cluster.mend();
+  await cluster.recoverNodes();
   const traceId = await send(at("n1", `kv/default/${MARKER}-stale?r=3`));
   await expectPaths(
     traceId,

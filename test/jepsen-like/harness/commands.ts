@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { summary } from "../../../src/checker/summary.ts";
 import { REPORT_FILE } from "../../../src/harness/report/write-report.ts";
 import { reportDeadRun, reportingDeath } from "./dead-run.ts";
-import { examine, lacking } from "./doctor.ts";
+import { checkRequirements, unmetRequirements } from "./doctor.ts";
 import { judge, readResults } from "./judge.ts";
 import type { Judged } from "./judge.ts";
 import { needsOf } from "./needs.ts";
@@ -14,9 +14,9 @@ import { runOnce } from "./run.ts";
 
 /** Performs one run, checks it and writes the report. @returns whether the verdict is `true`. */
 export async function runAndJudge(options: RunOptions, out: string): Promise<boolean> {
-  const doctor = examine();
+  const doctor = checkRequirements();
   const needs = needsOf(options, doctor);
-  const lacks = lacking(doctor, [...needs]);
+  const lacks = unmetRequirements(doctor, [...needs]);
   if (lacks.length > 0)
     throw new Error(`this machine cannot inject these faults: ${lacks.join("; ")}`);
   const began = new Date().toISOString();

@@ -16,8 +16,8 @@ import { WallClocks } from "../nemesis/wall-clocks.ts";
 import type { Need } from "../nemesis/fault.ts";
 import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
 import { addMember } from "./add-member.ts";
-import { DrawnReleases } from "./releases.ts";
-import { Passing } from "./passing.ts";
+import { ReleaseChooser } from "./releases.ts";
+import { CoordinatorChurn } from "./passing.ts";
 import { nodesOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
 
@@ -39,18 +39,18 @@ export interface Deployment extends AsyncDisposable {
   /** One for each node. */
   readonly endpoints: readonly Endpoint[];
   /** The endpoints that the run's clients use: the members, or the proxy in front of them. */
-  readonly asked: readonly Endpoint[];
+  readonly clientEndpoints: readonly Endpoint[];
   /**
    * Adds the extra node. Resolves when the members have accepted it, whether or not it has its data
    * yet.
    */
   readonly join: () => Promise<void>;
   /** Nodes that have not joined yet, and are therefore not ready. */
-  readonly outsiders: ReadonlySet<ClusterNode>;
+  readonly unjoinedNodes: ReadonlySet<ClusterNode>;
   /** Stops restarting the coordinator-only nodes. Resolves when they are ready. */
   readonly settle: () => Promise<void>;
   /** The releases that restarts have run; undefined if only the current one is used. */
-  readonly releases: DrawnReleases | undefined;
+  readonly releases: ReleaseChooser | undefined;
   /**
    * Whether, within a time limit, no join is in progress and all nodes are ready, connected and in
    * sync.
@@ -116,7 +116,7 @@ async function open(
   const all = Object.values(cluster.nodes);
   const nodes = all.slice(0, ids.length);
   const endpoints = nodes.map(({ id, url }) => endpointOf(id, url));
-  const passing = await Passing.start(all.slice(ids.length));
+  const passing = await CoordinatorChurn.start(all.slice(ids.length));
   closeWith(() => passing.stop());
   const asked = [
     ...endpoints.slice(0, members.length),
@@ -124,9 +124,9 @@ async function open(
   ];
   const joiners = nodes.slice(members.length);
   for (const node of joiners) node.start();
-  const outsiders = new Set(joiners);
+  const unjoinedNodes = new Set(joiners);
   const own = {
-    outsiders,
+    unjoinedNodes,
     releases,
     cluster,
     nodes,
@@ -138,23 +138,23 @@ async function open(
     async join() {
       for (const node of joiners) {
         await addMember(node, endpoints.slice(0, members.length));
-        outsiders.delete(node);
+        unjoinedNodes.delete(node);
       }
       if (options.through === "nodes") asked.push(...endpoints.slice(members.length));
     },
     isHealthy: (opts?: { withinMs?: number }) => isHealthy(nodes, endpoints, opts),
   };
-  if (options.through === "nodes") return { ...own, asked };
+  if (options.through === "nodes") return { ...own, clientEndpoints: asked };
   const upstreams = nodes.slice(0, options.nodes).map(({ url }) => new URL(url).host);
   const front = await startFront(NGINX, { upstreams });
   closeWith(() => front.stop());
-  return { ...own, asked: [endpointOf(undefined, front.url)] };
+  return { ...own, clientEndpoints: [endpointOf(undefined, front.url)] };
 }
 
-function drawnReleases(members: readonly string[], { seed, mutant }: RunOptions): DrawnReleases {
+function drawnReleases(members: readonly string[], { seed, mutant }: RunOptions): ReleaseChooser {
   const { main: former } = formerRelease();
   const options = { members, former, present: kvMain(mutant) };
-  return new DrawnReleases(options, new SeededRng(seed).fork("releases"));
+  return new ReleaseChooser(options, new SeededRng(seed).fork("releases"));
 }
 
 async function openLinks(

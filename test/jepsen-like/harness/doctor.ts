@@ -9,7 +9,7 @@ import { needsNetwork } from "../nemesis/network.ts";
  * For each requirement, why the machine does not meet it, or undefined if it does. Proxies are not
  * listed, because they work everywhere.
  */
-export type Examination = ReadonlyMap<Need, string | undefined>;
+export type RequirementReport = ReadonlyMap<Need, string | undefined>;
 
 const PROBES: readonly (readonly [need: Need, probe: () => boolean, lacks: string])[] = [
   ["namespaces", needsNetwork, "root, network namespaces, iproute2 and nftables"],
@@ -19,23 +19,26 @@ const PROBES: readonly (readonly [need: Need, probe: () => boolean, lacks: strin
 ];
 
 /** Probes the machine for what faults require, and leaves nothing behind. */
-export function examine(): Examination {
+export function checkRequirements(): RequirementReport {
   return new Map(PROBES.map(([need, probe, lacks]) => [need, probe() ? undefined : lacks]));
 }
 
 /** Describes which of these requirements the machine does not meet. */
-export function lacking(examination: Examination, needs: readonly Need[]): readonly string[] {
+export function unmetRequirements(
+  examination: RequirementReport,
+  needs: readonly Need[],
+): readonly string[] {
   return [...new Set(needs)].flatMap((need) => {
     const lacks = examination.get(need);
     return lacks === undefined ? [] : [`${need}: needs ${lacks}`];
   });
 }
 
-export function examineText(examination: Examination): string {
+export function requirementsText(examination: RequirementReport): string {
   const width = Math.max(...[...FAULTS.keys()].map(({ length }) => length));
   return [...FAULTS.values()]
     .map(({ name, doc, needs }) => {
-      const [lacks] = lacking(examination, needs);
+      const [lacks] = unmetRequirements(examination, needs);
       return `${lacks === undefined ? "yes" : "no "} ${name.padEnd(width)}  ${lacks ?? doc}`;
     })
     .join("\n");

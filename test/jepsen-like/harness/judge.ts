@@ -20,8 +20,8 @@ import type { ReportResults } from "../../../src/harness/report/write-report.ts"
 import { commandOf, nameOf, nodesOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
 import { TIMEOUT_MS } from "./run.ts";
-import type { FollowedRun } from "../workload/subscriber.ts";
-import type { RanRun, RecordedExit } from "./run.ts";
+import type { SubscriptionResult } from "../workload/subscriber.ts";
+import type { CompletedRun, RecordedExit } from "./run.ts";
 
 /**
  * The longest response time, in nanoseconds: the operation timeout plus an allowance for a busy
@@ -30,7 +30,7 @@ import type { RanRun, RecordedExit } from "./run.ts";
 const ANSWER_NS_MAX = (TIMEOUT_MS + 1_000) * 1_000_000;
 
 /** What a run knew when it ended. Everything else is read from its files. */
-export interface RunFacts extends RanRun {
+export interface RunFacts extends CompletedRun {
   readonly commit: string;
   readonly began: string;
 }
@@ -139,7 +139,7 @@ function recovery({ recovered, unread }: RunFacts): Finding {
 }
 
 /** A subscriber's copy must match the bucket once writes have stopped. */
-function followers({ told, wrong }: FollowedRun): Finding {
+function followers({ told, wrong }: SubscriptionResult): Finding {
   return {
     checker: "followers",
     verdict: wrong.length === 0 ? "true" : "false",

@@ -1,5 +1,5 @@
 import { runAndJudge } from "./commands.ts";
-import { examine, lacking } from "./doctor.ts";
+import { checkRequirements, unmetRequirements } from "./doctor.ts";
 import { commandOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
 import { needsOf } from "./needs.ts";
@@ -112,12 +112,12 @@ export async function runMatrix(
     shard = WHOLE,
   }: { readonly out: string; readonly seed: string; readonly shard?: Shard },
 ): Promise<boolean> {
-  const doctor = examine();
+  const doctor = checkRequirements();
   let passed = true;
   for (const [nth, row] of (MATRICES.get(name) ?? []).entries()) {
     if (nth % shard.count !== shard.index - 1) continue;
     const faults = row.faults.filter((fault) => {
-      const lacks = lacking(doctor, [...needsOf({ ...row, faults: [fault] }, doctor)]);
+      const lacks = unmetRequirements(doctor, [...needsOf({ ...row, faults: [fault] }, doctor)]);
       if (lacks.length > 0) console.log(`LEFT OUT: ${fault}: ${lacks.join("; ")}`);
       return lacks.length === 0;
     });

@@ -1,6 +1,6 @@
 import type { Fault, Need } from "../nemesis/fault.ts";
 import { FAULTS } from "../nemesis/faults.ts";
-import type { Examination } from "./doctor.ts";
+import type { RequirementReport } from "./doctor.ts";
 import type { RunOptions } from "./run-options.ts";
 
 /** Faults by their names. */
@@ -16,7 +16,7 @@ export function faultsNamed(names: readonly string[]): readonly Fault[] {
  */
 export function needsOf(
   { faults, links, releases, join }: Pick<RunOptions, "faults" | "links" | "releases" | "join">,
-  doctor: Examination,
+  doctor: RequirementReport,
 ): ReadonlySet<Need> {
   const needs = new Set(faultsNamed(faults).flatMap((fault) => fault.needs));
   if (links !== undefined) needs.add(links);

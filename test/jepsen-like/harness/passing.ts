@@ -4,7 +4,7 @@ import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 const STAYS_MS = 3_000;
 
 /** Coordinator-only nodes that are killed or stopped one at a time, and restarted. */
-export class Passing {
+export class CoordinatorChurn {
   readonly nodes: readonly ClusterNode[];
   readonly #over = new AbortController();
   readonly #working: Promise<void>;
@@ -14,10 +14,10 @@ export class Passing {
     this.#working = this.#work();
   }
 
-  static async start(nodes: readonly ClusterNode[]): Promise<Passing> {
+  static async start(nodes: readonly ClusterNode[]): Promise<CoordinatorChurn> {
     for (const node of nodes) node.start();
     await Promise.all(nodes.map((node) => node.waitReady()));
-    return new Passing(nodes);
+    return new CoordinatorChurn(nodes);
   }
 
   /** Stops the restarts. Resolves when all nodes are ready. */

@@ -22,7 +22,7 @@ interface Starts {
  * cluster about to be upgraded. After that the choice is random, so nodes are upgraded and rolled
  * back in any order.
  */
-export class DrawnReleases {
+export class ReleaseChooser {
   /** Restarts that changed the release. */
   readonly changes = { upgrades: 0, downgrades: 0 };
   readonly #options: ReleasesOptions;

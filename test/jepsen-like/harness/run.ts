@@ -11,8 +11,8 @@ import type { QuiescentPeriod } from "../../../src/checker/guarantees/liveness.t
 import { createBucket, storeOf } from "../../../src/harness/drivers/quorate.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
-import { Follower } from "../workload/subscriber.ts";
-import type { FollowedRun } from "../workload/subscriber.ts";
+import { Subscriber } from "../workload/subscriber.ts";
+import type { SubscriptionResult } from "../workload/subscriber.ts";
 import { WORKLOADS } from "../../../src/harness/workload/workloads.ts";
 import { deploy } from "./deployment.ts";
 import type { Deployment } from "./deployment.ts";
@@ -48,7 +48,7 @@ export interface RecordedExit {
 }
 
 /** What is known of a run beyond what is in its files. */
-export interface RanRun {
+export interface CompletedRun {
   /** Whether the cluster recovered unaided after the faults ended. */
   readonly recovered: boolean;
   /**
@@ -61,7 +61,7 @@ export interface RanRun {
   /** Restarts that changed a node's release; null if all nodes ran the current one. */
   readonly changes: { readonly upgrades: number; readonly downgrades: number } | null;
   /** undefined if the run had no subscriber, or the cluster did not recover. */
-  readonly followed?: FollowedRun | undefined;
+  readonly followed?: SubscriptionResult | undefined;
 }
 
 /**
@@ -74,7 +74,7 @@ export async function runOnce(
   options: RunOptions,
   needs: ReadonlySet<Need>,
   folder: string,
-): Promise<RanRun> {
+): Promise<CompletedRun> {
   const workload = WORKLOADS.get(options.workload);
   if (workload === undefined) throw new Error(`there is no workload '${options.workload}'`);
   mkdirSync(folder, { recursive: true });
@@ -102,21 +102,21 @@ export async function runOnce(
     { timeoutMs: TIMEOUT_MS },
     {
       recorder,
-      store: storeOf(created, deployment.asked),
+      store: storeOf(created, deployment.clientEndpoints),
       rng: rng.fork("load"),
     },
   );
   using follower =
     options.follow === true
-      ? new Follower({ bucket, endpoints: deployment.asked, rng: rng.fork("follower") })
+      ? new Subscriber({ bucket, endpoints: deployment.clientEndpoints, rng: rng.fork("follower") })
       : undefined;
-  const isSound = (): Promise<boolean> =>
+  const verifyAndRepair = (): Promise<boolean> =>
     vouchesForAll(() =>
       workload.mode === "strong"
         ? explainAll(endpoints, { bucket, keys: recorder.written })
         : listAll(endpoints, { bucket, r: n }),
     );
-  const context = { ...deployment, isSound, rng: rng.fork("nemesis"), w };
+  const context = { ...deployment, verifyAndRepair, rng: rng.fork("nemesis"), w };
   const nemesis = new Nemesis(faultsNamed(options.faults), context, { recorder, folder });
   const joined = joinLater(deployment, options);
   let recovered = false;
@@ -192,7 +192,7 @@ async function explainAll(
 function recordExits(nodes: Deployment["nodes"], recorder: Recorder): readonly RecordedExit[] {
   const exits: RecordedExit[] = [];
   for (const node of nodes) {
-    node.onEnd = ({ code, signal }, { expected }) => {
+    node.onExit = ({ code, signal }, { expected }) => {
       exits.push({ node: node.id, at: recorder.now(), how: signal ?? `code ${code}`, expected });
     };
   }

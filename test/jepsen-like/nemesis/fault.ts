@@ -15,7 +15,7 @@ export interface FaultContext {
   readonly cluster: Cluster;
   readonly nodes: readonly ClusterNode[];
   /** The nodes that have not joined yet, and are therefore not ready. */
-  readonly outsiders: ReadonlySet<ClusterNode>;
+  readonly unjoinedNodes: ReadonlySet<ClusterNode>;
   readonly rng: SeededRng;
   readonly links: Links | undefined;
   readonly clocks: WallClocks;
@@ -25,7 +25,7 @@ export interface FaultContext {
   /** Waits at most `withinMs` until every node is in sync. @returns whether that happened. */
   readonly isHealthy: (opts?: { readonly withinMs?: number }) => Promise<boolean>;
   /** Verifies every record on every disk, and waits until the corrupt ones are repaired. */
-  readonly isSound: () => Promise<boolean>;
+  readonly verifyAndRepair: () => Promise<boolean>;
 }
 
 export interface ActiveFault {

@@ -25,13 +25,13 @@ async function end(faults: readonly ActiveFault[], context: FaultContext): Promi
   for (const active of faults.toReversed()) await active.end();
   const down = new Set(faults.flatMap((active) => active.down ?? []));
   // A fault that corrupted a database restarts its node itself.
-  const intact = [...down].filter(({ mayEnd }) => !mayEnd);
+  const intact = [...down].filter(({ mayExit }) => !mayExit);
   await Promise.all(intact.map((node) => restart(node, context)));
   for (const active of faults) await active.recovered?.();
 }
 
-async function restart(node: ClusterNode, { outsiders }: FaultContext): Promise<void> {
-  if (!outsiders.has(node)) return node.restart();
+async function restart(node: ClusterNode, { unjoinedNodes }: FaultContext): Promise<void> {
+  if (!unjoinedNodes.has(node)) return node.restart();
   await node.stop();
   node.start();
 }

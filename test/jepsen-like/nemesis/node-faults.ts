@@ -99,13 +99,16 @@ async function onALostDisk(
  * abort on keys that are out of order. That would count as a second lost disk if another fault had
  * been injected meanwhile.
  */
-async function mendRot({ isHealthy, isSound }: FaultContext, node: ClusterNode): Promise<void> {
+async function mendRot(
+  { isHealthy, verifyAndRepair }: FaultContext,
+  node: ClusterNode,
+): Promise<void> {
   for (const salvage of ["false", "true"]) {
     await node.stop();
     node.start({ env: { KV_SALVAGE: salvage } });
     await using _supervisor = new Supervisor(node);
     await isHealthy();
-    node.mayEnd = salvage === "false" || !(await isSound());
+    node.mayExit = salvage === "false" || !(await verifyAndRepair());
   }
 }
 
@@ -177,7 +180,7 @@ export const NODE_FAULTS: readonly Fault[] = [
       });
       const [node] = fault.down ?? [];
       if (node === undefined) return fault;
-      node.mayEnd = true;
+      node.mayExit = true;
       return { ...fault, down: [], recovered: () => mendRot(context, node) };
     },
   },
@@ -222,7 +225,7 @@ export const NODE_FAULTS: readonly Fault[] = [
     needs: ["strace"],
     async begin(context) {
       const nodes = someNodes(context, "one").filter(({ running }) => running);
-      for (const node of nodes) node.expectEnd();
+      for (const node of nodes) node.expectExit();
       const failing = await Promise.all(nodes.map(({ pid }) => failFsyncs(pid)));
       return {
         what: `EIO: ${idsOf(nodes)}`,
@@ -265,7 +268,7 @@ export const NODE_FAULTS: readonly Fault[] = [
       await swapDirectories(one.data, other.data);
       for (const node of pair) {
         node.start();
-        node.expectEnd();
+        node.expectExit();
       }
       for (const node of pair) {
         if (await serves(node)) {

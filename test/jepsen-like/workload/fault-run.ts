@@ -159,7 +159,7 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
  * Asserts the limits on how much a fault may affect clients whose quorum does not need the faulty
  * node.
  */
-export function expectUnhurt(run: FaultRun): void {
+export function expectLimitedClientImpact(run: FaultRun): void {
   const { failed, broken, before, lastSecond, slow, slowOnceKnown } = run;
   expect(new Set(failed.map(({ kind, error }) => `${kind}: ${error}`))).toEqual(new Set());
   expect(broken).toEqual([]);

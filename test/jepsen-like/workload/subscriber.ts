@@ -15,7 +15,7 @@ const ANSWER_MS_MAX = 5_000;
 const TOLD_MS_MAX = 30_000;
 
 /** The result of subscribing to the run's bucket. */
-export interface FollowedRun {
+export interface SubscriptionResult {
   /** How often the subscriber switched to another node. */
   readonly moves: number;
   readonly told: number;
@@ -25,7 +25,7 @@ export interface FollowedRun {
   readonly wrong: readonly string[];
 }
 
-interface FollowerModules {
+interface SubscriberModules {
   readonly bucket: string;
   /** The nodes through which it subscribes. More may be added later. */
   readonly endpoints: readonly Endpoint[];
@@ -36,18 +36,18 @@ interface FollowerModules {
  * Maintains a copy of the run's bucket from the change feed, switching between nodes. It also
  * writes expiring values, which the workloads do not.
  */
-export class Follower implements Disposable {
-  readonly #modules: FollowerModules;
+export class Subscriber implements Disposable {
+  readonly #modules: SubscriberModules;
   readonly #ended = new AbortController();
   readonly #working: Promise<unknown>;
   readonly #copy = new Map<string, string>();
   #cursor: string | undefined;
   #at: Endpoint | undefined;
   #moves = 0;
-  #told = 0;
+  #deliveredCount = 0;
   #brief = 0;
 
-  constructor(modules: FollowerModules) {
+  constructor(modules: SubscriberModules) {
     this.#modules = modules;
     this.#working = Promise.all([this.#follow(), this.#writeBrief()]);
     // `end` reports a failure; until then the rejection must not count as unhandled.
@@ -55,7 +55,7 @@ export class Follower implements Disposable {
   }
 
   /** Compares the copy with the bucket. Call after all writes and faults have ended. */
-  async end(): Promise<FollowedRun> {
+  async end(): Promise<SubscriptionResult> {
     this.#ended.abort();
     await this.#working;
     let wrong: readonly string[] = [];
@@ -65,7 +65,7 @@ export class Follower implements Disposable {
       if (wrong.length === 0) break;
       await sleep(REFUSED_PAUSE_MS);
     }
-    return { moves: this.#moves, told: this.#told, brief: this.#brief, wrong };
+    return { moves: this.#moves, told: this.#deliveredCount, brief: this.#brief, wrong };
   }
 
   /** Without this, the subscriber would keep the process alive after a failed run. */
@@ -116,7 +116,7 @@ export class Follower implements Disposable {
 
   #take(changes: readonly ChangedValue[], cursor: string | undefined): void {
     for (const change of changes) {
-      this.#told += 1;
+      this.#deliveredCount += 1;
       const held = change.kind === "absent" ? undefined : heldBy(change);
       if (held === undefined) this.#copy.delete(nameOf(change));
       else this.#copy.set(nameOf(change), held);

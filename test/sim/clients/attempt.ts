@@ -21,7 +21,7 @@ import { weakestR } from "./weakest-r.ts";
  * A client gives up this long after the deadline if it has no response. The outcome is then
  * unknown.
  */
-export const PATIENCE_MS = 500;
+export const RESPONSE_GRACE_MS = 500;
 /**
  * A write takes less time than this, so a timestamp further ahead of the clock came from another
  * node.
@@ -140,14 +140,14 @@ export function attempt(
       world.operations.push(operation);
       resolve(operation);
     };
-    const giveUp = time.after(plan.timeoutMs + PATIENCE_MS, () => {
+    const giveUp = time.after(plan.timeoutMs + RESPONSE_GRACE_MS, () => {
       sometimes.note("a client got no response");
       if (machine.steadySince(begun)) {
         world.liveness.violation(
           plan.key,
           [],
           () =>
-            `${plan.kind} through ${machine.id}, called at ${call}, had no response ${PATIENCE_MS} ms after its deadline.`,
+            `${plan.kind} through ${machine.id}, called at ${call}, had no response ${RESPONSE_GRACE_MS} ms after its deadline.`,
         );
       }
       end("unknown", undefined);
@@ -233,7 +233,7 @@ function noteGuard(world: World, { key }: Plan, { message }: KvError): void {
 }
 
 async function perform(
-  { scenario, etags, forgotten, sometimes }: World,
+  { scenario, etags, collectedVersions: forgotten, sometimes }: World,
   {
     plan,
     operations,
@@ -257,7 +257,7 @@ async function perform(
       const seen = siblings.map(seenSibling);
       return { ...NOTHING_TOLD, context, siblings: seen, needed };
     }
-    const { version, expired } = forgotten.shown(plan.key, read);
+    const { version, expired } = forgotten.observedVersion(plan.key, read);
     const { stamp, expiresAt } = version ?? {};
     const shown = { identity: identityOf(version), stamp, expired };
     return {

@@ -6,7 +6,7 @@ import { addAmount, addElement, elementsIn, sumOf } from "./collection-value.ts"
 import { timeoutMs } from "./plans.ts";
 import { presentAfter } from "./conditions.ts";
 import type { Scenario } from "../scenario/scenario.ts";
-import { ELEMENTS_PER_SET, keepsCollectionsWhole } from "../scenario/workload-kind.ts";
+import { ELEMENTS_PER_SET, storesCollectionAsOneValue } from "../scenario/workload-kind.ts";
 
 /**
  * The maximum number of additions to a collection stored as a single value, because that value only
@@ -60,7 +60,7 @@ export class Collections {
 
   /** Each element of a set has a key of its own. */
   get #isByKey(): boolean {
-    return !keepsCollectionsWhole(this.#scenario);
+    return !storesCollectionAsOneValue(this.#scenario);
   }
 
   get #additionsMax(): number {

@@ -7,7 +7,7 @@ import { timestampOfEtag } from "../../../src/core/version/etag.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { Operations, WriteRequest, WriteResult } from "../../../src/ports/operations.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { PATIENCE_MS } from "../clients/attempt.ts";
+import { RESPONSE_GRACE_MS } from "../clients/attempt.ts";
 import { RETRY_MS_MAX } from "../scenario/coordination-scenario.ts";
 import { pickOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
@@ -162,11 +162,11 @@ export class Requests<A extends StrongAttempt> {
     let hasLeft = false;
     liveness.examine();
     return new Promise((resolve) => {
-      const giveUp = time.after(timeoutMs + PATIENCE_MS, () => {
+      const giveUp = time.after(timeoutMs + RESPONSE_GRACE_MS, () => {
         hasLeft = true;
         sometimes.note("a client got no response");
         if (machine.steadySince(begun)) {
-          const sentence = `${asked.kind} through ${machine.id}, called at ${begun}, had no response ${PATIENCE_MS} ms after its deadline.`;
+          const sentence = `${asked.kind} through ${machine.id}, called at ${begun}, had no response ${RESPONSE_GRACE_MS} ms after its deadline.`;
           liveness.violation(asked.key, [], () => sentence);
         }
         resolve(undefined);

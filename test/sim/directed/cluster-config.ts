@@ -20,7 +20,7 @@ const SETTLED_MS = 15_000;
  * Schedules in which a majority changes the cluster configuration while the others are dead or
  * partitioned.
  */
-export const DOCUMENTS: readonly Schedule[] = [
+export const CONFIG_CHANGES: readonly Schedule[] = [
   {
     name: "a change that a majority accepted stays, though its proposer dies before anybody hears of it",
     catches: ["accepted-document-ignored", "vote-forgotten-at-restart"],
@@ -30,7 +30,7 @@ export const DOCUMENTS: readonly Schedule[] = [
       await decideUnheard(stage);
       b.kill();
       await cluster.run(b.start());
-      const after = await insist(stage, c, { ttlSeconds: 7 });
+      const after = await retryBucketChange(stage, c, { ttlSeconds: 7 });
       stage.expect(rOf(after) === 3, "B has accepted R=3, so C's change comes on top of it.");
       await cluster.run(a.start());
       await expectOneDocument(stage);
@@ -50,7 +50,7 @@ export const DOCUMENTS: readonly Schedule[] = [
       const early = await changed(stage, c, { ttlSeconds: 7 });
       stage.expect(early === undefined, "Only A knows what it has decided with B.");
       await cluster.run(a.start());
-      await insist(stage, c, { ttlSeconds: 7 });
+      await retryBucketChange(stage, c, { ttlSeconds: 7 });
       stage.expect(rOf(c.clusterConfig) === 3, "R=3 was decided.");
       await expectOneDocument(stage);
       return stage.end();
@@ -65,7 +65,7 @@ export const DOCUMENTS: readonly Schedule[] = [
       cluster.cut([a], [b, c]);
       const alone = await changed(stage, a, { ttlSeconds: 7 });
       stage.expect(alone === undefined, "A majority has to accept a change.");
-      await insist(stage, b, { r: 3 });
+      await retryBucketChange(stage, b, { r: 3 });
       cluster.heal([a], [b, c]);
       await expectOneDocument(stage);
       return stage.end();
@@ -79,8 +79,8 @@ export const DOCUMENTS: readonly Schedule[] = [
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "old"));
       cluster.cut([a], [b, c]);
-      await insist(stage, b, { r: 2 });
-      await insist(stage, b, { w: 2 });
+      await retryBucketChange(stage, b, { r: 2 });
+      await retryBucketChange(stage, b, { w: 2 });
       const written = await cluster.run(stage.put(c, key, "new"));
       stage.expect(written.outcome === "ok", "B and C are enough by now.");
       await stage.advance(1);
@@ -131,7 +131,7 @@ async function changed(
   }
 }
 
-export async function insist(
+export async function retryBucketChange(
   stage: Stage,
   node: VirtualNode,
   given: Partial<BucketProperties>,

@@ -1,5 +1,5 @@
-import { insist, openWithVoters } from "./cluster-config.ts";
-import { deleteAndForget, expectGone, SOON } from "./tombstone-gc.ts";
+import { retryBucketChange, openWithVoters } from "./cluster-config.ts";
+import { deleteAndCollect, expectGone, FAST_GC } from "./tombstone-gc.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 
@@ -14,7 +14,7 @@ export const COORDINATORS: readonly Schedule[] = [
     name: "what a coordinator writes back late does not revive what was deleted and forgotten",
     catches: ["coordinator-revives-the-forgotten"],
     play: async () => {
-      const stage = await Stage.open({ options: SOON });
+      const stage = await Stage.open({ options: FAST_GC });
       const { cluster, b, c, key } = stage;
       const d = await cluster.coordinator();
       cluster.cut([b], [c]);
@@ -23,7 +23,7 @@ export const COORDINATORS: readonly Schedule[] = [
       const read = stage.get(d, key, { r: 3, timeoutMs: 2_000 });
       await stage.until(() => late.count > 0, "D has read the value, and C lacks it.");
       cluster.heal([b], [c]);
-      await deleteAndForget(stage);
+      await deleteAndCollect(stage);
       await cluster.run(read);
       late.release();
       await stage.advance(1_000);
@@ -40,8 +40,8 @@ export const COORDINATORS: readonly Schedule[] = [
       const d = await cluster.coordinator();
       await cluster.run(stage.put(b, key, "old"));
       stage.hold({ kind: ["attend", "document"], from: d.id });
-      await insist(stage, b, { r: 2 });
-      await insist(stage, b, { w: 2 });
+      await retryBucketChange(stage, b, { r: 2 });
+      await retryBucketChange(stage, b, { w: 2 });
       stage.hold({ kind: "write", from: b.id, to: a.id }).drop();
       const written = await cluster.run(stage.put(b, key, "new"));
       stage.expect(written.outcome === "ok", "B and C are enough by now.");
@@ -67,12 +67,12 @@ export const COORDINATORS: readonly Schedule[] = [
       cluster.cut([a], [b, c]);
       await cluster.run(a.start());
       await stage.advance(BELIEVED_MS);
-      stage.expect(d.sees(a) && d.sees(c), "D reaches two of three members.");
+      stage.expect(d.isConnectedTo(a) && d.isConnectedTo(c), "D reaches two of three members.");
       await cluster.run(stage.get(d, key, { timeoutMs: 500 }));
       cluster.heal([a], [b, c]);
       await cluster.run(b.start());
-      await cluster.connected();
-      await cluster.whole();
+      await cluster.untilConnected();
+      await cluster.untilInSync();
       return stage.end();
     },
   },

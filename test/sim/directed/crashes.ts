@@ -20,7 +20,7 @@ export const CRASHES: readonly Schedule[] = [
       x.losePower();
       x.wallOffsetMs -= 3_600_000;
       await cluster.run(x.start());
-      await cluster.connected();
+      await cluster.untilConnected();
       toOthers.release();
       const toA = stage.hold({ kind: "write", leg: "request", to: a.id });
       const fromA = stage.hold({ kind: "learn", to: a.id });
@@ -54,7 +54,7 @@ export const CRASHES: readonly Schedule[] = [
         node.kill();
         await cluster.run(node.start());
       }
-      await cluster.connected();
+      await cluster.untilConnected();
       await cluster.run(stage.get(b, key));
       stage.expect(
         valueIn(await cluster.run(stage.get(c, key))) === "2",
@@ -92,7 +92,7 @@ export const CRASHES: readonly Schedule[] = [
       const found = await cluster.run(stage.get(b, key));
       stage.expect(valueIn(found) === "3", "Both nodes acknowledged it and lost nothing since.");
       await cluster.run(a.start());
-      await cluster.connected();
+      await cluster.untilConnected();
       return stage.end();
     },
   },

@@ -5,7 +5,7 @@ import type { PeerRequest } from "../../../src/core/messages/request.ts";
 import type { Arrival, Message } from "../../../src/testing/in-process-network.ts";
 
 /** Which messages to hold back. A field that is left out matches any. */
-export interface Which {
+export interface MessageFilter {
   readonly kind: PeerRequest["kind"] | readonly PeerRequest["kind"][];
   /** For cluster configuration messages: the protocol step. */
   readonly ask?: ConfigRequest["ask"];
@@ -17,11 +17,11 @@ export interface Which {
 
 /** Messages that a schedule holds back until it releases or drops them. */
 export class Hold {
-  readonly #which: Which;
+  readonly #which: MessageFilter;
   readonly #letGo: (() => void)[] = [];
   #state: "holding" | "letting go" | "dropping" = "holding";
 
-  constructor(which: Which) {
+  constructor(which: MessageFilter) {
     this.#which = which;
   }
 
@@ -31,7 +31,7 @@ export class Hold {
   }
 
   /** undefined if this hold does not affect the message. */
-  fateOf(message: Message): readonly Arrival[] | undefined {
+  arrivalsOf(message: Message): readonly Arrival[] | undefined {
     if (this.#state === "letting go" || !this.#matches(message)) return undefined;
     if (this.#state === "dropping") return [];
     return [

@@ -33,7 +33,7 @@ export const LAYOUTS: readonly Schedule[] = [
       repairs.drop();
       stage.expect(joining.clusterConfig.layout.transfer !== undefined, "All this was in time.");
       heartbeats.release();
-      await cluster.steady();
+      await cluster.untilRebalanced();
       stage.hold({ kind: ["read", "digest"], leg: "request", to: one.id }).drop();
       await cluster.run(stage.get(joining, key));
       return stage.end();
@@ -54,7 +54,7 @@ export const LAYOUTS: readonly Schedule[] = [
       writes.drop();
       stage.expect(joining.clusterConfig.layout.transfer !== undefined, "All this was in time.");
       heartbeats.release();
-      await cluster.steady();
+      await cluster.untilRebalanced();
       stage.hold({ kind: ["read", "digest"], leg: "request", to: joining.id }).drop();
       await cluster.run(stage.get(one, key));
       return stage.end();
@@ -105,7 +105,7 @@ export const LAYOUTS: readonly Schedule[] = [
       const zones = ["one", "two", "two", "three"].map(parseZone);
       const members = clusterConfig.layout.members.map((it, i) => ({ ...it, zone: zones[i] }));
       const { number } = clusterConfig.layout.epoch;
-      d.toldDocument = { ...clusterConfig, layout: new Layout({ number, members }) };
+      d.initialConfig = { ...clusterConfig, layout: new Layout({ number, members }) };
       d.kill();
       // Otherwise its data directory would reject the different zones.
       await cluster.run(d.start({ acceptDataLoss: true }));

@@ -20,12 +20,12 @@ async function putWithoutC(stage: Stage, value: string): Promise<void> {
  */
 async function expectCopied(stage: Stage, value: string): Promise<void> {
   const { cluster, a, b, c, key } = stage;
-  await cluster.connected();
+  await cluster.untilConnected();
   await stage.until(() => a.isInSync, "It is copied from both others.");
   cluster.cut([b], [a, c]);
   stage.expect(valueIn(await cluster.run(stage.get(c, key))) === value, "A has it again.");
   cluster.heal([b], [a, c]);
-  await cluster.connected();
+  await cluster.untilConnected();
 }
 
 /** Schedules in which a data directory or a record has lost writes that its node acknowledged. */
@@ -43,12 +43,12 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       // With B partitioned, A has one source, but must copy from both.
       cluster.cut([b], [a, c]);
       await cluster.run(a.start());
-      await cluster.time.runUntil(() => a.sees(c) && c.sees(a));
+      await cluster.time.runUntil(() => a.isConnectedTo(c) && c.isConnectedTo(a));
       await stage.advance(2_000);
       const told = await cluster.run(stage.get(c, key));
       stage.expect(told.outcome !== "ok", "Of those who answer nobody has to know of 2.");
       cluster.heal([b], [a, c]);
-      await cluster.connected();
+      await cluster.untilConnected();
       await stage.until(() => a.isInSync, "Everybody is there, so A becomes whole by itself.");
       stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "2 is found.");
       return stage.end();
@@ -131,7 +131,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       const read = await cluster.run(stage.get(a, key));
       stage.expect(read.outcome !== "ok", "B vouches for nothing, and A alone is no quorum.");
       cluster.heal([c], [a, b]);
-      await cluster.connected();
+      await cluster.untilConnected();
       stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "newer", "C has it.");
       await stage.advance(40_000);
       return stage.end();
@@ -159,7 +159,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       stage.expect(told.outcome !== "ok", "C may know that A lacks something, and does.");
       cluster.network.heal(c.id, a.id);
       cluster.heal([b], [a, c]);
-      await cluster.connected();
+      await cluster.untilConnected();
       await stage.until(() => a.isInSync, "It is copied from both others.");
       stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "2", "2 is found.");
       return stage.end();
@@ -180,7 +180,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       const writing = stage.put(b, key, "2");
       await stage.until(() => a.record(key)?.version.writeId === "2", "A has 2 and says so.");
       await stage.advance(10);
-      a.rot(key);
+      a.corruptRecord(key);
       await cluster.run(stage.get(c, key, { r: 3, timeoutMs: 300 }));
       const told = await cluster.run(writing);
       stage.expect(told.outcome === "ok", "A had acknowledged it, and now B has.");
@@ -190,7 +190,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       const read = await cluster.run(stage.get(c, key));
       stage.expect(read.outcome !== "ok", "A vouches for nothing, and C alone is no quorum.");
       cluster.heal([b], [a, c]);
-      await cluster.connected();
+      await cluster.untilConnected();
       stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "2 is found.");
       await stage.advance(40_000);
       return stage.end();
@@ -205,14 +205,14 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
       await putWithoutC(stage, "2");
       await stage.advance(100);
-      a.rot(key);
+      a.corruptRecord(key);
       cluster.cut([b], [a, c]);
       await cluster.run(stage.get(a, key, { r: 1, timeoutMs: 300 }));
       await stage.advance(5_000);
       const read = await cluster.run(stage.get(c, key));
       stage.expect(read.outcome !== "ok", "C alone does not know what A had acknowledged.");
       cluster.heal([b], [a, c]);
-      await cluster.connected();
+      await cluster.untilConnected();
       stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "B knows it.");
       await stage.advance(10_000);
       return stage.end();

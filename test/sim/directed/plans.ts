@@ -7,7 +7,7 @@ import { additionOf, clusterConfigOf } from "../../../src/simulation/founders.ts
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { addressOf } from "../../support/virtual/virtual-node.ts";
 import { openWithVoters } from "./cluster-config.ts";
-import type { Which } from "./hold.ts";
+import type { MessageFilter } from "./hold.ts";
 import type { Schedule } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
 
@@ -27,7 +27,10 @@ export const PLANS: readonly Schedule[] = [
       await cluster.run(stage.put(a, key, "1"));
       writes.drop();
       await make(stage, a, { sizes: new Map([[DEFAULT_BUCKET, { n: 2 }]]) });
-      stage.expect(cluster.holders(key).join() === [b.id, c.id].join(), "A has left the replicas.");
+      stage.expect(
+        cluster.replicaIdsOf(key).join() === [b.id, c.id].join(),
+        "A has left the replicas.",
+      );
       await cluster.run(stage.get(b, key));
       return stage.end();
     },
@@ -42,7 +45,7 @@ export const PLANS: readonly Schedule[] = [
       c.kill();
       await make(stage, a, { dead: [c.id] });
       await cluster.run(stage.get(b, key));
-      stage.expect(!cluster.holders(key).includes(c.id), "Another member holds it now.");
+      stage.expect(!cluster.replicaIdsOf(key).includes(c.id), "Another member holds it now.");
       return stage.end();
     },
   },
@@ -83,7 +86,7 @@ export const DRAINS: readonly Schedule[] = [
     play: async () => {
       const stage = await openWithVoters({ nodes: 4 });
       const writer = stage.cluster.node(4);
-      const silence: Which = { kind: ["heartbeat", "document"], from: writer.id };
+      const silence: MessageFilter = { kind: ["heartbeat", "document"], from: writer.id };
       return writeAcrossJoin(stage, { writer, silence });
     },
   },
@@ -115,7 +118,7 @@ interface Circumstances {
   /** Coordinates the write, and is no replica of its key. */
   readonly writer: VirtualNode;
   /** Held back while the write is delayed. */
-  readonly silence?: Which;
+  readonly silence?: MessageFilter;
   /** The writer leaves the cluster before the other node joins. */
   readonly isLeaving?: boolean;
 }
@@ -149,7 +152,7 @@ async function writeAcrossJoin(
   stage.expect(isLeaving || outcome === "ok", "The write is in time, and succeeds.");
   if (isLeaving) writer.kill();
   await stage.advance(1);
-  await cluster.steady();
+  await cluster.untilRebalanced();
   const reads = stage.hold({ kind: ["read", "digest"], leg: "request", to: reached });
   await cluster.run(stage.get(joining, key));
   reads.release();

@@ -2,10 +2,10 @@ import type { Finding } from "../../../src/checker/history.ts";
 import { REPAIR } from "../../../src/core/version/strong/condition.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
-import { expectGone, SOON } from "./tombstone-gc.ts";
+import { expectGone, FAST_GC } from "./tombstone-gc.ts";
 
 function open(nodes = 3): Promise<Stage> {
-  const options = { ...SOON, recordCacheBytes: 0 };
+  const options = { ...FAST_GC, recordCacheBytes: 0 };
   return Stage.open({ nodes, bucket: { mode: "strong", r: 2, w: 2 }, options });
 }
 
@@ -54,7 +54,7 @@ export const REGISTER_GC: readonly Schedule[] = [
       await stage.advance(100);
       stage.expect((await cluster.run(stage.delete(d, key))).outcome === "ok", "B decides.");
       cluster.heal([d], [a]);
-      await cluster.connected();
+      await cluster.untilConnected();
       await untilCollected(stage);
       const late = await cluster.run(stage.replace(a, key, { value: "value", by: "late", stamp }));
       stage.expect(late.code === "condition-unmet", "The value is gone.");
@@ -79,7 +79,7 @@ export const REGISTER_GC: readonly Schedule[] = [
       c.kill();
       c.disk = c.disk.copy();
       await cluster.run(c.start());
-      await cluster.connected();
+      await cluster.untilConnected();
       await stage.advance(5_000);
       await untilCollected(stage);
       await expectGone(stage);

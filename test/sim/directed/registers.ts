@@ -21,8 +21,8 @@ async function playTwoThatFollow(
   // After a restart A has to ask for promises.
   a.kill();
   await cluster.run(a.start());
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
   const other = cluster.keyOf(a, c, b);
   // C persists its peers' positions now and will not do so again soon. That write would also fsync
   // its promise.
@@ -46,7 +46,7 @@ async function playTwoThatFollow(
   a.disk.pause = () => Promise.resolve();
   stage.expect((await cluster.run(byA)).code === "condition-unmet", "A comes too late.");
   cluster.heal([a], [b]);
-  await cluster.connected();
+  await cluster.untilConnected();
   return stage.end();
 }
 
@@ -65,7 +65,10 @@ export const REGISTERS: readonly Schedule[] = [
         const { cluster, a, b, c } = stage;
         c.losePower();
         await cluster.run(c.start());
-        await stage.until(() => a.sees(c) && b.sees(c) && c.isInSync, "C is back.");
+        await stage.until(
+          () => a.isConnectedTo(c) && b.isConnectedTo(c) && c.isInSync,
+          "C is back.",
+        );
         await stage.advance(2_500);
       }),
   },
@@ -85,13 +88,13 @@ export const REGISTERS: readonly Schedule[] = [
       c.disk = new MemoryDisk();
       await cluster.run(c.start());
       cluster.heal([b], [c]);
-      await stage.until(() => b.sees(c) && c.sees(b), "B and C see each other.");
+      await stage.until(() => b.isConnectedTo(c) && c.isConnectedTo(b), "B and C see each other.");
       await stage.advance(3_000);
       const third = stage.replace(b, key, { value: "first", by: "third", stamp });
       stage.expect((await cluster.run(third)).outcome !== "ok", "B does not know of the second.");
       cluster.heal([a], [b, c]);
-      await cluster.connected();
-      await cluster.whole();
+      await cluster.untilConnected();
+      await cluster.untilInSync();
       return stage.end();
     },
   },

@@ -1,7 +1,7 @@
-import { copyTrees, wrongTrees } from "../../support/virtual/stored-trees.ts";
+import { copyTrees, inconsistentTrees } from "../../support/virtual/stored-trees.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
-import { expectGone, SOON } from "./tombstone-gc.ts";
+import { expectGone, FAST_GC } from "./tombstone-gc.ts";
 
 /** Schedules in which replicas disagree, and a read must repair them before it returns. */
 export const REPAIR: readonly Schedule[] = [
@@ -98,7 +98,7 @@ export const TREES: readonly Schedule[] = [
       a.losePower();
       await cluster.run(a.start());
       await stage.advance(5_000);
-      stage.expect((await wrongTrees(a.disk)).length === 0, "A's trees match its records.");
+      stage.expect((await inconsistentTrees(a.disk)).length === 0, "A's trees match its records.");
       return stage.end();
     },
   },
@@ -106,7 +106,7 @@ export const TREES: readonly Schedule[] = [
     name: "a replica whose tree wrongly includes a tombstone gets it before it is collected",
     catches: ["tombstone-collected-on-equal-trees"],
     play: async () => {
-      const stage = await Stage.open({ options: SOON });
+      const stage = await Stage.open({ options: FAST_GC });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "value", { w: 3 }));
       a.kill();

@@ -1,9 +1,9 @@
 import { CLOCKS } from "./clocks.ts";
 import { COORDINATORS } from "./coordinators.ts";
 import { CRASHES } from "./crashes.ts";
-import { DOCUMENTS } from "./cluster-config.ts";
-import { FOLLOWERS } from "./subscribers.ts";
-import { FORGETTING } from "./tombstone-gc.ts";
+import { CONFIG_CHANGES } from "./cluster-config.ts";
+import { SUBSCRIBERS } from "./subscribers.ts";
+import { TOMBSTONE_GC } from "./tombstone-gc.ts";
 import { LATE } from "./late.ts";
 import { LAYOUTS } from "./layouts.ts";
 import { LOST_DIRECTORIES } from "./lost-directories.ts";
@@ -23,12 +23,12 @@ export const SCHEDULES: readonly Schedule[] = [
   ...CRASHES,
   ...CLOCKS,
   ...LAYOUTS,
-  ...DOCUMENTS,
+  ...CONFIG_CHANGES,
   ...PLANS,
   ...DRAINS,
   ...LOST_DIRECTORIES,
-  ...FORGETTING,
-  ...FOLLOWERS,
+  ...TOMBSTONE_GC,
+  ...SUBSCRIBERS,
   ...COORDINATORS,
   ...SIBLINGS,
   ...REGISTERS,

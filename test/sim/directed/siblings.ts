@@ -33,8 +33,8 @@ async function mintAndForget(stage: Stage, value: string): Promise<void> {
   a.losePower(() => 0);
   a.disk.pause = () => Promise.resolve();
   await cluster.run(a.start());
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
   stage.expect(a.siblings(key) === undefined, "A does not.");
 }
 
@@ -87,15 +87,15 @@ export const SIBLINGS: readonly Schedule[] = [
     play: async () => {
       const stage = await open(BESIDE, { options: { recordCacheBytes: 0 } });
       const { cluster, a, b, c, key } = stage;
-      const usual = cluster.fate;
-      cluster.fate = (message) => {
+      const usual = cluster.deliveryPolicy;
+      cluster.deliveryPolicy = (message) => {
         // By then A's own copy is on its way to the disk, where the record that it supersedes is read first.
         if (cluster.requests.at(-1)?.kind === "write")
           a.disk.fail("getMany", { key: addressOf(key) });
         return usual(message);
       };
       const bob = await cluster.run(stage.put(a, key, "bob"));
-      cluster.fate = usual;
+      cluster.deliveryPolicy = usual;
       stage.expect(bob.outcome === "ok", "B and C acknowledge it.");
       await stage.advance(50);
       stage.expect(a.siblings(key) === undefined, "The disk of A has failed at it.");
@@ -126,7 +126,7 @@ export const SIBLINGS: readonly Schedule[] = [
       await cluster.run(stage.put(a, key, "bob"));
       for (const node of [a, b]) node.kill();
       for (const node of [a, b, c]) await cluster.run(node.start());
-      await cluster.connected();
+      await cluster.untilConnected();
       return stage.end();
     },
   },
@@ -329,7 +329,7 @@ export const SIBLINGS: readonly Schedule[] = [
         if (round === 4) cluster.cut([c], [a, b]);
         if (round === 8) {
           cluster.heal([c], [a, b]);
-          await cluster.connected();
+          await cluster.untilConnected();
         }
         await cluster.run(Promise.all(clients.map((client) => add(client, round))));
       }

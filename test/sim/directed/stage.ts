@@ -28,8 +28,8 @@ import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { seenSibling } from "../clients/attempt.ts";
 import { identityOf, isKnown } from "../../../src/harness/workload/identity.ts";
 import { Hold } from "./hold.ts";
-import type { Which } from "./hold.ts";
-import { fullBytes } from "../../support/virtual/full-bytes.ts";
+import type { MessageFilter } from "./hold.ts";
+import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 
 /** Longer than any operation may take: what has not happened by then never will. */
 const REST_MS = 10_000;
@@ -37,7 +37,7 @@ const REST_MS = 10_000;
 const PATIENT = { peerSilenceMs: 600_000 } as const;
 
 /** The result of an attempt: the outcome that its client saw, and the version. */
-export interface Told {
+export interface AttemptResult {
   readonly outcome: Operation["outcome"];
   readonly code: KvError["code"] | undefined;
   readonly stamp: number | undefined;
@@ -49,7 +49,7 @@ export interface Told {
   readonly siblings?: readonly SeenSibling[];
 }
 
-type Answered = Omit<Told, "outcome" | "code">;
+type Answered = Omit<AttemptResult, "outcome" | "code">;
 
 /**
  * The cluster on which a schedule runs. Any message can be held back, and every operation is
@@ -71,9 +71,9 @@ export class Stage {
     this.cluster = cluster;
     [this.a, this.b, this.c] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     this.key = cluster.keyOf(this.a, this.b, this.c);
-    cluster.fate = (message) => {
+    cluster.deliveryPolicy = (message) => {
       for (const hold of this.#holds) {
-        const fate = hold.fateOf(message);
+        const fate = hold.arrivalsOf(message);
         if (fate !== undefined) return fate;
       }
       return [LATENCY_MS];
@@ -86,7 +86,7 @@ export class Stage {
   }
 
   /** Holds back these messages from now on, overriding any earlier hold. */
-  hold(which: Which): Hold {
+  hold(which: MessageFilter): Hold {
     const hold = new Hold(which);
     this.#holds.unshift(hold);
     return hold;
@@ -110,7 +110,7 @@ export class Stage {
     key: string,
     value: string,
     request: Partial<WriteRequest> = {},
-  ): Promise<Told> {
+  ): Promise<AttemptResult> {
     const writeId = request.writeId ?? writeIdOf(value.replaceAll(" ", "-"));
     return this.#record({ ...request, kind: "put", key, version: value }, async () => {
       const { version, context } = await node.put(key, value, { ...request, writeId });
@@ -124,7 +124,7 @@ export class Stage {
     key: string,
     { value, by, stamp = 0 }: { value: string; by: string; stamp: number | undefined },
     request: Partial<WriteRequest> = {},
-  ): Promise<Told> {
+  ): Promise<AttemptResult> {
     const writeId = writeIdOf(value);
     const condition = { ifMatch: [etagOf({ stamp, writeId } as Version)] };
     const facts = { kind: "put", key, version: by, follows: { version: value, stamp } } as const;
@@ -135,7 +135,11 @@ export class Stage {
     });
   }
 
-  delete(node: VirtualNode, key: string, request: Partial<WriteRequest> = {}): Promise<Told> {
+  delete(
+    node: VirtualNode,
+    key: string,
+    request: Partial<WriteRequest> = {},
+  ): Promise<AttemptResult> {
     const writeId = request.writeId ?? writeIdOf(`delete-${this.#operations.length}`);
     const identity = identityOf({ writeId, content: undefined });
     return this.#record({ ...request, kind: "delete", key, version: identity }, async () => {
@@ -144,11 +148,11 @@ export class Stage {
     });
   }
 
-  get(node: VirtualNode, key: string, request: Partial<ReadRequest> = {}): Promise<Told> {
+  get(node: VirtualNode, key: string, request: Partial<ReadRequest> = {}): Promise<AttemptResult> {
     return this.#record({ kind: "get", key, version: undefined, r: request.r }, async () => {
       const read = await node.get(key, request);
       const { context, siblings } = read;
-      const { version, expired } = this.cluster.forgotten.shown(key, read);
+      const { version, expired } = this.cluster.collectedVersions.observedVersion(key, read);
       const seen = siblings.map(seenSibling);
       return { stamp: version?.stamp, version, expired, context, siblings: seen };
     });
@@ -207,7 +211,7 @@ export class Stage {
       follows?: Present;
     },
     perform: () => Promise<Answered>,
-  ): Promise<Told> {
+  ): Promise<AttemptResult> {
     const { kind, key, version, durability = "sync", context: sent, follows } = facts;
     this.#keys.add(key);
     const { n, r, w } = this.#bucket;
@@ -232,8 +236,8 @@ export class Stage {
     };
     const at = this.#operations.push(begun) - 1;
     const told = await perform().then(
-      (found): Told => ({ outcome: "ok", code: undefined, ...found }),
-      (error: unknown): Told => {
+      (found): AttemptResult => ({ outcome: "ok", code: undefined, ...found }),
+      (error: unknown): AttemptResult => {
         if (!(error instanceof KvError)) throw error;
         const { outcome, code, data } = error;
         return { outcome, code, stamp: data.stamp, version: undefined, expired: false };
@@ -250,7 +254,7 @@ export class Stage {
     return told;
   }
 
-  #causality(sent: string | undefined, told: Told | undefined): Causality | undefined {
+  #causality(sent: string | undefined, told: AttemptResult | undefined): Causality | undefined {
     if (!this.#keepsSiblings) return undefined;
     const { blindWrites, siblingsMax } = this.#bucket;
     const { context, siblings = [] } = told ?? {};
@@ -261,10 +265,12 @@ export class Stage {
     return this.cluster.nodes.map((node) => {
       const records = new Map<string, RecordState>();
       for (const key of this.#keys) {
-        if (!this.cluster.holders(key).includes(node.id)) continue;
+        if (!this.cluster.replicaIdsOf(key).includes(node.id)) continue;
         const state =
-          this.cluster.forgotten.state(addressOf(key), fullBytes(node.disk, addressOf(key))) ??
-          STATES[this.#bucket.mode](node, key);
+          this.cluster.collectedVersions.state(
+            addressOf(key),
+            fullRecordBytes(node.disk, addressOf(key)),
+          ) ?? STATES[this.#bucket.mode](node, key);
         if (state !== undefined) records.set(key, state);
       }
       return { node: node.id, records };
@@ -272,7 +278,7 @@ export class Stage {
   }
 }
 
-function registerRead({ version, stamp, expired }: Told): Partial<Operation> {
+function registerRead({ version, stamp, expired }: AttemptResult): Partial<Operation> {
   return { version: identityOf(version), stamp, expired };
 }
 
@@ -308,14 +314,14 @@ function siblingsState(node: VirtualNode, key: string): RecordState | undefined 
 }
 
 /** The sibling values that a get returned, sorted. */
-export function valuesIn({ siblings = [] }: Told): string {
+export function valuesIn({ siblings = [] }: AttemptResult): string {
   return siblings
     .map(({ version }) => version)
     .toSorted()
     .join();
 }
 
-export function valueIn({ version }: Told): string | undefined {
+export function valueIn({ version }: AttemptResult): string | undefined {
   const value = version?.content?.value;
   return value === undefined ? undefined : utf8Text(value);
 }

@@ -1,13 +1,13 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { hasCode } from "../../../src/core/errors.ts";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
-import { Copy } from "../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../support/virtual/copy.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
 /** Watermarks advance quickly, and tombstones are garbage-collected as early as allowed. */
-const SOON = {
+const FAST_GC = {
   antiEntropyKeysPerSecond: 100_000,
   antiEntropyEveryMs: 300,
   forgetAfterMs: 1_000,
@@ -16,12 +16,14 @@ const SOON = {
 
 interface Followed {
   readonly stage: Stage;
-  readonly copy: Copy;
+  readonly copy: FeedSubscriber;
 }
 
 /** A subscriber that has received the value "1", which all replicas store. */
-async function followed(antiEntropyEveryMs: number = SOON.antiEntropyEveryMs): Promise<Followed> {
-  const stage = await Stage.open({ options: { ...SOON, antiEntropyEveryMs } });
+async function followed(
+  antiEntropyEveryMs: number = FAST_GC.antiEntropyEveryMs,
+): Promise<Followed> {
+  const stage = await Stage.open({ options: { ...FAST_GC, antiEntropyEveryMs } });
   const { a, cluster, key } = stage;
   const on = {
     kind: "put",
@@ -30,7 +32,7 @@ async function followed(antiEntropyEveryMs: number = SOON.antiEntropyEveryMs): P
     expect: "any",
   } as const;
   await cluster.run(a.change(on));
-  const copy = new Copy(cluster);
+  const copy = new FeedSubscriber(cluster);
   await cluster.run(stage.put(a, key, "1", { w: 3 }));
   await stage.advance(10_000);
   await copy.follow([a]);
@@ -42,8 +44,8 @@ async function replaceDisk({ cluster }: Stage, node: VirtualNode): Promise<void>
   node.kill();
   node.disk = new MemoryDisk();
   await cluster.run(node.start());
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
 }
 
 /** A subscriber that is reported as caught up must have received the last write. */
@@ -62,7 +64,7 @@ async function expectTold(
 }
 
 /** Schedules in which a subscriber could permanently miss the last change of a key. */
-export const FOLLOWERS: readonly Schedule[] = [
+export const SUBSCRIBERS: readonly Schedule[] = [
   {
     name: "a position in a lost directory says nothing about the next one",
     catches: ["position-in-another-directory"],

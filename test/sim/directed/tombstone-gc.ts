@@ -4,7 +4,7 @@ import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
 /** Tombstones are garbage-collected as early as allowed. */
-export const SOON = {
+export const FAST_GC = {
   antiEntropyKeysPerSecond: 1_000_000,
   antiEntropyEveryMs: 300,
   forgetAfterMs: 500,
@@ -12,7 +12,7 @@ export const SOON = {
 } as const;
 
 /** Deletes the key and waits until every replica has garbage-collected the tombstone. */
-export async function deleteAndForget(stage: Stage): Promise<void> {
+export async function deleteAndCollect(stage: Stage): Promise<void> {
   const { cluster, c, key } = stage;
   await cluster.run(stage.delete(c, key, { w: 3 }));
   const isCollected = (): boolean =>
@@ -27,15 +27,15 @@ export async function expectGone(stage: Stage): Promise<void> {
 }
 
 /** Schedules in which an older version could be resurrected after tombstone garbage collection. */
-export const FORGETTING: readonly Schedule[] = [
+export const TOMBSTONE_GC: readonly Schedule[] = [
   {
     name: "a write by a clock that lags behind what was forgotten is stamped above it",
     catches: ["fence-not-learnt"],
     play: async () => {
-      const stage = await Stage.open({ options: SOON });
+      const stage = await Stage.open({ options: FAST_GC });
       const { cluster, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "value"));
-      await deleteAndForget(stage);
+      await deleteAndCollect(stage);
       c.clock.wallOffsetMs -= 3_600_000;
       const told = await cluster.run(stage.put(c, key, "anew"));
       stage.expect(told.outcome === "ok", "Nothing newer is known to anybody.");
@@ -47,17 +47,17 @@ export const FORGETTING: readonly Schedule[] = [
     name: "a directory from before a delete does not bring back what was deleted and forgotten",
     catches: ["copied-directory-keeps-the-forgotten"],
     play: async () => {
-      const stage = await Stage.open({ options: SOON });
+      const stage = await Stage.open({ options: FAST_GC });
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(b, key, "value", { w: 3 }));
       const older = a.disk.copy();
-      await deleteAndForget(stage);
+      await deleteAndCollect(stage);
       // By then the peers have received the data directory's position.
       await stage.advance(10_000);
       a.kill();
       a.disk = older;
       await cluster.run(a.start());
-      await cluster.connected();
+      await cluster.untilConnected();
       await stage.until(() => a.isInSync, "It is copied from the others.");
       await expectGone(stage);
       return stage.end();
@@ -67,11 +67,11 @@ export const FORGETTING: readonly Schedule[] = [
     name: "a replica that was copied itself still tells an older directory what was forgotten",
     catches: ["copied-directory-without-floor"],
     play: async () => {
-      const stage = await Stage.open({ options: SOON });
+      const stage = await Stage.open({ options: FAST_GC });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "value", { w: 3 }));
       const older = a.disk.copy();
-      await deleteAndForget(stage);
+      await deleteAndCollect(stage);
       // By then the peers have received the data directory's position.
       await stage.advance(10_000);
       for (const [node, disk] of [
@@ -105,7 +105,7 @@ export const FORGETTING: readonly Schedule[] = [
 async function losePowerAfterWatermark(
   watermark: "cluster" | "local",
 ): ReturnType<Schedule["play"]> {
-  const stage = await Stage.open({ options: SOON });
+  const stage = await Stage.open({ options: FAST_GC });
   const { cluster, a, b, c, key } = stage;
   await cluster.run(stage.put(b, key, "value", { w: 3 }));
   const stored = (): string | undefined => a.disk.get(addressOf(key))?.join();
@@ -121,7 +121,7 @@ async function losePowerAfterWatermark(
   await cluster.run(a.start());
   // A repair may hide the loss from clients while the peers still have the tombstone.
   stage.expect(stored() !== value, "The delete has survived the power loss.");
-  await cluster.connected();
+  await cluster.untilConnected();
   await stage.advance(5_000);
   await expectGone(stage);
   return stage.end();

@@ -1,7 +1,7 @@
 import type { NodeId } from "../../../src/core/ids.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
-import type { Strike } from "./nemesis.ts";
+import type { FaultContext } from "./nemesis.ts";
 import type { World } from "../world/world.ts";
 
 /** Longest time between two nodes that are clogged, or released, one after the other. */
@@ -10,7 +10,7 @@ const SWIZZLE_STEP_MS_MAX = 300;
 const FLAP_MS_MAX = 250;
 
 /** Clogs the machines in one random order and releases them in another. */
-export function swizzleClog({ world, rng }: Strike): void {
+export function swizzleClog({ world, rng }: FaultContext): void {
   const clogged = shuffled(world.machines, rng).slice(0, 1 + rng.below(world.machines.length));
   const unclogs = new Map<SupervisedMachine, () => void>();
   let atMs = 0;
@@ -54,7 +54,7 @@ function clog(world: World, { id }: SupervisedMachine): () => void {
   };
 }
 
-export function flap({ world, rng, machine, later }: Strike): void {
+export function flap({ world, rng, machine, later }: FaultContext): void {
   const { network, machines, sometimes, time } = world;
   const other = machines[rng.below(machines.length)];
   if (other === undefined || other === machine) return;

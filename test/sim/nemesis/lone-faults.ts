@@ -20,9 +20,9 @@ const SLOW_DISK_MS = 150;
 const SLOW_NODE_MS = 300;
 
 /** @returns a function that ends the fault. */
-type Strike = (world: World, machine: SupervisedMachine) => () => void;
+type FaultContext = (world: World, machine: SupervisedMachine) => () => void;
 
-const STRIKES: readonly (readonly [name: string, strike: Strike])[] = [
+const STRIKES: readonly (readonly [name: string, strike: FaultContext])[] = [
   ["killed", (_, machine) => (machine.kill(), () => machine.start())],
   ["paused", (_, machine) => (machine.pause(), () => machine.resume())],
   ["cut off", cutOff],
@@ -32,7 +32,7 @@ const STRIKES: readonly (readonly [name: string, strike: Strike])[] = [
   ["slow", slowNode],
 ];
 
-interface Struck {
+interface InjectedFault {
   readonly machine: SupervisedMachine;
   readonly name: string;
   readonly at: number;
@@ -42,10 +42,10 @@ interface Struck {
  * Injects faults into one node at a time, so that the others always have a quorum. Soon after each
  * fault begins, the other nodes must serve all of their clients.
  */
-export class LoneFaults {
+export class SingleNodeFaults {
   readonly #world: World;
   readonly #rng: SeededRng;
-  readonly #struck: Struck[] = [];
+  readonly #injected: InjectedFault[] = [];
   #over = false;
 
   constructor(world: World) {
@@ -58,7 +58,7 @@ export class LoneFaults {
   end(): void {
     this.#over = true;
     const { liveness, operations } = this.#world;
-    for (const { machine, name, at } of this.#struck) {
+    for (const { machine, name, at } of this.#injected) {
       const [from, until] = [at + NOTICED_MS, at + FAULT_MS];
       for (const operation of operations) {
         if (operation.node === machine.id) continue;
@@ -84,7 +84,7 @@ export class LoneFaults {
       if (this.#over || machine === undefined || name === undefined || strike === undefined) return;
       trace.note(time.now(), `${machine.id} is ${name}`);
       sometimes.note(`one node alone was ${name}`);
-      this.#struck.push({ machine, name, at: time.now() });
+      this.#injected.push({ machine, name, at: time.now() });
       const mend = strike(this.#world, machine);
       time.after(FAULT_MS, () => {
         mend();

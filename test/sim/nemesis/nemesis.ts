@@ -2,7 +2,7 @@ import type { NodeId } from "../../../src/core/ids.ts";
 import { VALUE_RANGE } from "../../../src/core/value-key.ts";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { directoryIdOn, remembersMore } from "../world/directory-entries.ts";
+import { directoryIdOn, hasLaterPosition } from "../world/directory-entries.ts";
 import { flap, swizzleClog } from "./link-faults.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import { isGuarded, pickOf } from "../scenario/scenario.ts";
@@ -120,7 +120,7 @@ export class Nemesis {
   }
 }
 
-export interface Strike {
+export interface FaultContext {
   readonly world: World;
   readonly rng: SeededRng;
   readonly machine: SupervisedMachine;
@@ -131,7 +131,7 @@ export interface Strike {
   readonly later: (action: () => void) => void;
 }
 
-const ACTIONS: Partial<Record<FaultKind, (strike: Strike) => void>> = {
+const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
   cut({ world, rng, later }) {
     const pairs = crossing(world, rng).flatMap(([a, b]) => [[a, b] as const, [b, a] as const]);
     for (const [a, b] of pairs) world.network.cut(a, b);
@@ -306,7 +306,7 @@ export function mayLoseADisk(
 }
 
 /** Rolls the disk back as soon as that is allowed, only while there are faults, and once in a run. */
-function rollBackLater(strike: Strike, older: MemoryDisk): void {
+function rollBackLater(strike: FaultContext, older: MemoryDisk): void {
   const { world, machine, later } = strike;
   later(() => {
     if (!world.has("rollback") || world.diskRolledBack) return;
@@ -324,7 +324,7 @@ function rollBackLater(strike: Strike, older: MemoryDisk): void {
 /** Peers notice a rollback only if each of them has recorded a later position than the older copy holds. */
 function isFoundOut({ machines }: World, machine: SupervisedMachine, older: MemoryDisk): boolean {
   const peers = machines.filter((other) => other !== machine && !other.isCoordinator);
-  return peers.every(({ disk }) => remembersMore(disk, machine.id, older));
+  return peers.every(({ disk }) => hasLaterPosition(disk, machine.id, older));
 }
 
 function exchangeDisks(world: World, one: SupervisedMachine, other: SupervisedMachine): void {

@@ -47,7 +47,7 @@ const NOTHING_TOLD: Told = { outcome: "unknown", clusterConfig: undefined };
  * satisfies R + W > N for every W that an earlier write may have used.
  */
 export class BucketOwner {
-  readonly asked: RequestedChange[] = [];
+  readonly requestedChanges: RequestedChange[] = [];
   readonly #world: World;
   readonly #rng: SeededRng;
   /** R of the bucket in use, according to the last response. */
@@ -133,12 +133,12 @@ export class BucketOwner {
     trace.note(call, `bucket ${JSON.stringify(change)}`);
     if (node === undefined) return NOTHING_TOLD;
     // Recorded in the history at the start, because the run may end before the response arrives.
-    const at = this.asked.push({ change, call, ...NOTHING_TOLD }) - 1;
+    const at = this.requestedChanges.push({ change, call, ...NOTHING_TOLD }) - 1;
     const late = this.#world.pause(ANSWER_MS_MAX).then(() => NOTHING_TOLD);
     const told = await Promise.race([responseTo(node.change(change)), late]);
     const { outcome, clusterConfig } = told;
     this.#world.sometimes.note(`a change of a bucket: ${told.code ?? outcome}`);
-    this.asked[at] = { change, call, outcome, clusterConfig };
+    this.requestedChanges[at] = { change, call, outcome, clusterConfig };
     if (isInUse(change)) this.#learn(change.given, told);
     return { ...told, by };
   }

@@ -44,12 +44,12 @@ export function drawMove(world: World, rng: SeededRng): ConfigChange | undefined
 
 /** @param dead members that are gone for good. All other machines join in their place. */
 export function withoutDead({ machines, now }: World, dead: readonly NodeId[]): PlanChange {
-  return { ...NO_PLAN, dead, join: strangersTo(now.members, machines).flatMap(memberOf) };
+  return { ...NO_PLAN, dead, join: joinCandidates(now.members, machines).flatMap(memberOf) };
 }
 
 function drawStep(world: World, rng: SeededRng): ConfigChange | undefined {
   const { machines, now, scenario } = world;
-  const joining = any(rng, strangersTo(now.members, machines));
+  const joining = any(rng, joinCandidates(now.members, machines));
   const leaving = now.members.length > scenario.n ? any(rng, now.members) : undefined;
   const changes = [
     joining && additionOf(joining),
@@ -72,7 +72,7 @@ function drawPlan(world: World, rng: SeededRng): PlanChange | undefined {
   const { machines, now, scenario } = world;
   const wants = (): boolean => rng.fraction() < PART_SHARE;
   const leaves = (): boolean => rng.fraction() < LEAVE_SHARE;
-  const join = strangersTo(now.members, machines).filter(wants).flatMap(memberOf);
+  const join = joinCandidates(now.members, machines).filter(wants).flatMap(memberOf);
   const n = now.clusterConfig.buckets.get(DEFAULT_BUCKET)?.n ?? scenario.n;
   const most = now.members.length + join.length;
   const wanted = (scenario.changesN === true && wants() ? drawN(rng, n, most) : undefined) ?? n;
@@ -110,7 +110,7 @@ function drawAdjustment(rng: SeededRng, id: NodeId): Adjustment {
 }
 
 /** Machines whose nodes could join. */
-export function strangersTo(
+export function joinCandidates(
   members: readonly SupervisedMachine[],
   machines: readonly SupervisedMachine[],
 ): readonly SupervisedMachine[] {

@@ -37,7 +37,7 @@ interface Query extends Pick<ListRequest, "limit" | "withValues"> {
  */
 export class RangeReaders {
   /** The attempts to create the bucket. */
-  readonly asked: RequestedChange[] = [];
+  readonly requestedChanges: RequestedChange[] = [];
   readonly #world: World;
   readonly #rng: SeededRng;
   readonly #evidence = new Evidence("range-reads");
@@ -84,7 +84,7 @@ export class RangeReaders {
     const given = { mode, n, r, w, partitionSegments: 2 } as const;
     await requestChange(
       { kind: "put", name: BUCKET, given, expect: "any" },
-      { world: this.#world, asked: this.asked, isOver: () => this.#isOver },
+      { world: this.#world, requestedChanges: this.requestedChanges, isOver: () => this.#isOver },
     );
     await Promise.all([
       ...Array.from({ length: WRITERS }, () => this.#repeat(() => this.#write())),

@@ -8,7 +8,7 @@ const RETRY_MS = 100;
 interface Requester {
   readonly world: World;
   /** Receives every attempt, for the history. */
-  readonly asked: RequestedChange[];
+  readonly requestedChanges: RequestedChange[];
   readonly isOver: () => boolean;
 }
 
@@ -19,7 +19,7 @@ interface Requester {
  */
 export async function requestChange(
   change: BucketChange,
-  { world, asked, isOver }: Requester,
+  { world, requestedChanges: asked, isOver }: Requester,
 ): Promise<boolean> {
   while (!isOver()) {
     const node = world.machines.find((it) => it.isServing)?.node;

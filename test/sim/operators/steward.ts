@@ -8,7 +8,7 @@ import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { mayLoseADisk } from "../nemesis/nemesis.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
-import { any, drawMove, strangersTo, withoutDead } from "./moves.ts";
+import { any, drawMove, joinCandidates, withoutDead } from "./moves.ts";
 
 /**
  * Longest time between two changes that the operator requests. Some deliberately come too early.
@@ -43,7 +43,7 @@ const BROKEN_SHARE = 0.4;
 const MENDED_SHARE = 0.3;
 
 /** An operator who keeps adding and removing nodes during faults. */
-export class Steward {
+export class MembershipOperator {
   readonly #world: World;
   readonly #rng: SeededRng;
   #over = false;
@@ -66,7 +66,7 @@ export class Steward {
   /** Stops making changes, and brings back the machines that were considered dead. */
   stop(): void {
     this.#over = true;
-    for (const machine of this.#world.machines) machine.mend();
+    for (const machine of this.#world.machines) machine.repair();
   }
 
   /** Waits for the last change to complete. */
@@ -123,7 +123,7 @@ export class Steward {
       if (machine.isBroken) {
         if (this.#rng.fraction() >= MENDED_SHARE) continue;
         sometimes.note("a node that was removed as dead came back");
-        machine.mend();
+        machine.repair();
       } else if (machine.hasLeft || machine.wasBroken) {
         sometimes.note("a node left");
         machine.replaceDisk();
@@ -143,7 +143,7 @@ export class Steward {
     const informed = now.members.filter((it) => !it.knowsOnlyPeerList);
     if (!informed.some((it) => it.isServing)) return;
     for (const machine of now.members.filter((it) => it.knowsOnlyPeerList)) {
-      const peers = this.#world.toldTo(machine).layout.others(machine.id);
+      const peers = this.#world.initialConfigOf(machine).layout.others(machine.id);
       if (informed.some(({ id }) => peers.includes(id))) continue;
       trace.note(time.now(), `peer list of ${machine.id} corrected`);
       machine.replaceDisk();
@@ -154,7 +154,7 @@ export class Steward {
     const { machines, now, sometimes } = this.#world;
     const broken = now.members.filter((it) => it.isBroken);
     if (broken.length > 0)
-      return this.#ask(
+      return this.#requestChange(
         withoutDead(
           this.#world,
           broken.map(({ id }) => id),
@@ -162,7 +162,7 @@ export class Steward {
       );
     const isDue = now.clusterConfig.voters !== undefined && this.#rng.fraction() < BROKEN_SHARE;
     if (!isDue || this.#holdsFaultsBack || !this.#mayBreak)
-      return this.#ask(drawMove(this.#world, this.#rng));
+      return this.#requestChange(drawMove(this.#world, this.#rng));
     sometimes.note("a machine failed permanently");
     any(
       this.#rng,
@@ -175,14 +175,14 @@ export class Steward {
    */
   get #mayBreak(): boolean {
     const { machines, now } = this.#world;
-    const others = now.members.length - 1 + strangersTo(now.members, machines).length;
+    const others = now.members.length - 1 + joinCandidates(now.members, machines).length;
     const most = Math.max(...[...now.clusterConfig.buckets.values()].map(({ n }) => n));
     return (
       now.clusterConfig.layout.transfer === undefined && others >= most && mayLoseADisk(this.#world)
     );
   }
 
-  #ask(change: ConfigChange | undefined): void {
+  #requestChange(change: ConfigChange | undefined): void {
     const { now, scenario, sometimes, trace, time } = this.#world;
     const asked = any(this.#rng, this.#ready(now.members))?.node;
     if (asked === undefined || change === undefined) return;

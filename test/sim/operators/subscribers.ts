@@ -6,7 +6,7 @@ import { hasCode, KvError } from "../../../src/core/errors.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import type { Change, ChangesResult, ReadResult } from "../../../src/ports/operations.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { whenThereIsRoom } from "../recovery/few-places.ts";
+import { retryIfOverloaded } from "../recovery/few-places.ts";
 import { HEAL_MS_MAX } from "../recovery/heal.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
@@ -25,7 +25,7 @@ const PAGES_MAX = 2_000;
 const ON = { kind: "put", name: DEFAULT_BUCKET, given: { changes: "on" }, expect: "any" } as const;
 
 /** A subscriber that maintains a copy of the bucket from the change feed, through any node. */
-class Follower {
+class Subscriber {
   /** The value of each key that has one. */
   readonly copy = new Map<string, string>();
   /** Changes that were delivered out of order. */
@@ -50,7 +50,7 @@ class Follower {
   }
 
   /** Sends one request to one of the nodes. @returns whether the subscriber is caught up */
-  async ask(): Promise<boolean> {
+  async poll(): Promise<boolean> {
     const { machines, sometimes } = this.#world;
     const ready = machines.filter((it) => it.isServing);
     const operations = ready[this.#rng.below(Math.max(1, ready.length))]?.operations;
@@ -114,13 +114,13 @@ interface Difference {
 }
 
 /** Subscribes to the bucket in use during faults, and verifies the copies at the end. */
-export class Followers {
+export class Subscribers {
   readonly #world: World;
   readonly #rng: SeededRng;
-  readonly #followers: readonly Follower[];
+  readonly #subscribers: readonly Subscriber[];
   readonly #evidence = new Evidence("followers");
   /** The change that turned the log on. */
-  readonly asked: RequestedChange[] = [];
+  readonly requestedChanges: RequestedChange[] = [];
   #over = false;
   #isOn = false;
   #working: Promise<unknown> = Promise.resolve();
@@ -129,13 +129,17 @@ export class Followers {
     this.#world = world;
     this.#rng = world.rng.fork("followers");
     const pauses = world.scenario.follows === true ? PAUSES_MS_MAX : [];
-    this.#followers = pauses.map(
-      (pauseMsMax, at) => new Follower(world, this.#rng.fork(`follower ${at}`), pauseMsMax),
+    this.#subscribers = pauses.map(
+      (pauseMsMax, at) => new Subscriber(world, this.#rng.fork(`follower ${at}`), pauseMsMax),
     );
     if (pauses.length === 0) return;
     const work = async (): Promise<void> => {
-      this.#isOn = await requestChange(ON, { world, asked: this.asked, isOver: () => this.#over });
-      await Promise.all(this.#followers.map((follower) => this.#follow(follower)));
+      this.#isOn = await requestChange(ON, {
+        world,
+        requestedChanges: this.requestedChanges,
+        isOver: () => this.#over,
+      });
+      await Promise.all(this.#subscribers.map((subscriber) => this.#follow(subscriber)));
     };
     this.#working = work().catch((error: unknown) => void world.bugs.push(error));
   }
@@ -143,30 +147,30 @@ export class Followers {
   /** Call after the clients have finished and the replicas have converged. */
   async end(): Promise<void> {
     this.#over = true;
-    if (this.#followers.length === 0) return;
+    if (this.#subscribers.length === 0) return;
     const { liveness, time } = this.#world;
     await time.settled(this.#working, { withinMs: HEAL_MS_MAX });
     if (!this.#isOn) return;
     await time.advance(await this.#expiresInMs());
     const until = time.now() + EXPIRED_MS_MAX;
-    for (const follower of this.#followers) {
+    for (const subscriber of this.#subscribers) {
       liveness.examine();
-      let hasEnded = await this.#hearOut(follower);
-      while (hasEnded && time.now() < until && (await this.#differing(follower)).length > 0) {
+      let hasEnded = await this.#hearOut(subscriber);
+      while (hasEnded && time.now() < until && (await this.#differing(subscriber)).length > 0) {
         await time.advance(LOOK_EVERY_MS);
-        hasEnded = await this.#hearOut(follower);
+        hasEnded = await this.#hearOut(subscriber);
       }
-      if (hasEnded) await this.#compare(follower);
+      if (hasEnded) await this.#compare(subscriber);
       else
         liveness.violation("", [], () => "A subscriber never reaches the end of the change feed.");
     }
   }
 
   /** @returns false if the subscriber never caught up */
-  async #hearOut(follower: Follower): Promise<boolean> {
+  async #hearOut(subscriber: Subscriber): Promise<boolean> {
     const { time } = this.#world;
     for (let pages = 1; pages < PAGES_MAX; pages += 1) {
-      if (await time.settled(follower.ask(), { withinMs: HEAL_MS_MAX })) return true;
+      if (await time.settled(subscriber.poll(), { withinMs: HEAL_MS_MAX })) return true;
       await time.advance(10);
     }
     return false;
@@ -176,10 +180,10 @@ export class Followers {
     return this.#evidence.finding();
   }
 
-  async #follow(follower: Follower): Promise<void> {
+  async #follow(subscriber: Subscriber): Promise<void> {
     while (!this.#over) {
-      await follower.ask();
-      await follower.pause();
+      await subscriber.poll();
+      await subscriber.pause();
     }
   }
 
@@ -206,15 +210,15 @@ export class Followers {
     const operations = now.members.find((it) => it.isServing)?.operations;
     if (operations === undefined) throw new Error("a healed machine takes requests");
     const asked = { bucket: DEFAULT_BUCKET, key: parseKey(utf8(key)) };
-    const read = whenThereIsRoom(this.#world, () =>
+    const read = retryIfOverloaded(this.#world, () =>
       operations.read({ ...asked, r: undefined, timeoutMs: undefined }),
     );
     return time.settled(read, { withinMs: HEAL_MS_MAX });
   }
 
   /** The subscriber's copy must match what reads return. */
-  async #compare(follower: Follower): Promise<void> {
-    for (const reversal of follower.reversals) {
+  async #compare(subscriber: Subscriber): Promise<void> {
+    for (const reversal of subscriber.reversals) {
       this.#evidence.violation(
         reversal,
         [],
@@ -222,7 +226,7 @@ export class Followers {
       );
     }
     this.#evidence.examine(keysOf(this.#world.scenario).length);
-    for (const { held = "nothing", key, told = "nothing" } of await this.#differing(follower)) {
+    for (const { held = "nothing", key, told = "nothing" } of await this.#differing(subscriber)) {
       this.#evidence.violation(
         key,
         [],
@@ -232,7 +236,7 @@ export class Followers {
   }
 
   /** The keys for which the subscriber's copy differs from what a read returns. */
-  async #differing({ copy }: Follower): Promise<readonly Difference[]> {
+  async #differing({ copy }: Subscriber): Promise<readonly Difference[]> {
     const differing: Difference[] = [];
     for (const key of keysOf(this.#world.scenario)) {
       const held = heldBy(await this.#read(key));

@@ -3,7 +3,7 @@ import { hex, utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import type { World } from "../world/world.ts";
-import { fullBytes } from "../../support/virtual/full-bytes.ts";
+import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 
 /**
  * How long a healthy cluster may take for one more key to converge. With the smallest legal queues,
@@ -40,7 +40,7 @@ export async function checkCaughtUp(world: World, keys: readonly string[]): Prom
  * Long-expired values can be removed at any moment, and a replica that was busy then catches up
  * only in the next anti-entropy pass.
  */
-export async function untilAlike(world: World, keys: readonly string[]): Promise<void> {
+export async function untilConverged(world: World, keys: readonly string[]): Promise<void> {
   const count = (): number => keys.filter((key) => differs(world, key)).length;
   let until = world.time.now() + ONE_MORE_MS_MAX;
   for (let least = count(); least > 0 && world.time.now() < until;) {
@@ -52,13 +52,13 @@ export async function untilAlike(world: World, keys: readonly string[]): Promise
 }
 
 function differs(world: World, key: string): boolean {
-  const { forgotten, now } = world;
+  const { collectedVersions: forgotten, now } = world;
   const address = recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
   const list = world.replicasOf(address);
   const held = now.members
     .filter(({ id }) => list.includes(id))
     .map(({ disk }) => {
-      const bytes = fullBytes(disk, address);
+      const bytes = fullRecordBytes(disk, address);
       return forgotten.state(address, bytes)?.digest ?? (bytes && hex(bytes));
     });
   return new Set(held).size > 1;

@@ -9,7 +9,7 @@ const TRIES_MAX = 10;
  * Sends the request once, or retries it if the run has very small queues. Background work or
  * subscribers can fill those even in a healthy cluster.
  */
-export async function whenThereIsRoom<T>(world: World, ask: () => Promise<T>): Promise<T> {
+export async function retryIfOverloaded<T>(world: World, ask: () => Promise<T>): Promise<T> {
   const { commitQueueMax, operationsMax, readQueueMax } = world.scenario.knobs ?? {};
   const hasFewPlaces = (commitQueueMax ?? operationsMax ?? readQueueMax) !== undefined;
   for (let triesLeft = hasFewPlaces ? TRIES_MAX : 1; ; triesLeft -= 1) {

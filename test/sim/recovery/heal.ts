@@ -3,7 +3,7 @@ import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
-import { fullBytes } from "../../support/virtual/full-bytes.ts";
+import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 import { DISK_BYTES } from "../nemesis/nemesis.ts";
 import { isGuarded, isStrong, keysOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
@@ -32,7 +32,7 @@ export function isHealed({ now: { members }, serving }: World): boolean {
       (!machine.isCoordinator || machine.isServing) &&
       machine.isInSync &&
       machine.node?.clockProblem === undefined &&
-      members.every((peer) => peer === machine || machine.sees(peer)),
+      members.every((peer) => peer === machine || machine.isConnectedTo(peer)),
   );
 }
 
@@ -73,7 +73,7 @@ async function rest({ machines, scenario, time }: World): Promise<void> {
  * A node repairs a corrupt record once it has read it from disk. That takes a restart, to empty the
  * cache, and a read.
  */
-export async function repairRotten(world: World): Promise<void> {
+export async function repairCorruptRecords(world: World): Promise<void> {
   const damaged = damagedKeys(world);
   if (damaged.size === 0) return;
   for (const machine of world.now.members) {
@@ -104,7 +104,7 @@ function damagedKeys({ now: { members: machines }, scenario }: World): ReadonlyS
   for (const key of keysOf(scenario)) {
     const address = recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
     for (const { disk } of machines) {
-      const bytes = fullBytes(disk, address);
+      const bytes = fullRecordBytes(disk, address);
       if (bytes !== undefined && decodeRecord(address, bytes).kind === "damaged") damaged.add(key);
     }
   }

@@ -13,13 +13,13 @@ import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts"
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Operations, ReadRequest } from "../../../src/ports/operations.ts";
 import { identityOf, isKnown } from "../../../src/harness/workload/identity.ts";
-import { fullBytes } from "../../support/virtual/full-bytes.ts";
+import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 import { seenSibling } from "../clients/attempt.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
-import { untilAlike } from "./caught-up.ts";
-import { whenThereIsRoom } from "./few-places.ts";
+import { untilConverged } from "./caught-up.ts";
+import { retryIfOverloaded } from "./few-places.ts";
 import { HEAL_MS_MAX } from "./heal.ts";
 
 /** The pause before each proposal that makes a register's replicas converge. */
@@ -51,7 +51,7 @@ export async function readEverywhere(world: World): Promise<readonly ReplicaStat
         return propose(operations, it);
       };
       await time.settled(
-        whenThereIsRoom(world, () => bringTogether(request)).catch((error: unknown) => {
+        retryIfOverloaded(world, () => bringTogether(request)).catch((error: unknown) => {
           if (!(error instanceof KvError)) throw error;
           liveness.violation(
             key,
@@ -65,7 +65,7 @@ export async function readEverywhere(world: World): Promise<readonly ReplicaStat
   }
   // A write-back ends before its slowest replica has responded, so wait for requests in flight.
   await time.advance(1_000);
-  if (scenario.forgets === true) await untilAlike(world, keys);
+  if (scenario.forgets === true) await untilConverged(world, keys);
   return machines.map((machine) => dump(machine, keys, world));
 }
 
@@ -96,7 +96,7 @@ function dump(machine: SupervisedMachine, keys: readonly string[], world: World)
     const address = recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
     if (!world.replicasOf(address).includes(machine.id)) continue;
     const isKnown = machines.some((it) => holdsVersion(it, address));
-    if (!isKnown && world.forgotten.of(address) === undefined) continue;
+    if (!isKnown && world.collectedVersions.of(address) === undefined) continue;
     records.set(key, recordState(machine, { key, address, world }));
   }
   return { node: machine.id, records };
@@ -104,7 +104,7 @@ function dump(machine: SupervisedMachine, keys: readonly string[], world: World)
 
 /** A register that was read but never written holds ballots and no version. */
 function holdsVersion({ disk }: SupervisedMachine, address: RecordKey): boolean {
-  const bytes = fullBytes(disk, address);
+  const bytes = fullRecordBytes(disk, address);
   const record = bytes && decodeRecord(address, bytes);
   return record !== undefined && !(record.kind === "record" && record.stamp === NO_TIMESTAMP);
 }
@@ -113,14 +113,17 @@ function recordState(
   machine: SupervisedMachine,
   { key, address, world }: { key: string; address: RecordKey; world: World },
 ): RecordState {
-  const bytes = fullBytes(machine.disk, address);
+  const bytes = fullRecordBytes(machine.disk, address);
   if (machine.disk.get(valueKey(address)) !== undefined) {
     world.sometimes.note("a value was stored separately from its metadata");
   }
-  const forgotten = world.forgotten.state(address, bytes);
+  const forgotten = world.collectedVersions.state(address, bytes);
   if (forgotten !== undefined) {
     if (!isStrong(world.scenario)) return forgotten;
-    const { identity = "", stamp = 0 } = world.etags.shown(key, world.forgotten.of(address));
+    const { identity = "", stamp = 0 } = world.etags.shown(
+      key,
+      world.collectedVersions.of(address),
+    );
     return { ...forgotten, version: identity, stamp };
   }
   if (bytes === undefined) return ABSENT;

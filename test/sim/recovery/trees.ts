@@ -1,4 +1,4 @@
-import { wrongTrees } from "../../support/virtual/stored-trees.ts";
+import { inconsistentTrees } from "../../support/virtual/stored-trees.ts";
 import type { World } from "../world/world.ts";
 
 /** After all faults of a run, each member's stored Merkle trees match its records or are marked as stale. */
@@ -7,7 +7,7 @@ export async function checkTrees({ bitRot, liveness, now }: World): Promise<void
     if (isFormer) continue;
     // Bit rot changes records without a commit, and a run ends before the scrub checks the trees.
     const corrupted = bitRot.filter(({ member }) => member === id).map(({ key }) => key);
-    for (const tree of await wrongTrees(disk, corrupted)) {
+    for (const tree of await inconsistentTrees(disk, corrupted)) {
       liveness.violation(id, [], () => `Its Merkle tree ${tree} does not match its records.`);
     }
   }

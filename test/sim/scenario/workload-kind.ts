@@ -75,7 +75,11 @@ export function drawWorkload(rng: SeededRng, scenario: Scenario): WorkloadKind {
 }
 
 /** Whether a set is one value that is read, changed and written, as a counter always is. */
-export function keepsCollectionsWhole({ siblings, strong, setsInOneValue }: Scenario): boolean {
+export function storesCollectionAsOneValue({
+  siblings,
+  strong,
+  setsInOneValue,
+}: Scenario): boolean {
   return siblings !== undefined || strong !== undefined || setsInOneValue === true;
 }
 
@@ -106,7 +110,7 @@ export function withWorkload(scenario: Scenario, workload: WorkloadKind): Scenar
  * quorums, unsynced writes, deletes, expiry or reused write ids.
  */
 function collections(scenario: Scenario, workload: "set" | "counter"): Scenario {
-  const byKey = !keepsCollectionsWhole(scenario);
+  const byKey = !storesCollectionAsOneValue(scenario);
   return {
     ...scenario,
     workload,

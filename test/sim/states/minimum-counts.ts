@@ -3,7 +3,7 @@
  * fixed before the campaigns that they check, at about a fifth of an earlier campaign's counts. A
  * nemesis that silently does nothing falls below its minimum; an unlucky campaign does not.
  */
-export const FLOORS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
+export const MINIMUMS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
   ["a crash lost something unsynced", 210],
   ["a damaged record was repaired", 63],
   ["a delete left a value that it had not seen", 2200],
@@ -144,7 +144,7 @@ export function belowFloors(
   if (seeds < SEEDS_LEAST) return [];
   const floors =
     required?.map((state) => ({ state, floor: 1 })) ??
-    [...FLOORS_PER_1000_SEEDS].map(([state, per1000]) => ({
+    [...MINIMUMS_PER_1000_SEEDS].map(([state, per1000]) => ({
       state,
       floor: Math.floor((per1000 * seeds) / 1_000),
     }));

@@ -38,7 +38,7 @@ const BASE: Omit<Scenario, "seed" | "faults"> = {
 export interface CellResult {
   readonly seeds: number;
   /** The number of seeds in which each checker failed. */
-  readonly objections: ReadonlyMap<string, number>;
+  readonly failuresByChecker: ReadonlyMap<string, number>;
 }
 
 /** Runs one side of a row, and checks every request as if it had been strict. */
@@ -59,7 +59,7 @@ export async function playCell(row: Row, side: Side): Promise<CellResult> {
       if (verdict !== "true") objections.set(checker, (objections.get(checker) ?? 0) + 1);
     }
   }
-  return { seeds: row.seeds, objections };
+  return { seeds: row.seeds, failuresByChecker: objections };
 }
 
 /**

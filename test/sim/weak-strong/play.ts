@@ -37,8 +37,8 @@ export async function playSide(row: Row, name: SideName): Promise<Played> {
 export async function playAsBuilt(row: Row, name: SideName): Promise<Played> {
   const side = sideOf(row, name);
   const result = await playCell(row, side);
-  const asItShould = name === "weak" ? isShown(row, result) : result.objections.size === 0;
-  const objections = [...result.objections].map(([checker, seeds]) => `${checker} ${seeds}`);
+  const asItShould = name === "weak" ? isShown(row, result) : result.failuresByChecker.size === 0;
+  const objections = [...result.failuresByChecker].map(([checker, seeds]) => `${checker} ${seeds}`);
   const told =
     `${asItShould ? "as expected" : "UNEXPECTED "} ${row.name} ${name}: violations in ${result.seeds} seeds: ` +
     `${objections.join(", ") || "none"}  (${side.what})`;
@@ -51,6 +51,6 @@ function sideOf(row: Row, name: SideName): Side {
   return side;
 }
 
-function isShown({ anomalies }: Row, { objections }: CellResult): boolean {
+function isShown({ anomalies }: Row, { failuresByChecker: objections }: CellResult): boolean {
   return anomalies.some((checker) => objections.has(checker));
 }

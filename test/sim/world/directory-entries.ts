@@ -11,7 +11,7 @@ const POSITION_KEY = metaKey("position");
 const DOCUMENT_KEY = metaKey("document");
 
 /** Whether the node of `disk` has recorded a later position of the peer's directory than this copy of it holds. */
-export function remembersMore(disk: MemoryDisk, peer: NodeId, copy: MemoryDisk): boolean {
+export function hasLaterPosition(disk: MemoryDisk, peer: NodeId, copy: MemoryDisk): boolean {
   const remembered = entryOn(disk, peerKey(peer));
   const position = entryOn(copy, POSITION_KEY);
   return (

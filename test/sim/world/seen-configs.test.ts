@@ -23,7 +23,7 @@ function isConfigChecked(
     isServing: true,
   }));
   const configs = new SeenConfigs();
-  configs.look(machines, 0);
+  configs.observe(machines, 0);
   for (const machine of machines.slice(0, lost)) machine.disk = new MemoryDisk();
   return configs.history([], []).seen.length > 0;
 }

@@ -26,7 +26,7 @@ export class SeenConfigs {
    * Called after each event, since no event changes a node's configuration twice. The first version
    * is ignored: each node derives it from its own peer list, even before it is a member.
    */
-  look(machines: readonly Watched[], at: number): void {
+  observe(machines: readonly Watched[], at: number): void {
     for (const machine of machines) {
       const { clusterConfig } = machine;
       if (clusterConfig === undefined || clusterConfig.version === FIRST_VERSION) continue;

@@ -88,7 +88,7 @@ export class SupervisedMachine extends Machine {
    * Whether the node has a connection to the peer. A suspect peer counts too: while messages are lost there is always
    * one.
    */
-  sees({ id }: Machine): boolean {
+  isConnectedTo({ id }: Machine): boolean {
     const kind = this.node?.member(id).state.kind;
     return kind === "connected" || kind === "suspect";
   }
@@ -154,7 +154,7 @@ export class SupervisedMachine extends Machine {
   }
 
   /** Restarts the machine with its old disk. */
-  mend(): void {
+  repair(): void {
     if (!this.#isBroken) return;
     this.#isBroken = false;
     this.start();
@@ -172,7 +172,7 @@ export class SupervisedMachine extends Machine {
     this.#opened = undefined;
     this.noteBugs();
     this.disk.pause = (work) => this.#world.diskWork(this, work);
-    this.disk.onRemoved = (key, bytes) => this.#world.forgotten.note(key, bytes);
+    this.disk.onRemoved = (key, bytes) => this.#world.collectedVersions.note(key, bytes);
     const { inferredLeases, scenario } = this.#world;
     this.disk.onStored = (key, bytes) => inferredLeases?.noteStored(this.#state, key, bytes);
     this.run(async (options, equipment) => {
@@ -180,7 +180,7 @@ export class SupervisedMachine extends Machine {
         ...equipment,
         ...(scenario.valuesApart === true && { apartBytesMin: 1 }),
         ...(scenario.coordination && { incrementWindowMax: scenario.coordination.windowMax }),
-        clusterConfig: this.#world.toldTo(this),
+        clusterConfig: this.#world.initialConfigOf(this),
         buggify: (point) => this.#world.buggify(this.id, point),
         // As in main.ts, the process exits.
         onStorageError: (error) =>
@@ -188,7 +188,7 @@ export class SupervisedMachine extends Machine {
       });
       this.#opened = node;
       inferredLeases?.noteStarted(this.#state, this.disk.entries());
-      await this.#judged(node);
+      await this.#waitForStartupCheck(node);
       this.#world.programs.opened(this);
       return node;
     }).catch((error: unknown) => {
@@ -203,7 +203,7 @@ export class SupervisedMachine extends Machine {
    * that has not been told of its data loss, and such a read has no guarantees. The wait also ends
    * if the node is removed, because no peer then contacts it.
    */
-  async #judged(node: ServedNode): Promise<void> {
+  async #waitForStartupCheck(node: ServedNode): Promise<void> {
     const judged = node.startupChecked().then(() => true);
     const waited = (): Promise<boolean> => sleep(this.clock, PEER_REPORTS_MS_MAX).then(() => false);
     while (!(await Promise.race([judged, waited()]))) {

@@ -18,7 +18,7 @@ import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { drain } from "./drain.ts";
 import { Etags } from "../../../src/harness/workload/etags.ts";
-import { Forgotten } from "../../support/virtual/garbage-collected.ts";
+import { CollectedVersions } from "../../support/virtual/garbage-collected.ts";
 import { InferredLeases } from "./inferred-leases.ts";
 import { SeenConfigs } from "./seen-configs.ts";
 import { SupervisedMachine } from "./supervised-machine.ts";
@@ -77,11 +77,11 @@ export class World {
   readonly slowLinks = new Map<string, number>();
   readonly slowDisks = new Map<SupervisedMachine, number>();
   /** undefined if only the nodes themselves change the configuration. */
-  readonly documents: SeenConfigs | undefined;
+  readonly seenConfigs: SeenConfigs | undefined;
   /** Only in upgrade runs: without a node of 0.6.0, no lease may be inferred. */
   readonly inferredLeases: InferredLeases | undefined;
   readonly etags = new Etags();
-  readonly forgotten = new Forgotten();
+  readonly collectedVersions = new CollectedVersions();
   /** Keys whose causal context is full. */
   readonly crowdedKeys = new Set<string>();
   /** The storage keys of the records and separate values that bit rot has changed. */
@@ -118,9 +118,9 @@ export class World {
     this.programs = new Programs(this, former);
     const { changesBuckets, joiners, upgrade } = scenario;
     const isWatched = changesBuckets === true || joiners !== undefined || upgrade !== undefined;
-    this.documents = isWatched ? new SeenConfigs() : undefined;
+    this.seenConfigs = isWatched ? new SeenConfigs() : undefined;
     this.inferredLeases = upgrade && new InferredLeases();
-    const onQuiescent = (): void => this.documents?.look(this.machines, this.time.now());
+    const onQuiescent = (): void => this.seenConfigs?.observe(this.machines, this.time.now());
     this.time = new VirtualTime({ drain, onQuiescent, wallMs: WALL_MS });
     const count = scenario.nodes + (scenario.joiners ?? 0);
     const ids = Array.from({ length: count }, (_, i) => parseNodeId(`n${i + 1}`));
@@ -146,7 +146,7 @@ export class World {
       ...bucketOf(scenario),
     });
     this.#all = scenario.joiners === undefined ? this.clusterConfig : clusterConfigOf(ids);
-    this.network.fate = (message) => this.#fate(message);
+    this.network.fate = (message) => this.#deliveryDelays(message);
     const stateless = Array.from({ length: scenario.coordinators ?? 0 }, (_, i) =>
       parseNodeId(`c${i + 1}`),
     );
@@ -160,7 +160,7 @@ export class World {
    * The initial configuration of a machine with an empty disk. A joining or rejoining machine knows
    * all others by name.
    */
-  toldTo({ id, isCoordinator, joinsAgain }: SupervisedMachine): ClusterConfig {
+  initialConfigOf({ id, isCoordinator, joinsAgain }: SupervisedMachine): ClusterConfig {
     if (isCoordinator) return this.#peerList;
     const isFounder = this.clusterConfig.layout.members.some((member) => member.id === id);
     return isFounder && !joinsAgain ? this.clusterConfig : this.#all;
@@ -275,7 +275,7 @@ export class World {
     return taken;
   }
 
-  #fate(message: Message): readonly number[] {
+  #deliveryDelays(message: Message): readonly number[] {
     const rng = this.#networkRng;
     const delays: number[] = [];
     const doubled = this.has("duplication") && rng.fraction() < DUPLICATION_SHARE;

@@ -16,7 +16,7 @@ const HEADERS = {
 };
 
 /** Splits a batch into the equivalent single requests. Any other request is returned unchanged. */
-export function apart(request: SeenRequest): readonly SeenRequest[] {
+export function splitBatch(request: SeenRequest): readonly SeenRequest[] {
   if (request.path !== "/v1/batch") return [request];
   const { operations } = JSON.parse(request.body.toString()) as { operations: Operation[] };
   return operations.map(requestOf);
@@ -26,10 +26,10 @@ export function apart(request: SeenRequest): readonly SeenRequest[] {
  * Handles a batch by applying the behaviour to each operation. If one gets no response, neither
  * does the batch.
  */
-export function takesBatches(behave: Behaviour): Behaviour {
+export function withBatchSupport(behave: Behaviour): Behaviour {
   return async (request) => {
     if (request.path !== "/v1/batch") return behave(request);
-    const replies = await Promise.all(apart(request).map(async (one) => behave(one)));
+    const replies = await Promise.all(splitBatch(request).map(async (one) => behave(one)));
     const results: object[] = [];
     for (const reply of replies) {
       if (typeof reply === "string") return reply;

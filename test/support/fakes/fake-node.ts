@@ -56,7 +56,7 @@ export function problem(code: ErrorCode, fields: Readonly<Record<string, unknown
 }
 
 /** Stores written values, like a healthy cluster. */
-export function keepsValues(): Behaviour {
+export function storesValues(): Behaviour {
   const stored = new Map<string, Reply>();
   return ({ method, path, headers, body }) => {
     if (method === "PUT") {

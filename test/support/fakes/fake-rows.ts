@@ -1,18 +1,18 @@
-import { apart, takesBatches } from "./fake-batch.ts";
+import { splitBatch, withBatchSupport } from "./fake-batch.ts";
 import { problem } from "./fake-node.ts";
 import type { Behaviour, FakeNode, SeenRequest } from "./fake-node.ts";
 
 /**
  * Responds to /readyz, which commands use to find a live node, and to each operation of a batch.
  */
-export function alive(behave: Behaviour): Behaviour {
-  const answer = takesBatches(behave);
+export function withReadiness(behave: Behaviour): Behaviour {
+  const answer = withBatchSupport(behave);
   return (request) => (request.path === "/readyz" ? { status: 200 } : answer(request));
 }
 
 /** An import first reads each key to look for existing siblings. This fake has none. */
-export function takes(behave: Behaviour): Behaviour {
-  return alive((request) =>
+export function importTarget(behave: Behaviour): Behaviour {
+  return withReadiness((request) =>
     request.method === "GET" ? problem("key-not-found") : behave(request),
   );
 }
@@ -23,5 +23,5 @@ export function rows(count: number): string {
 }
 
 export function writes(node: FakeNode): readonly SeenRequest[] {
-  return node.requests.flatMap(apart).filter(({ method }) => method === "PUT");
+  return node.requests.flatMap(splitBatch).filter(({ method }) => method === "PUT");
 }

@@ -12,7 +12,7 @@ interface Item {
 }
 
 /** Stores writes like a `siblings` bucket. A context lists the versions that a read returned. */
-export function keepsSiblings({
+export function storesSiblings({
   blindWrites,
   siblingsMax = 32,
 }: {

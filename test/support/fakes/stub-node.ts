@@ -15,7 +15,7 @@ export interface Delivery {
   readonly isClosed: () => boolean;
 }
 
-export interface Answer {
+export interface StubResponse {
   readonly status: number;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: string;
@@ -23,7 +23,7 @@ export interface Answer {
 
 /** `hang`: never respond. `reset`: close the connection instead of responding. */
 export type Behaviour = Fate | Promise<Fate>;
-type Fate = Answer | "hang" | "reset";
+type Fate = StubResponse | "hang" | "reset";
 
 export interface StubNode {
   /** `host:port` */

@@ -37,7 +37,7 @@ export class FrontLoad {
   }
 
   /** Resolves after `count` more requests have finished, successfully or not. */
-  more(count: number): Promise<void> {
+  waitForRequests(count: number): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.push({ until: this.requests + count, resolve });
     });
@@ -50,7 +50,7 @@ export class FrontLoad {
   }
 
   /** Keys that do not hold their second value, according to quorum reads through this node. */
-  async misread(url: string): Promise<readonly string[]> {
+  async keysWithWrongValue(url: string): Promise<readonly string[]> {
     await using client = new KvClient({ endpoints: [url] });
     const misread: string[] = [];
     for (let at = 0; at < this.keys.length; at += BATCH) {

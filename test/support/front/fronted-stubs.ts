@@ -6,11 +6,11 @@ import { startFront } from "./front.ts";
 import type { Front, FrontOptions, FrontProgram } from "./front.ts";
 import type { RawResponse } from "../http/raw-http.ts";
 import { startStubNode } from "../fakes/stub-node.ts";
-import type { Answer, Behaviour, Delivery, StubNode } from "../fakes/stub-node.ts";
+import type { StubResponse, Behaviour, Delivery, StubNode } from "../fakes/stub-node.ts";
 import { repeatsTitle } from "../wording.ts";
 
-const READY: Answer = { status: 200 };
-const NOT_READY: Answer = { status: 503 };
+const READY: StubResponse = { status: 200 };
+const NOT_READY: StubResponse = { status: 503 };
 
 export interface StubOptions extends Omit<FrontOptions, "upstreams"> {
   /** What every node reports on `/readyz`. */
@@ -28,12 +28,12 @@ export interface FrontedStubs {
 }
 
 /** `nth` counts the deliveries of one request: 1 is the first attempt, 2 the second. */
-export type Behave = (delivery: Delivery, nth: number) => Behaviour;
+export type StubHandler = (delivery: Delivery, nth: number) => Behaviour;
 
 /** Runs the real proxy in front of stub nodes that use `behave`, until the test ends. */
 export async function frontStubs(
   program: FrontProgram,
-  behave: Behave,
+  behave: StubHandler,
   { isReady = true, size = 3, ...options }: StubOptions = {},
 ): Promise<FrontedStubs> {
   const deliveries: Delivery[] = [];

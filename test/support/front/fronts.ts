@@ -2,7 +2,7 @@ import { describe } from "vitest";
 import type { FrontProgram } from "./front.ts";
 import { HAPROXY, NGINX } from "./front-programs.ts";
 import { frontStubs } from "./fronted-stubs.ts";
-import type { Behave, FrontedStubs, StubOptions } from "./fronted-stubs.ts";
+import type { StubHandler, FrontedStubs, StubOptions } from "./fronted-stubs.ts";
 import { needs } from "../needs.ts";
 
 /** Runs the same suite for each proxy. A missing proxy is a named skip, or a failure in CI. */
@@ -18,7 +18,7 @@ interface SizedFront {
   readonly program: FrontProgram;
   readonly size: number;
   /** Starts the proxy in front of `size` stub nodes. */
-  readonly start: (behave: Behave, options?: StubOptions) => Promise<FrontedStubs>;
+  readonly start: (behave: StubHandler, options?: StubOptions) => Promise<FrontedStubs>;
 }
 
 /** Runs the same suite for each proxy and cluster size. One and two nodes each have their own upstream groups in nginx. */

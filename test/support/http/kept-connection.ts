@@ -6,7 +6,7 @@ import type { Socket } from "node:net";
 const PUT_WITHOUT_BODY =
   "PUT /v1/kv/default/k HTTP/1.1\r\nHost: kv\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
 
-export interface KeptAnswer {
+export interface KeepAliveResponse {
   readonly status: number;
   /** In lower case. */
   readonly head: string;
@@ -14,7 +14,7 @@ export interface KeptAnswer {
 }
 
 /** A keep-alive client connection with byte-level control. */
-export class KeptConnection {
+export class KeepAliveConnection {
   readonly #socket: Socket;
   #received = "";
   #wake: () => void = () => undefined;
@@ -29,10 +29,10 @@ export class KeptConnection {
     socket.on("error", () => undefined).on("close", () => this.#wake());
   }
 
-  static async open(port: number): Promise<KeptConnection> {
+  static async open(port: number): Promise<KeepAliveConnection> {
     const socket = connect(port, "127.0.0.1");
     await once(socket, "connect");
-    return new KeptConnection(socket);
+    return new KeepAliveConnection(socket);
   }
 
   /** Resolves when the server, or {@link close}, has closed the connection. */
@@ -46,7 +46,7 @@ export class KeptConnection {
   }
 
   /** Starts a request and never completes it. Resolves when the node is waiting for the rest. */
-  async holdNode(): Promise<void> {
+  async startUnfinishedRequest(): Promise<void> {
     this.send(PUT_WITHOUT_BODY);
     while (!this.#received.includes(" 100 Continue")) {
       if (this.#socket.closed)
@@ -61,7 +61,7 @@ export class KeptConnection {
    *
    * @throws if the connection closed in the middle of the response.
    */
-  async answer(): Promise<KeptAnswer | undefined> {
+  async nextResponse(): Promise<KeepAliveResponse | undefined> {
     for (;;) {
       const answer = wholeAnswer(this.#received);
       if (answer !== undefined) return answer;
@@ -72,9 +72,9 @@ export class KeptConnection {
     throw new Error(`the connection was closed within an answer: ${this.#received}`);
   }
 
-  ask(bytes: string): Promise<KeptAnswer | undefined> {
+  request(bytes: string): Promise<KeepAliveResponse | undefined> {
     this.send(bytes);
-    return this.answer();
+    return this.nextResponse();
   }
 
   /** Stops reading, so that the server cannot finish a response larger than the socket buffers. */
@@ -100,7 +100,7 @@ export class KeptConnection {
   }
 }
 
-function wholeAnswer(text: string): KeptAnswer | undefined {
+function wholeAnswer(text: string): KeepAliveResponse | undefined {
   const end = text.indexOf("\r\n\r\n");
   if (end < 0) return undefined;
   const head = text.slice(0, end).toLowerCase();

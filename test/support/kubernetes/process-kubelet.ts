@@ -7,7 +7,7 @@ import { Agent, request } from "undici";
 import { FORMER_VERSION, formerRelease } from "../former/release.ts";
 import { OWNER_VARIABLE } from "../processes/cluster-node.ts";
 import { KV, RealKv } from "../processes/real-kv.ts";
-import type { Ended } from "../processes/real-kv.ts";
+import type { ProcessResult } from "../processes/real-kv.ts";
 import { PROJECT } from "../project.ts";
 import type { Namespace } from "./namespace.ts";
 
@@ -122,12 +122,12 @@ export class ProcessKubelet {
   }
 
   /** As `kubectl exec POD -- kv …`. */
-  exec(pod: string, ...args: readonly string[]): Promise<Ended> {
+  exec(pod: string, ...args: readonly string[]): Promise<ProcessResult> {
     return new RealKv(args, { command: "kv", env: this.#newest(pod).env }).ended;
   }
 
   /** Runs an operator's shell commands in the project's root, with this namespace as the current one. */
-  async shell(script: string): Promise<Ended> {
+  async shell(script: string): Promise<ProcessResult> {
     const { name, plane } = this.#namespace;
     await plane.kubectl(["config", "set-context", "--current", `--namespace=${name}`]);
     const PATH = join(this.#folder, "bin") + delimiter + (process.env["PATH"] ?? "");

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Authority } from "../processes/certificate-authority.ts";
+import { CertificateAuthority } from "../processes/certificate-authority.ts";
 import { kv } from "../processes/real-kv.ts";
 
 /** The names that docs/operate/kubernetes.md requires. */
@@ -8,7 +8,7 @@ const NAMES = "DNS:*.quorate-peers.kv.svc,DNS:quorate.kv.svc,DNS:quorate-coordin
 
 /** The Secrets `tls` and `users` for the release `quorate` in the namespace `kv`. */
 export async function secretsIn(folder: string): Promise<readonly object[]> {
-  const authority = Authority.found(folder, "ca");
+  const authority = CertificateAuthority.create(folder, "ca");
   const { cert, key } = authority.issue(NAMES);
   const env = { KV_USERS_FILE: join(folder, "users.json") };
   const token = (await kv(["user", "add", "operator", "--role", "operator"], { env })).stdout;

@@ -10,7 +10,7 @@ const POLL_MS = 100;
 const TRIES_MAX = 200;
 
 /** The malformed input to send on one connection. */
-export interface Strike {
+export interface MalformedInput {
   readonly kind: string;
   /** One character for each byte. */
   readonly bytes: string;
@@ -18,15 +18,15 @@ export interface Strike {
    * `end`: half-close after sending. `hold`: stay open until the server gives up. `trickle`: send
    * byte by byte.
    */
-  readonly manner: "end" | "hold" | "trickle";
+  readonly sendMode: "end" | "hold" | "trickle";
 }
 
-export interface Struck extends Strike {
-  readonly answer: string;
+export interface InputResult extends MalformedInput {
+  readonly received: string;
 }
 
 /** Generates test cases from the seed of the run. */
-export function draw<T>(arbitrary: fc.Arbitrary<T>, count: number): readonly T[] {
+export function generateCases<T>(arbitrary: fc.Arbitrary<T>, count: number): readonly T[] {
   return fc.sample(arbitrary, { numRuns: count, seed: SEED });
 }
 
@@ -34,23 +34,23 @@ export function draw<T>(arbitrary: fc.Arbitrary<T>, count: number): readonly T[]
  * Sends each input on its own connection, many concurrently. Resolves when the server has closed
  * them all.
  */
-export async function strikeAll(
-  strikes: readonly Strike[],
+export async function sendMalformedInputs(
+  inputs: readonly MalformedInput[],
   port: number,
-  atOnce = 200,
-): Promise<readonly Struck[]> {
-  const struck: Struck[] = [];
-  const waiting = strikes.values();
+  concurrency = 200,
+): Promise<readonly InputResult[]> {
+  const results: InputResult[] = [];
+  const waiting = inputs.values();
   const worker = async (): Promise<void> => {
-    for (const strike of waiting)
-      struck.push({ ...strike, answer: await responseTo(strike, port) });
+    for (const input of waiting)
+      results.push({ ...input, received: await responseTo(input, port) });
   };
-  await Promise.all(Array.from({ length: atOnce }, worker));
-  return struck;
+  await Promise.all(Array.from({ length: concurrency }, worker));
+  return results;
 }
 
 /** Everything received until the server closes the connection. */
-function responseTo({ bytes, manner }: Strike, port: number): Promise<string> {
+function responseTo({ bytes, sendMode: manner }: MalformedInput, port: number): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: manner === "end" });
     let answer = "";
@@ -73,15 +73,18 @@ async function trickle(bytes: string, write: (byte: Buffer) => boolean): Promise
   }
 }
 
-export interface Answer {
+export interface ParsedResponse {
   readonly status: number;
   readonly head: string;
   readonly body: string;
 }
 
 /** The responses on one connection, in order. @throws if they are not HTTP. */
-export function answersOf({ bytes, answer }: Struck): readonly Answer[] {
-  const answers: Answer[] = [];
+export function parseResponses({
+  bytes,
+  received: answer,
+}: InputResult): readonly ParsedResponse[] {
+  const responses: ParsedResponse[] = [];
   // An unparsable HEAD request gets an error with a body, because the server cannot tell that it is
   // a HEAD.
   const isHead = bytes.startsWith("HEAD ");
@@ -97,13 +100,13 @@ export function answersOf({ bytes, answer }: Struck): readonly Answer[] {
     const body = bodiless ? "" : rest.slice(end + 4, end + 4 + length);
     if (!bodiless && body.length < length) throw new Error(`cut short: ${rest.slice(0, 200)}`);
     rest = rest.slice(end + 4 + body.length);
-    answers.push({ status, head, body });
+    responses.push({ status, head, body });
   }
-  return answers;
+  return responses;
 }
 
 /** Why a response is invalid regardless of the request, or undefined if it is valid. */
-export function objectionTo({ status, head, body }: Answer): string | undefined {
+export function responseViolation({ status, head, body }: ParsedResponse): string | undefined {
   if (status < 400) return undefined;
   // HEAD has no body.
   if (body === "") return /^content-length: 0$/im.test(head) ? `${status} says nothing` : undefined;
@@ -115,7 +118,7 @@ export function objectionTo({ status, head, body }: Answer): string | undefined 
 }
 
 /** Open sockets of a process. */
-export function socketsOf(pid: number): number {
+export function openSocketCount(pid: number): number {
   const folder = `/proc/${pid}/fd`;
   const isSocket = (fd: string): boolean => {
     try {
@@ -129,31 +132,34 @@ export function socketsOf(pid: number): number {
 }
 
 /** Bytes used of the JavaScript heap. Garbage counts until the next collection. */
-export async function heapOf(url: string): Promise<number> {
+export async function heapUsedBytes(url: string): Promise<number> {
   const text = await (await fetch(`${url}/metrics`, { headers: { connection: "close" } })).text();
   return Number(/^nodejs_heap_size_used_bytes(?:\{.*\})? (\S+)$/m.exec(text)?.[1]);
 }
 
 /** Waits until a number has dropped to the limit, which never happens after a leak. */
-export async function comesDown(
+export async function waitUntilAtMost(
   what: string,
-  bound: number,
+  limit: number,
   measure: () => Promise<number> | number,
 ) {
   let last = Number.NaN;
   for (let i = 0; i < TRIES_MAX; i += 1) {
     last = await measure();
-    if (last <= bound) return last;
+    if (last <= limit) return last;
     await sleep(POLL_MS);
   }
-  throw new Error(`${what}: ${last} instead of at most ${bound}`);
+  throw new Error(`${what}: ${last} instead of at most ${limit}`);
 }
 
 /** Counts the cases of each kind and the responses that they got. */
-export function tally(struck: readonly Struck[], resultsOf: (one: Struck) => readonly unknown[]) {
+export function tally(
+  results: readonly InputResult[],
+  resultsOf: (one: InputResult) => readonly unknown[],
+) {
   const kinds = new Map<string, Map<string, number>>();
-  for (const one of struck) {
-    const { kind, answer } = one;
+  for (const one of results) {
+    const { kind, received: answer } = one;
     const counts = kinds.get(kind) ?? new Map<string, number>();
     kinds.set(kind, counts);
     for (const status of ["cases", ...(answer === "" ? ["ended"] : resultsOf(one))]) {

@@ -3,14 +3,14 @@ import { run } from "./run.ts";
 
 const KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];
 
-export interface Issued {
+export interface IssuedCertificate {
   /** Paths of the two files. */
   readonly cert: string;
   readonly key: string;
 }
 
 /** A certificate authority (CA) that signs with openssl. Its files are in one directory. */
-export class Authority {
+export class CertificateAuthority {
   /** The path of the CA certificate. */
   readonly ca: string;
   readonly #key: string;
@@ -21,18 +21,18 @@ export class Authority {
     this.#key = key;
   }
 
-  static found(folder: string, name: string): Authority {
+  static create(folder: string, name: string): CertificateAuthority {
     const [ca, key] = [join(folder, `${name}.pem`), join(folder, `${name}.key`)];
     const subject = ["-subj", `/CN=${name}`, "-days", "2"];
     run("openssl", "req", "-x509", ...KEY, ...subject, "-keyout", key, "-out", ca);
-    return new Authority(ca, key);
+    return new CertificateAuthority(ca, key);
   }
 
   /**
    * @param names the subject alternative names: `IP:127.0.0.1,DNS:localhost`
    * @param user the user that the certificate identifies, if the node has users
    */
-  issue(names: string, user = "issued"): Issued {
+  issue(names: string, user = "issued"): IssuedCertificate {
     this.#issued += 1;
     const file = this.ca.replace(/\.pem$/, `-${this.#issued}`);
     const issued = { cert: `${file}.pem`, key: `${file}.key` };

@@ -47,7 +47,7 @@ export interface StartOptions {
   readonly wrap?: readonly string[];
 }
 
-export interface Ending {
+export interface ExitStatus {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
@@ -59,12 +59,12 @@ export class ClusterNode {
   readonly data: string;
   readonly #options: ClusterNodeOptions;
   #child: ChildProcess | undefined;
-  #ended: Promise<Ending> = Promise.resolve({ code: null, signal: null });
-  #isEndExpected = false;
+  #ended: Promise<ExitStatus> = Promise.resolve({ code: null, signal: null });
+  #isExitExpected = false;
   /** Whether the process may exit at any time, because its database is corrupt. */
-  mayEnd = false;
+  mayExit = false;
   /** Called when the node's process exits, with whether the exit was expected. */
-  onEnd: (ending: Ending, how: { readonly expected: boolean }) => void = () => undefined;
+  onExit: (ending: ExitStatus, how: { readonly expected: boolean }) => void = () => undefined;
 
   constructor(options: ClusterNodeOptions) {
     this.id = options.id;
@@ -85,7 +85,7 @@ export class ClusterNode {
   }
 
   /** Resolves when the most recently started process has exited. */
-  ended(): Promise<Ending> {
+  ended(): Promise<ExitStatus> {
     return this.#ended;
   }
 
@@ -115,7 +115,7 @@ export class ClusterNode {
     });
     closeSync(log);
     this.#child = child;
-    this.#isEndExpected = false;
+    this.#isExitExpected = false;
     const group = child.pid;
     if (group !== undefined) groups.add(group);
     this.#ended = new Promise((resolve) => {
@@ -123,7 +123,7 @@ export class ClusterNode {
       child.once("exit", (code, signal) => {
         void groupEnded(group).then(() => {
           if (group !== undefined) groups.delete(group);
-          this.onEnd({ code, signal }, { expected: this.#isEndExpected || this.mayEnd });
+          this.onExit({ code, signal }, { expected: this.#isExitExpected || this.mayExit });
           resolve({ code, signal });
         });
       });
@@ -133,13 +133,13 @@ export class ClusterNode {
   /** Signals the whole process group, because the node may run under a wrapper. */
   signal(signal: NodeJS.Signals): void {
     if (!this.running) return;
-    if (signal === "SIGKILL" || signal === "SIGTERM") this.expectEnd();
+    if (signal === "SIGKILL" || signal === "SIGTERM") this.expectExit();
     signalGroup(this.pid, signal);
   }
 
   /** Marks the exit of the current process as expected. */
-  expectEnd(): void {
-    this.#isEndExpected = true;
+  expectExit(): void {
+    this.#isExitExpected = true;
   }
 
   /** Sends SIGKILL and waits for the exit. */
@@ -157,7 +157,7 @@ export class ClusterNode {
   }
 
   /** Sends SIGTERM, then SIGKILL. @returns how the process exited. */
-  async stop(): Promise<Ending> {
+  async stop(): Promise<ExitStatus> {
     this.resume();
     this.signal("SIGTERM");
     const timer = new AbortController();

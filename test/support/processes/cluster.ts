@@ -59,7 +59,7 @@ export interface Cluster extends AsyncDisposable {
   readonly urls: readonly string[];
   readonly folder: string;
   /** Starts stopped members and resumes paused ones. Resolves when all are ready and connected. */
-  mend(): Promise<void>;
+  recoverNodes(): Promise<void>;
   /** Stops all processes and removes their files. */
   stop(): Promise<void>;
 }
@@ -97,7 +97,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
     },
     urls: members.map(({ url }) => url),
     folder,
-    mend,
+    recoverNodes: mend,
     stop,
     [Symbol.asyncDispose]: stop,
   };

@@ -38,7 +38,7 @@ export class DevRun implements AsyncDisposable {
   }
 
   /** Restarts the cluster unless all of its nodes are serving. */
-  async whole(): Promise<void> {
+  async ensureServing(): Promise<void> {
     if (!(await this.areServing()).includes(false)) return;
     await this.end();
     this.kv = this.start();
@@ -46,7 +46,7 @@ export class DevRun implements AsyncDisposable {
   }
 
   async #ready(): Promise<void> {
-    await this.kv.shows(/is ready[^]*Ctrl-C/);
+    await this.kv.waitForOutput(/is ready[^]*Ctrl-C/);
     this.nodes = await Promise.all(DEV_IDS.map((id) => this.pidOf(id)));
   }
 
@@ -72,9 +72,10 @@ export class DevRun implements AsyncDisposable {
   async end(): Promise<void> {
     this.kv.child.kill("SIGTERM");
     await this.kv.ended;
-    for (const pid of this.nodes) killIfStill(pid, this.home);
+    for (const pid of this.nodes) killIfCommandMatches(pid, this.home);
     // Any node that still has a pid file was started by hand.
-    for (const id of DEV_IDS) killIfStill(await this.pidOf(id).catch(() => 0), `${id}.json`);
+    for (const id of DEV_IDS)
+      killIfCommandMatches(await this.pidOf(id).catch(() => 0), `${id}.json`);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -93,7 +94,7 @@ export function freeDevPort(): Promise<number> {
 }
 
 /** @param mark text that the process's command line must contain, which guards against pid reuse */
-export function killIfStill(pid: number, mark: string): void {
+export function killIfCommandMatches(pid: number, mark: string): void {
   if (commandOf(pid)?.includes(mark) === true) process.kill(pid, "SIGKILL");
 }
 

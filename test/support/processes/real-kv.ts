@@ -10,7 +10,7 @@ export const KV = join(PROJECT, "kv");
 const WAIT_TIMEOUT_MS = 60_000;
 const POLL_MS = 25;
 
-export interface Ended {
+export interface ProcessResult {
   readonly exitCode: number | null;
   readonly stdout: Buffer;
   readonly stderr: string;
@@ -33,7 +33,7 @@ process.on("exit", () => {
 /** Runs `kv` in a child process, whose output can be read while it runs. */
 export class RealKv {
   readonly child: ChildProcessWithoutNullStreams;
-  readonly ended: Promise<Ended>;
+  readonly ended: Promise<ProcessResult>;
   #stdout: Buffer[] = [];
   #stderr = "";
 
@@ -71,7 +71,7 @@ export class RealKv {
   }
 
   /** Waits until stdout or stderr matches the pattern. */
-  async shows(pattern: RegExp): Promise<RegExpExecArray> {
+  async waitForOutput(pattern: RegExp): Promise<RegExpExecArray> {
     return waitFor(`${String(pattern)} in the output`, () => {
       const match = pattern.exec(this.stdout) ?? pattern.exec(this.stderr);
       if (match === null && this.child.exitCode !== null) {
@@ -82,7 +82,7 @@ export class RealKv {
   }
 }
 
-export function kv(argv: readonly string[], options: StartOptions = {}): Promise<Ended> {
+export function kv(argv: readonly string[], options: StartOptions = {}): Promise<ProcessResult> {
   return new RealKv(argv, options).ended;
 }
 

@@ -3,7 +3,7 @@ import { PassThrough } from "node:stream";
 import { run } from "../../../src/cli/program.ts";
 import type { Shell } from "../../../src/cli/shell.ts";
 
-export interface Ran {
+export interface CommandResult {
   readonly exitCode: number;
   readonly stdout: Buffer;
   readonly stderr: string;
@@ -19,7 +19,10 @@ export interface RunOptions {
 }
 
 /** Runs `kv …` inside the test process, with its own streams. */
-export async function kv(argv: readonly string[], options: RunOptions = {}): Promise<Ran> {
+export async function kv(
+  argv: readonly string[],
+  options: RunOptions = {},
+): Promise<CommandResult> {
   const { stdin = "", env = {}, terminal = false, signal } = options;
   const [stdout, stderr] = [new PassThrough(), new PassThrough()];
   const input = stdin instanceof PassThrough ? stdin : new PassThrough().end(stdin);

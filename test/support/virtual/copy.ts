@@ -4,10 +4,10 @@ import type { VirtualCluster } from "./virtual-cluster.ts";
 import type { ChangesOptions, VirtualNode } from "./virtual-node.ts";
 
 /** A subscriber that maintains a copy of a bucket from its change feed. */
-export class Copy {
+export class FeedSubscriber {
   readonly values = new Map<string, string>();
   /** The keys delivered so far, in order. */
-  readonly told: string[] = [];
+  readonly deliveredKeys: string[] = [];
   cursor: string | undefined;
   readonly #cluster: VirtualCluster;
 
@@ -34,7 +34,7 @@ export class Copy {
 
   #apply({ key, version, expired, siblings }: Change): void {
     const name = utf8Text(key) ?? "";
-    this.told.push(name);
+    this.deliveredKeys.push(name);
     const values = siblings.length > 0 ? siblings : expired ? [] : [version];
     const texts = values.flatMap((one) =>
       one?.content === undefined ? [] : [utf8Text(one.content.value) ?? ""],

@@ -25,13 +25,15 @@ export async function openCounters({
     bucket: { mode: "strong", ...opts.bucket },
     programs: { 1: program, 2: program, 3: program },
   });
-  await cluster.final();
+  await cluster.untilFinalised();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   return { cluster, n1, n2, n3, key: cluster.keyOf(n1, n2, n3) };
 }
 
 /** The result of an increment, or its error code. */
-export async function endOf(increment: Promise<WriteResult>): Promise<number | string | undefined> {
+export async function incrementOutcome(
+  increment: Promise<WriteResult>,
+): Promise<number | string | undefined> {
   try {
     return (await increment).counter;
   } catch (error) {
@@ -40,6 +42,6 @@ export async function endOf(increment: Promise<WriteResult>): Promise<number | s
   }
 }
 
-export function endsOf(increments: readonly Promise<WriteResult>[]) {
-  return Promise.all(increments.map(endOf));
+export function incrementOutcomes(increments: readonly Promise<WriteResult>[]) {
+  return Promise.all(increments.map(incrementOutcome));
 }

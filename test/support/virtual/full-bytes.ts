@@ -7,7 +7,7 @@ import { decodeMetadataRecord } from "../../../src/core/version/metadata-record.
  * The full record that a disk stores for the key, even if its value is stored separately. Has no
  * bytes if the value is lost.
  */
-export function fullBytes(
+export function fullRecordBytes(
   disk: { get(key: Uint8Array): Uint8Array | undefined },
   address: RecordKey,
 ): Uint8Array | undefined {

@@ -17,7 +17,7 @@ import { identityOf } from "../../../src/harness/workload/identity.ts";
  * The last tombstone or expired value of each key that replicas have garbage-collected. The history
  * records a read that finds nothing as a read of that version.
  */
-export class Forgotten {
+export class CollectedVersions {
   readonly #last = new Map<string, Version>();
 
   /**
@@ -52,7 +52,7 @@ export class Forgotten {
   }
 
   /** The version that a read returned or, if it found nothing, the last garbage-collected one. */
-  shown(
+  observedVersion(
     key: string,
     { version, expired }: Pick<ReadResult, "version" | "expired">,
   ): Pick<ReadResult, "version" | "expired"> {

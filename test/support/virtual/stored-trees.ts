@@ -23,7 +23,7 @@ function storedForest(all: Entries): Promise<Forest> {
  * The trees, as `partition/bucket`, that a node would trust although they or their index contradict its records.
  * @param corrupted storage keys of records or separate values, whose trees are exempt
  */
-export async function wrongTrees(
+export async function inconsistentTrees(
   disk: MemoryDisk,
   corrupted: readonly Uint8Array[] = [],
 ): Promise<readonly string[]> {

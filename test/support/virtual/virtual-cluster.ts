@@ -18,10 +18,10 @@ import type { Arrival, Fate, Message } from "../../../src/testing/in-process-net
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { COORDINATOR } from "./coordinator-program.ts";
-import { Forgotten } from "./garbage-collected.ts";
+import { CollectedVersions } from "./garbage-collected.ts";
 import { addressOf, VirtualNode } from "./virtual-node.ts";
 import type { MirrorLinkFactory } from "./virtual-node.ts";
-import { fullBytes } from "./full-bytes.ts";
+import { fullRecordBytes } from "./full-bytes.ts";
 
 const immediate = setImmediate;
 
@@ -74,11 +74,11 @@ export class VirtualCluster {
   readonly rng: SeededRng;
   readonly nodes: VirtualNode[];
   /** What any node has garbage-collected. */
-  readonly forgotten = new Forgotten();
+  readonly collectedVersions = new CollectedVersions();
   /** All peer requests so far, except heartbeats. */
   readonly requests: SentRequest[] = [];
   /** Decides how each message is delivered. The network's own faults apply in addition. */
-  fate: Fate = () => [LATENCY_MS];
+  deliveryPolicy: Fate = () => [LATENCY_MS];
   readonly #silenced = new Set<NodeId>();
   readonly #options: Partial<Config>;
   readonly #mirrorLink: MirrorLinkFactory | undefined;
@@ -113,9 +113,9 @@ export class VirtualCluster {
   static async open(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(opts);
     await cluster.time.settled(Promise.all(cluster.nodes.map((node) => node.start())));
-    await cluster.connected();
-    await cluster.whole();
-    if (opts.programs === undefined) await cluster.final();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
+    if (opts.programs === undefined) await cluster.untilFinalised();
     // Tests begin on a whole millisecond, so that they can count time exactly.
     const { time } = cluster;
     await time.advance(Math.ceil(time.now()) - time.now());
@@ -150,9 +150,16 @@ export class VirtualCluster {
   }
 
   #machine(id: NodeId, clusterConfig: ClusterConfig): VirtualNode {
-    const { forgotten, network, rng, time } = this;
+    const { collectedVersions, network, rng, time } = this;
     const mirrorLink = this.#mirrorLink;
-    const modules = { clusterConfig, forgotten, mirrorLink, network, rng: rng.fork(id), time };
+    const modules = {
+      clusterConfig,
+      collectedVersions,
+      mirrorLink,
+      network,
+      rng: rng.fork(id),
+      time,
+    };
     return new VirtualNode({ ...QUIET, ...this.#options, id }, modules);
   }
 
@@ -162,7 +169,7 @@ export class VirtualCluster {
     machine.program = COORDINATOR;
     await this.run(machine.start());
     await this.time.runUntil(
-      () => machine.isReady && this.nodes.every((node) => machine.sees(node)),
+      () => machine.isReady && this.nodes.every((node) => machine.isConnectedTo(node)),
     );
     return machine;
   }
@@ -179,7 +186,7 @@ export class VirtualCluster {
    * Advances time until the rebalance is complete, every member knows it, and each has dropped the
    * partitions that it no longer owns.
    */
-  steady(): Promise<void> {
+  untilRebalanced(): Promise<void> {
     return this.time.runUntil(() => {
       const [first, ...others] = this.nodes.filter((node) => node.isMember);
       const version = first?.clusterConfig.version;
@@ -203,14 +210,16 @@ export class VirtualCluster {
   }
 
   /** Advances time until every node is connected to every other. */
-  connected(): Promise<void> {
+  untilConnected(): Promise<void> {
     return this.time.runUntil(() =>
-      this.nodes.every((node) => this.nodes.every((peer) => node === peer || node.sees(peer))),
+      this.nodes.every((node) =>
+        this.nodes.every((peer) => node === peer || node.isConnectedTo(peer)),
+      ),
     );
   }
 
   /** Advances time until every running node is in sync. */
-  whole(): Promise<void> {
+  untilInSync(): Promise<void> {
     return this.time.runUntil(() => this.nodes.every((node) => node.isInSync));
   }
 
@@ -218,7 +227,7 @@ export class VirtualCluster {
    * Advances time until every node knows that the cluster is finalised, and that all others know
    * it.
    */
-  final(): Promise<void> {
+  untilFinalised(): Promise<void> {
     return this.time.runUntil(() =>
       this.nodes.every(
         ({ clusterConfig }) =>
@@ -258,7 +267,7 @@ export class VirtualCluster {
   }
 
   /** The replicas of a key in the current layout. */
-  holders(key: string): readonly NodeId[] {
+  replicaIdsOf(key: string): readonly NodeId[] {
     const { layout, buckets } = this.node(1).clusterConfig;
     const n = buckets.get(DEFAULT_BUCKET)?.n ?? 0;
     return layout.preferenceList(partitionOfRecordKey(addressOf(key)), n);
@@ -279,12 +288,12 @@ export class VirtualCluster {
   }
 
   /** The keys whose replicas do not all hold a record with the same bytes. */
-  differing(keys: readonly string[]): readonly string[] {
+  divergentKeys(keys: readonly string[]): readonly string[] {
     return keys.filter((key) => {
       const list = this.preferenceList(key);
       const [first, ...others] = this.nodes
         .filter(({ id }) => list.includes(id))
-        .map(({ disk }) => fullBytes(disk, addressOf(key)));
+        .map(({ disk }) => fullRecordBytes(disk, addressOf(key)));
       return !others.every((bytes) => first !== undefined && bytes && equalBytes(bytes, first));
     });
   }
@@ -301,7 +310,7 @@ export class VirtualCluster {
       }
     }
     if (this.#silenced.has(message.from) || this.#silenced.has(message.to)) return [];
-    return this.fate(message);
+    return this.deliveryPolicy(message);
   }
 }
 

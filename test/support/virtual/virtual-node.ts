@@ -34,8 +34,8 @@ import type {
 import type { Transport } from "../../../src/ports/transport.ts";
 import { Machine } from "../../../src/simulation/machine.ts";
 import type { MachineModules, MachineOptions, Program } from "../../../src/simulation/machine.ts";
-import type { Forgotten } from "./garbage-collected.ts";
-import { fullBytes } from "./full-bytes.ts";
+import type { CollectedVersions } from "./garbage-collected.ts";
+import { fullRecordBytes } from "./full-bytes.ts";
 
 /** Creates the link of the process that has this clock. */
 export type MirrorLinkFactory = (clock: Clock) => MirrorLink;
@@ -43,7 +43,7 @@ export type MirrorLinkFactory = (clock: Clock) => MirrorLink;
 interface VirtualNodeModules extends MachineModules {
   readonly clusterConfig: ClusterConfig;
   /** Is notified of everything that the disk drops. */
-  readonly forgotten: Forgotten;
+  readonly collectedVersions: CollectedVersions;
   readonly mirrorLink?: MirrorLinkFactory | undefined;
 }
 
@@ -64,20 +64,20 @@ export class VirtualNode extends Machine {
    * The initial configuration for the next start, e.g. from a different peer list. Default: the
    * cluster's.
    */
-  toldDocument: ClusterConfig;
+  initialConfig: ClusterConfig;
   /** Imitates release 0.1.0, which sends its peers no introduction. */
   isSilent = false;
   /** Overrides fields of the node's introduction, to imitate a later release. */
-  pretence: Partial<Introduction> = {};
-  readonly #forgotten: Forgotten;
+  handshakeOverrides: Partial<Introduction> = {};
+  readonly #forgotten: CollectedVersions;
   readonly #mirrorLink: MirrorLinkFactory | undefined;
 
   constructor(
     options: MachineOptions,
-    { clusterConfig, forgotten, mirrorLink, ...modules }: VirtualNodeModules,
+    { clusterConfig, collectedVersions: forgotten, mirrorLink, ...modules }: VirtualNodeModules,
   ) {
     super(options, modules);
-    this.toldDocument = clusterConfig;
+    this.initialConfig = clusterConfig;
     this.#forgotten = forgotten;
     this.#mirrorLink = mirrorLink;
   }
@@ -90,7 +90,7 @@ export class VirtualNode extends Machine {
         {
           ...equipment,
           ...(this.#mirrorLink && { mirrorLink: this.#mirrorLink(equipment.clock) }),
-          clusterConfig: this.toldDocument,
+          clusterConfig: this.initialConfig,
           transport: this.#disguised(transport),
           onStorageError: (error) => this.storageErrors.push(error),
         },
@@ -103,7 +103,7 @@ export class VirtualNode extends Machine {
     const open = transport.open.bind(transport);
     transport.open = ({ introduction, ...events }) => {
       const said = introduction && {
-        introduction: (to: NodeId) => ({ ...introduction(to), ...this.pretence }),
+        introduction: (to: NodeId) => ({ ...introduction(to), ...this.handshakeOverrides }),
       };
       return open({ ...events, ...(!this.isSilent && said) });
     };
@@ -179,7 +179,7 @@ export class VirtualNode extends Machine {
     return this.#running.change(change, timeoutMs);
   }
 
-  sees(peer: VirtualNode): boolean {
+  isConnectedTo(peer: VirtualNode): boolean {
     return this.member(peer).state.kind === "connected";
   }
 
@@ -283,7 +283,7 @@ export class VirtualNode extends Machine {
 
   #record(key: string): KvRecord | undefined {
     const address = addressOf(key);
-    const bytes = fullBytes(this.disk, address);
+    const bytes = fullRecordBytes(this.disk, address);
     if (bytes === undefined) return undefined;
     const record = decodeRecord(address, bytes);
     if (record.kind !== "record") throw new Error(`${this.id} holds a damaged record of ${key}`);
@@ -291,11 +291,11 @@ export class VirtualNode extends Machine {
   }
 
   /** Flips one bit of what this node stores for the key. */
-  rot(key: string): void {
+  corruptRecord(key: string): void {
     const address = addressOf(key);
-    const rotten = Uint8Array.from(this.disk.get(address) ?? EMPTY_BYTES);
-    rotten[20] = (rotten[20] ?? 0) ^ 1;
-    this.disk.rot(address, rotten);
+    const corrupted = Uint8Array.from(this.disk.get(address) ?? EMPTY_BYTES);
+    corrupted[20] = (corrupted[20] ?? 0) ^ 1;
+    this.disk.rot(address, corrupted);
   }
 
   get actor(): string {

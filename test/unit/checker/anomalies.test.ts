@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { checkAll, STRONG_CHECKERS } from "../../../src/checker/check-all.ts";
 import type { History } from "../../../src/checker/history.ts";
-import { get, history, holding, put, refused, remove } from "./support/operations.ts";
+import { get, history, replicasHolding, put, refused, remove } from "./support/operations.ts";
 
 /** The names of the checkers that report a violation. */
 function failingCheckers(of: History): readonly string[] {
@@ -28,7 +28,7 @@ const PUBLISHED: readonly Anomaly[] = [
         put("b", 2, 3, { stamp: 50 }),
         get("a", 4, 5, { stamp: 100 }),
       ],
-      holding(["a", 100], ["a", 100], ["a", 100]),
+      replicasHolding(["a", 100], ["a", 100], ["a", 100]),
     ),
     by: [
       "regular",
@@ -41,14 +41,14 @@ const PUBLISHED: readonly Anomaly[] = [
   },
   {
     name: "lost write: acknowledged from memory, gone after a power failure of all nodes",
-    seen: history([put("a", 0, 1, { stamp: 1 })], holding(undefined, undefined, undefined)),
+    seen: history([put("a", 0, 1, { stamp: 1 })], replicasHolding(undefined, undefined, undefined)),
     by: ["durability"],
   },
   {
     name: "lost write: replicas fall back to the version before",
     seen: history(
       [put("a", 0, 1, { stamp: 1 }), put("b", 2, 3, { stamp: 2 })],
-      holding(["a", 1], ["a", 1], ["a", 1]),
+      replicasHolding(["a", 1], ["a", 1], ["a", 1]),
     ),
     by: ["write-order", "durability", "monotonic-writes"],
   },
@@ -105,7 +105,7 @@ const PUBLISHED: readonly Anomaly[] = [
   },
   {
     name: "aborted write that is there after a restart (EIO reported as failed)",
-    seen: history([refused("a", 0, 1)], holding(["a", 1], ["a", 1], ["a", 1])),
+    seen: history([refused("a", 0, 1)], replicasHolding(["a", 1], ["a", 1], ["a", 1])),
     by: ["outcome-honesty"],
   },
   {
@@ -150,7 +150,7 @@ const PUBLISHED: readonly Anomaly[] = [
         put("b", 4, 5, { stamp: 3 }),
         get("d", 6, 7, { stamp: 2 }),
       ],
-      holding(["d", 2], ["d", 2], ["d", 2]),
+      replicasHolding(["d", 2], ["d", 2], ["d", 2]),
     ),
     by: [
       "regular",
@@ -170,13 +170,13 @@ const PUBLISHED: readonly Anomaly[] = [
     name: "equal timestamps without a tie-break: each replica keeps the write that arrived first",
     seen: history(
       [put("a", 0, 1, { stamp: 5 }), put("b", 0, 1, { stamp: 5 })],
-      holding(["a", 5], ["a", 5], ["b", 5]),
+      replicasHolding(["a", 5], ["a", 5], ["b", 5]),
     ),
     by: ["convergence"],
   },
   {
     name: "a replica that never got the write",
-    seen: history([put("a", 0, 1, { stamp: 5 })], holding(["a", 5], ["a", 5], undefined)),
+    seen: history([put("a", 0, 1, { stamp: 5 })], replicasHolding(["a", 5], ["a", 5], undefined)),
     by: ["convergence"],
   },
   {
@@ -184,7 +184,7 @@ const PUBLISHED: readonly Anomaly[] = [
     seen: history(
       [put("a", 0, 1, { stamp: 5 })],
       [
-        ...holding(["a", 5], ["a", 5]),
+        ...replicasHolding(["a", 5], ["a", 5]),
         {
           node: "n3",
           records: new Map([["k", { version: "a", stamp: 5, tombstone: true, digest: "other" }]]),
@@ -201,7 +201,7 @@ describe("each published anomaly is reported by exactly the relevant checkers", 
   });
 });
 
-const HELD = holding(["a", 1], ["a", 1], ["a", 1]);
+const HELD = replicasHolding(["a", 1], ["a", 1], ["a", 1]);
 
 const ALLOWED: readonly Omit<Anomaly, "by">[] = [
   { name: "an empty history", seen: history([]) },
@@ -229,7 +229,7 @@ const ALLOWED: readonly Omit<Anomaly, "by">[] = [
     name: "the final state is a write of unknown outcome that superseded an acknowledged one",
     seen: history(
       [put("a", 0), put("b", 1, 2, { stamp: 1 })],
-      holding(["a", 9], ["a", 9], ["a", 9]),
+      replicasHolding(["a", 9], ["a", 9], ["a", 9]),
     ),
   },
   {

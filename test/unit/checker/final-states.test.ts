@@ -6,7 +6,7 @@ import { outcomeHonesty } from "../../../src/checker/guarantees/outcome-honesty.
 import { writeOrder } from "../../../src/checker/guarantees/write-order.ts";
 import { unwritten } from "../../../src/checker/guarantees/unwritten.ts";
 import { forAll } from "../core/support/for-all.ts";
-import { history, holding, put, refused } from "./support/operations.ts";
+import { history, replicasHolding, put, refused } from "./support/operations.ts";
 import { atomicHistory } from "./support/register-histories.ts";
 
 const SIZES = { operationsMax: 20, keys: 2 };
@@ -56,13 +56,16 @@ describe("durability: an acknowledged write is in the final state, or was supers
   });
 
   test("a write that survives on only one replica passes durability but fails convergence", () => {
-    const seen = history([put("a", 0, 1, { stamp: 1 })], holding(["a", 1], undefined, undefined));
+    const seen = history(
+      [put("a", 0, 1, { stamp: 1 })],
+      replicasHolding(["a", 1], undefined, undefined),
+    );
     expect(durability(seen).verdict).toBe("true");
     expect(convergence(seen).verdict).toBe("false");
   });
 
   test("reports a lost write with W=1, but ignores a lost async write", () => {
-    const gone = holding(undefined, undefined, undefined);
+    const gone = replicasHolding(undefined, undefined, undefined);
     expect(durability(history([put("a", 0, 1, { w: 1 })], gone)).verdict).toBe("false");
     const asyncWrite = put("a", 0, 1, { durability: "async" });
     expect(durability(history([asyncWrite], gone))).toMatchObject({ verdict: "true", examined: 0 });
@@ -70,7 +73,9 @@ describe("durability: an acknowledged write is in the final state, or was supers
 
   test("a write that completed earlier does not supersede a later one, even with a higher timestamp", () => {
     const operations = [put("a", 0, 1, { stamp: 9 }), put("b", 2, 3, { stamp: 5 })];
-    const { violations } = durability(history(operations, holding(["a", 9], ["a", 9], ["a", 9])));
+    const { violations } = durability(
+      history(operations, replicasHolding(["a", 9], ["a", 9], ["a", 9])),
+    );
     expect(violations.map(({ sentence }) => sentence)).toEqual([
       'put of "b" by client 0 [2, 3, timestamp 5] was acknowledged and is lost: the newest that any replica ' +
         'holds is "a" at n1, timestamp 9, acknowledged before this one was called.',
@@ -79,13 +84,19 @@ describe("durability: an acknowledged write is in the final state, or was supers
 
   test("uses the newest version on any replica", () => {
     const operations = [put("b", 0, 1, { stamp: 2 }), put("c", 0, undefined)];
-    expect(durability(history(operations, holding(["a", 1], ["c", 3]))).verdict).toBe("true");
-    expect(durability(history(operations, holding(["c", 3], ["a", 1]))).verdict).toBe("true");
-    expect(durability(history(operations, holding(["a", 1], ["a", 1]))).verdict).toBe("false");
+    expect(durability(history(operations, replicasHolding(["a", 1], ["c", 3]))).verdict).toBe(
+      "true",
+    );
+    expect(durability(history(operations, replicasHolding(["c", 3], ["a", 1]))).verdict).toBe(
+      "true",
+    );
+    expect(durability(history(operations, replicasHolding(["a", 1], ["a", 1]))).verdict).toBe(
+      "false",
+    );
   });
 
   test("a version stored with a different timestamp passes durability but fails write-order", () => {
-    const seen = history([put("a", 0, 1, { stamp: 9 })], holding(["a", 5]));
+    const seen = history([put("a", 0, 1, { stamp: 9 })], replicasHolding(["a", 5]));
     expect(durability(seen).verdict).toBe("true");
     expect(writeOrder(seen).verdict).toBe("false");
   });
@@ -93,7 +104,7 @@ describe("durability: an acknowledged write is in the final state, or was supers
   test("an earlier W=1 or async write may win, because the later write's timestamp query can miss it", () => {
     for (const unseen of [{ w: 1 }, { durability: "async" }] as const) {
       const operations = [put("a", 0, 1, { stamp: 9, ...unseen }), put("b", 2, 3, { stamp: 5 })];
-      const seen = history(operations, holding(["a", 9], ["a", 9], ["a", 9]));
+      const seen = history(operations, replicasHolding(["a", 9], ["a", 9], ["a", 9]));
       expect([durability(seen).verdict, writeOrder(seen).verdict]).toEqual(["true", "true"]);
     }
   });
@@ -118,7 +129,10 @@ describe("convergence: all N replicas hold equal bytes in the end", () => {
   });
 
   test("nodes beyond the N of a key need not hold it (5 nodes, N=3)", () => {
-    const seen = history([put("a", 0, 1)], holding(["a", 1], undefined, ["a", 1], ["a", 1]));
+    const seen = history(
+      [put("a", 0, 1)],
+      replicasHolding(["a", 1], undefined, ["a", 1], ["a", 1]),
+    );
     expect(convergence(seen).verdict).toBe("true");
   });
 
@@ -130,20 +144,20 @@ describe("convergence: all N replicas hold equal bytes in the end", () => {
 
 describe("every version on a replica must come from a client's write", () => {
   test("reports a stored version that no client attempted to write", () => {
-    const seen = history([put("a", 0, 1)], holding(["a", 1], ["x", 2]));
+    const seen = history([put("a", 0, 1)], replicasHolding(["a", 1], ["x", 2]));
     expect(unwritten(seen).violations.map(({ sentence }) => sentence)).toEqual([
       'Replica n2 holds "x": no client attempted to write it.',
     ]);
   });
 
   test("a rejected write that is stored passes unwritten but fails outcome-honesty", () => {
-    const seen = history([refused("a", 0, 1)], holding(["a", 1]));
+    const seen = history([refused("a", 0, 1)], replicasHolding(["a", 1]));
     expect(unwritten(seen).verdict).toBe("true");
     expect(outcomeHonesty(seen).verdict).toBe("false");
   });
 
   test("a version may be stored if one attempt was rejected and another has an unknown outcome", () => {
-    const seen = history([refused("a", 0, 1), put("a", 2)], holding(["a", 1]));
+    const seen = history([refused("a", 0, 1), put("a", 2)], replicasHolding(["a", 1]));
     expect(outcomeHonesty(seen)).toMatchObject({ verdict: "true", examined: 0 });
   });
 });

@@ -8,7 +8,7 @@ import { regular } from "../../../src/checker/guarantees/regular.ts";
 import { unwritten } from "../../../src/checker/guarantees/unwritten.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { isMonotonic, isWeaklyRegular } from "./support/brute-force.ts";
-import { get, history, holding, put, refused } from "./support/operations.ts";
+import { get, history, replicasHolding, put, refused } from "./support/operations.ts";
 import { withoutStamps } from "./support/register-histories.ts";
 
 function split(seen: History): History {
@@ -26,7 +26,7 @@ function splitSummary(...operations: readonly Operation[]): readonly unknown[] {
 
 describe("splitIncarnations splits a retried write into one version per timestamp", () => {
   test("does not split a write with one attempt, even if it is seen with several timestamps", () => {
-    const seen = history([put("a", 0), get("a", 1, 2, { stamp: 5 })], holding(["a", 7]));
+    const seen = history([put("a", 0), get("a", 1, 2, { stamp: 5 })], replicasHolding(["a", 7]));
     expect(split(seen)).toBe(seen);
   });
 
@@ -132,7 +132,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
   test("also splits the versions on replicas by timestamp", () => {
     const seen = history(
       [put("a", 0, 1, { stamp: 5 }), put("a", 2, 3, { stamp: 8 })],
-      holding(["a", 8], ["a", 5]),
+      replicasHolding(["a", 8], ["a", 5]),
     );
     const held = split(seen).replicas.map(({ records }) => records.get("k")?.version);
     expect(held).toEqual(["a@8", "a@5"]);

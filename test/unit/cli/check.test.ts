@@ -7,7 +7,7 @@ import { historyLines, replicaLines } from "../../../src/checker/lines/history-l
 import type { History } from "../../../src/checker/history.ts";
 import { operationFields } from "../../../src/checker/lines/operation-line.ts";
 import { kv } from "../../support/processes/shell.ts";
-import { add, get, history, holding, put, read } from "../checker/support/operations.ts";
+import { add, get, history, replicasHolding, put, read } from "../checker/support/operations.ts";
 import { longHistory } from "../checker/support/long-history.ts";
 import { sibling } from "../checker/support/siblings-store.ts";
 
@@ -25,7 +25,7 @@ async function checked(seen: History, ...flags: readonly string[]) {
   return { ...ran, stdout: ran.stdout.toString() };
 }
 
-const STALE = history([put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)], holding(["b", 2]));
+const STALE = history([put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)], replicasHolding(["b", 2]));
 
 /** A write and a get that shows it, in a bucket that keeps siblings. */
 function siblingsHistory(): History {
@@ -210,7 +210,7 @@ describe("what a history holds decides who checks it", () => {
 describe("flags", () => {
   test("--replicas: the dumps of the nodes from a file of their own; the history from stdin", async () => {
     const operations = [put("a", 0, 1, { stamp: 1 })];
-    const replicas = holding(["a", 1], ["a", 1], ["a", 1]);
+    const replicas = replicasHolding(["a", 1], ["a", 1], ["a", 1]);
     const dumps = saved(
       "replicas.jsonl",
       replicas.flatMap((it) => [...replicaLines(it)]),
@@ -223,7 +223,9 @@ describe("flags", () => {
 
   test("--replicas: a write that was acknowledged and that no replica holds is lost; without, nobody can say", async () => {
     const operations = [put("a", 0, 1, { stamp: 1 })];
-    const { exitCode, stdout } = await checked(history(operations, holding(undefined, undefined)));
+    const { exitCode, stdout } = await checked(
+      history(operations, replicasHolding(undefined, undefined)),
+    );
     expect(stdout).toMatch(/^not passed; violated: durability$/m);
     expect(exitCode).toBe(9);
     const alone = await checked(history(operations));

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { KvCommand } from "../../../src/cli/kv-command.ts";
-import { FakeNode, keepsValues } from "../../support/fakes/fake-node.ts";
+import { FakeNode, storesValues } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";
 
 test.for([
@@ -10,7 +10,7 @@ test.for([
   [["get", "k", "--ca", "/dev/null"], "no endpoint begins with https://"],
   [["ls", "--key-encoding", "base64url"], "--key-encoding has no effect"],
 ] as const)("%j warns about the flag that has no effect", async ([argv, message]) => {
-  await using node = await FakeNode.open(keepsValues());
+  await using node = await FakeNode.open(storesValues());
   const env = { KV_ENDPOINTS: node.url, XDG_CONFIG_HOME: "/nowhere" };
   expect((await kv(argv, { env })).stderr).toContain(message);
 });

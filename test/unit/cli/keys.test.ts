@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { describe, expect, test } from "vitest";
 import { Interrupted } from "../../../src/cli/exit-code.ts";
-import { FakeNode, found, keepsValues, problem, siblings } from "../../support/fakes/fake-node.ts";
-import { keepsSiblings } from "../../support/fakes/fake-siblings.ts";
+import { FakeNode, found, storesValues, problem, siblings } from "../../support/fakes/fake-node.ts";
+import { storesSiblings } from "../../support/fakes/fake-siblings.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -62,7 +62,7 @@ describe("kv watch", () => {
 
 describe("kv get", () => {
   test("prints the bytes as they are stored, and adds a line end for a terminal only", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
     const bytes = Buffer.from([0, 255, 10, 13]);
     await kv(["put", "k"], { env, stdin: bytes });
@@ -76,7 +76,7 @@ describe("kv get", () => {
   });
 
   test("-o json is stable, and base64 where the value or the key is not UTF-8", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
     await kv(["put", "k", "v", "--content-type", "text/plain"], { env });
     await kv(["put", "AP8", "--key-encoding", "base64url"], { env, stdin: Buffer.from([255]) });
@@ -108,7 +108,7 @@ describe("kv get", () => {
   });
 
   test("a byte order mark is a part of the value", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
     await kv(["put", "k"], { env, stdin: "\ufeffx" });
     const { stdout } = await kv(["get", "k", "-o", "json"], { env });
@@ -127,7 +127,7 @@ describe("kv get", () => {
   });
 
   test("no value: -o json prints the context that a first put needs (blindWrites=refuse)", async () => {
-    await using node = await FakeNode.open(keepsSiblings({ blindWrites: "refuse" }));
+    await using node = await FakeNode.open(storesSiblings({ blindWrites: "refuse" }));
     const env = { KV_ENDPOINTS: node.url };
     const ran = await kv(["get", "k", "-o", "json"], { env });
     expect(ran).toMatchObject({ exitCode: 3, stderr: "" });
@@ -173,7 +173,7 @@ describe("kv get", () => {
   });
 
   test("--sibling prints the sibling with that version", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     await kv(["put", "k", "v", "-e", node.url]);
     const ran = await kv(["get", "k", "-e", node.url, "--sibling", "v1"]);
     expect([ran.exitCode, ran.stdout.toString()]).toEqual([0, "v"]);
@@ -193,7 +193,7 @@ describe("kv get", () => {
 
 describe("kv put and kv del", () => {
   test("the value is an argument, a file, stdin, or what follows --", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
     const folder = temporaryFolder();
     await writeFile(join(folder, "f"), "of the file");
@@ -214,7 +214,7 @@ describe("kv put and kv del", () => {
   });
 
   test("flags become the request's parameters; -o json prints the write id that was sent", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const flags = ["-b", "b1", "-w", "all", "--durability", "async", "--timeout", "1000"];
     const put = await kv(["put", "k", "v", "-e", node.url, "--ttl", "60", "-o", "json", ...flags]);
     const del = await kv(["-e", node.url, "del", "k", "-w", "1", "--write-id", "again-1"]);
@@ -241,14 +241,14 @@ describe("kv put and kv del", () => {
   });
 
   test("--causal-context is sent with the write", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     await kv(["put", "k", "v", "-e", node.url, "--causal-context", "c1"]);
     await kv(["del", "k", "-e", node.url, "--causal-context", "c2"]);
     expect(node.requests.map(({ headers }) => headers["kv-context"])).toEqual(["c1", "c2"]);
   });
 
   test("--if-match and --if-absent are sent as conditions, and an unquoted ETag is quoted", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
     await kv(["put", "k", "v", "--if-absent"], { env });
     await kv(["put", "k", "v", "--if-match", '"a-b"'], { env });
@@ -274,7 +274,7 @@ describe("kv put and kv del", () => {
   });
 
   test("-q silences notes", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const ran = await kv(["put", "k", "v", "-e", node.url, "-q"]);
     expect(ran).toMatchObject({ exitCode: 0, stderr: "" });
   });
@@ -360,7 +360,7 @@ describe("usage errors, connection errors and signals", () => {
   });
 
   test("-e overrides KV_ENDPOINTS and accepts a comma-separated list", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const closed = await FakeNode.closedUrl();
     const env = { KV_ENDPOINTS: closed };
     const host = node.url.replace("http://", "");

@@ -13,7 +13,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { effectiveSettings } from "../../../src/cli/settings/effective.ts";
 import { parseProfiles, profilesText } from "../../../src/cli/settings/profiles.ts";
 import type { SettingName } from "../../../src/cli/settings/table.ts";
-import { FakeNode, keepsValues } from "../../support/fakes/fake-node.ts";
+import { FakeNode, storesValues } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -122,7 +122,7 @@ describe("effective settings", () => {
 
 describe("a command", () => {
   test("uses the profile's endpoints, bucket, timeout and output format", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const flags = ["-e", node.url, "-b", "carts", "--timeout", "1000", "-o", "json"];
     await kv(["profile", "save", "p", ...flags], { env });
     const put = await kv(["put", "k", "v", "--profile", "p"], { env });

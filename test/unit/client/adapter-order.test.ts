@@ -6,7 +6,7 @@ import { createSessionStore } from "../../../src/client/adapters/express-session
 import { KeyvQuorate } from "../../../src/client/adapters/keyv.ts";
 import { quorateDriver } from "../../../src/client/adapters/unstorage.ts";
 import { KvClient } from "../../../src/client/client.ts";
-import { FakeNode, keepsValues } from "../../support/fakes/fake-node.ts";
+import { FakeNode, storesValues } from "../../support/fakes/fake-node.ts";
 
 const bucket = "b";
 const KEYS = ["a", "b", "c"];
@@ -99,7 +99,7 @@ test.each(Object.entries(ADAPTERS))(
 test.each(Object.entries(ADAPTERS))(
   "%s: closing the client waits for queued calls",
   async (_, adapterOf) => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const client = new KvClient({ endpoints: [node.url] });
     const adapter = adapterOf(client);
     const calls = Promise.all([adapter.set("k", "1"), adapter.delete("k"), adapter.set("k", "2")]);
@@ -110,7 +110,7 @@ test.each(Object.entries(ADAPTERS))(
 );
 
 test("of a burst of sets on one key, only the first and the last valid one are sent", async () => {
-  await using node = await FakeNode.open(keepsValues());
+  await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: [node.url] });
   const store = new KeyvQuorate({ client, bucket });
   const values = ["first", "skipped", "last", "v".repeat(2 ** 25)];

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Reply } from "../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "./support.ts";
+import { errorOf, recordedSleeps } from "./support.ts";
 import { eventually } from "../../support/eventually.ts";
 
 /** A change feed response. Like a real one, it has no quorum header. */
@@ -184,7 +184,7 @@ test("changes() retries transient errors with backoff, beyond the usual retry li
     ...failures,
     () => page([{ key: "b" }], "c2"),
   );
-  const { modules, slept } = instant();
+  const { modules, slept } = recordedSleeps();
   await using client = new KvClient({ endpoints: [node.url], retryBurst: 2 }, modules);
   const received = await take(client.changes("b"), 2);
   expect(received.map(({ key }) => key)).toEqual(["a", "b"]);

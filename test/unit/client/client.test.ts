@@ -1,12 +1,12 @@
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { FakeNode, WRITTEN, found, keepsValues, problem } from "../../support/fakes/fake-node.ts";
+import { FakeNode, WRITTEN, found, storesValues, problem } from "../../support/fakes/fake-node.ts";
 import { textOf } from "../../support/reading.ts";
 import { errorOf } from "./support.ts";
 
 describe("requests", () => {
   test("a key of any bytes travels as base64url, so '..' and '/' reach the node unchanged", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const client = new KvClient({ endpoints: [node.url] });
     const keys = ["..", "a/b c", "ü", new Uint8Array([0, 255])];
     for (const key of keys) await client.put(key, `value of ${String(key)}`);
@@ -19,7 +19,7 @@ describe("requests", () => {
   });
 
   test("r, w, durability, TTL and bucket are sent in the URL, and content headers round-trip", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const client = new KvClient({ endpoints: [node.url] });
     await client.put("k", "v", {
       bucket: "b.1",
@@ -59,7 +59,7 @@ describe("requests", () => {
   });
 
   test("an empty value is distinguished from an absent key", async () => {
-    await using node = await FakeNode.open(keepsValues());
+    await using node = await FakeNode.open(storesValues());
     const client = new KvClient({ endpoints: [node.url] });
     await client.put("empty", "");
     expect(textOf(await client.get("empty"))).toBe("");

@@ -3,7 +3,7 @@ import { KvClient } from "../../../src/client/client.ts";
 import type { Merge } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, WRITTEN } from "../../support/fakes/fake-node.ts";
 import type { Behaviour, SeenRequest } from "../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "./support.ts";
+import { errorOf, recordedSleeps } from "./support.ts";
 
 const writeUnknown: Behaviour = () => problem("write-unknown");
 
@@ -38,7 +38,7 @@ const plusOne: Merge = ([hits]) =>
 describe("conditional writes", () => {
   test("put and delete send the condition on every attempt, with the same write id", async () => {
     await using node = await FakeNode.open(writeUnknown, () => WRITTEN);
-    await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     await client.put("lock", "me", { ifAbsent: true });
     await client.delete("lock", { ifMatch: '"e1"' });
     const sent = node.requests.map(({ headers }) => [
@@ -57,7 +57,7 @@ describe("conditional writes", () => {
 
   test("an unmet condition throws with the current ETag and is not retried", async () => {
     await using node = await FakeNode.open(() => problem("condition-unmet", { etag: '"e7"' }));
-    await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.put("k", "v", { ifMatch: '"e1"' }));
     expect([error.code, error.outcome, error.data.etag]).toEqual([
       "condition-unmet",
@@ -73,7 +73,7 @@ describe("conditional writes", () => {
       await using node = await FakeNode.open(writeUnknown, () =>
         problem("condition-unmet", { outcome }),
       );
-      await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+      await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
       const error = await errorOf(client.put("k", "v", { ifMatch: '"e1"' }));
       expect([error.code, error.outcome]).toEqual(["condition-unmet", outcome]);
       expect(node.requests).toHaveLength(2);
@@ -117,7 +117,7 @@ describe("an update in a strong bucket", () => {
   test("reads and merges again after each of 5 conflicts", async () => {
     const counter = register([10, 20, 30, 40, 50]);
     await using node = await FakeNode.open(counter);
-    const { slept, modules } = instant();
+    const { slept, modules } = recordedSleeps();
     await using client = new KvClient({ endpoints: [node.url] }, modules);
     await client.update("hits", plusOne);
     expect(counter.values).toEqual([10, 20, 30, 40, 50, 51]);
@@ -126,7 +126,7 @@ describe("an update in a strong bucket", () => {
 
   test("fails with contention after roundsMax rounds, 100 by default", async () => {
     await using node = await FakeNode.open(register(Array<number>(200).fill(0)));
-    await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.update("hits", plusOne));
     expect(error).toMatchObject({ code: "contention", outcome: "not-applied" });
     expect(error.message).toContain("100 rounds");
@@ -142,7 +142,7 @@ describe("an update in a strong bucket", () => {
       writeUnknown,
       () => unmet,
     );
-    await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.update("hits", plusOne));
     expect([error.code, error.outcome]).toEqual(["condition-unmet", "unknown"]);
     expect(node.requests).toHaveLength(3);

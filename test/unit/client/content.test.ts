@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { FakeNode, found, keepsValues, siblings } from "../../support/fakes/fake-node.ts";
+import { FakeNode, found, storesValues, siblings } from "../../support/fakes/fake-node.ts";
 
 test.each([
   ["text", "Grüße", "text/plain; charset=utf-8", "Grüße"],
@@ -20,7 +20,7 @@ test.each([
   ["a blob", new Blob(["hi"]), undefined, "hi"],
   ["a stream", Readable.from(["h", Buffer.from("i")]), undefined, "hi"],
 ])("%s round-trips with the matching content type", async (_, value, contentType, text) => {
-  await using node = await FakeNode.open(keepsValues());
+  await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: node.url });
   await client.put("k", value);
   const reading = await client.get("k");
@@ -29,7 +29,7 @@ test.each([
 });
 
 test("json() returns the object that was stored", async () => {
-  await using node = await FakeNode.open(keepsValues());
+  await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: node.url });
   const user = { name: "Ada", tags: [1, null, "ü"] };
   await client.put("k", user);
@@ -37,7 +37,7 @@ test("json() returns the object that was stored", async () => {
 });
 
 test("an explicit content type wins, and text with a caller-supplied write id gets no default type", async () => {
-  await using node = await FakeNode.open(keepsValues());
+  await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: node.url });
   await client.put("k", "<p>", { contentType: "text/html" });
   await client.put("k", [1], { contentType: "application/vnd.api+json" });
@@ -49,7 +49,7 @@ test("an explicit content type wins, and text with a caller-supplied write id ge
 test("text() returns undefined for an absent key, and throws for siblings or non-UTF-8 data", async () => {
   const item = { lastModified: "2026-01-01T00:00:00.000Z", writeId: "w" };
   await using node = await FakeNode.open(
-    keepsValues(),
+    storesValues(),
     () =>
       siblings("c", [
         { ...item, version: "1", value: Buffer.from('{"n":1}').toString("base64") },

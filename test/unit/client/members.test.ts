@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, problem } from "../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "./support.ts";
+import { errorOf, recordedSleeps } from "./support.ts";
 
 const LIST = { documentVersion: 3, epoch: 2, members: [], transfer: { stage: "planned" } };
 
@@ -10,7 +10,7 @@ test("lists, adds and removes members, and retries a change after a connection r
     () => "reset",
     () => ({ status: 200, body: JSON.stringify(LIST) }),
   );
-  const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+  const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
   expect(await client.addMember("n4", { address: "h4:7180", zone: "a" })).toEqual(LIST);
   expect(await client.removeMember("n4")).toEqual(LIST);
   expect(await client.members()).toEqual(LIST);
@@ -28,7 +28,7 @@ test("a rejected membership change is not-applied, and one without a response ha
     () => problem("members-refused"),
     () => "reset",
   );
-  const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+  const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
   expect(await errorOf(client.removeMember("n3"))).toMatchObject({
     code: "members-refused",
     outcome: "not-applied",
@@ -44,7 +44,7 @@ test("a rejected membership change is not-applied, and one without a response ha
 test("sends the requests to get, apply and cancel a plan, and to remove a dead member", async () => {
   const status = { documentVersion: 3, epoch: 2, members: [], plan: null };
   await using node = await FakeNode.open(() => ({ status: 200, body: JSON.stringify(status) }));
-  const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+  const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
   expect(await client.plan()).toEqual(status);
   expect(await client.makePlan({ leave: ["n1"], sizes: { b: { n: 5 } } })).toEqual(status);
   expect(await client.cancelPlan()).toEqual(status);
@@ -68,7 +68,7 @@ test("sends the requests to get, apply and cancel a plan, and to remove a dead m
 
 test("a plan without a response has an unknown outcome, unless it is a dry run", async () => {
   await using node = await FakeNode.open(() => "reset");
-  const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+  const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
   const leave = ["n1"];
   expect(await errorOf(client.makePlan({ leave }))).toMatchObject({
     code: "change-unknown",

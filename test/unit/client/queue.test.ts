@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "./support.ts";
+import { errorOf, recordedSleeps } from "./support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { manualClock } from "../../support/manual-clock.ts";
 
@@ -61,7 +61,7 @@ test("small calls and retries overtake queued large writes", async () => {
     () => WRITTEN,
   );
   const options = { endpoints: [node.url], connectionsMax: 1 };
-  await using client = new KvClient(options, instant().modules);
+  await using client = new KvClient(options, recordedSleeps().modules);
   const large = Array.from({ length: 5 }, (_, nth) => client.put(`large${nth}`, LARGE));
   await Promise.all([...large, client.put("small", "v")]);
   const order = node.requests.map(({ path }) =>

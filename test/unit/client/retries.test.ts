@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { KvClient, Session } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "./support.ts";
+import { errorOf, recordedSleeps } from "./support.ts";
 import { MODULES } from "../../../src/client/options.ts";
 import { eventually } from "../../support/eventually.ts";
 import { manualClock } from "../../support/manual-clock.ts";
@@ -32,14 +32,14 @@ describe("retrying by error type", () => {
     await using node = await FakeNode.open(() =>
       problem("starting-or-draining", { reason, retry: "no" }),
     );
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     expect((await errorOf(client.get("k"))).data.reason).toBe(expected);
     await client.close();
   });
 
   test("an error with retry 'no' is thrown after one attempt", async () => {
     await using node = await FakeNode.open(() => problem("value-too-large"));
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.put("k", "v"));
     expect(error).toMatchObject({ code: "value-too-large", outcome: "not-applied", status: 413 });
     expect(node.requests).toHaveLength(1);
@@ -48,7 +48,7 @@ describe("retrying by error type", () => {
 
   test("an invalid header value is rejected without a request or a backoff", async () => {
     await using node = await FakeNode.open(() => WRITTEN);
-    const { slept, modules } = instant();
+    const { slept, modules } = recordedSleeps();
     const client = new KvClient({ endpoints: [node.url] }, modules);
     const error = await errorOf(client.put("k", "v", { contentType: "a\r\nx: y" }));
     expect(error).toMatchObject({ code: "header-invalid", outcome: "not-applied" });
@@ -59,7 +59,7 @@ describe("retrying by error type", () => {
 
   test("the response's retry field overrides the default for its error code", async () => {
     await using node = await FakeNode.open(() => problem("overloaded", { retry: "no" }));
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     await errorOf(client.put("k", "v"));
     expect(node.requests).toHaveLength(1);
     await client.close();
@@ -68,7 +68,7 @@ describe("retrying by error type", () => {
   test("an error with retry 'after' waits retryAfterMs, then tries the next endpoint", async () => {
     await using one = await FakeNode.open(() => problem("overloaded", { retryAfterMs: 700 }));
     await using two = await FakeNode.open(() => WRITTEN);
-    const { slept, modules } = instant();
+    const { slept, modules } = recordedSleeps();
     const client = new KvClient({ endpoints: [one.url, two.url] }, modules);
     expect((await client.put("k", "v")).attempts).toBe(2);
     expect(slept).toEqual([700]);
@@ -77,7 +77,7 @@ describe("retrying by error type", () => {
 
   test("without retryAfterMs, the backoff is jittered and doubles up to backoffMaxMs", async () => {
     await using node = await FakeNode.open(() => problem("read-unavailable"));
-    const { slept, modules } = instant();
+    const { slept, modules } = recordedSleeps();
     const client = new KvClient(
       { endpoints: [node.url], attemptsMax: 5, backoffMs: 100, backoffMaxMs: 500 },
       { ...modules, random: () => 0.5 },
@@ -89,7 +89,7 @@ describe("retrying by error type", () => {
 
   test("write-unknown is retried with the same write id, for at most attemptsMax attempts", async () => {
     await using node = await FakeNode.open(() => problem("write-unknown"));
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.put("k", "v"));
     expect(node.requests).toHaveLength(4);
     expect(writeIdsOf(node).size).toBe(1);
@@ -115,7 +115,7 @@ describe("KV-Attempt", () => {
       () => "reset",
       () => found("v"),
     );
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     await client.put("k", "v");
     await client.get("k");
     expect(attemptsOf(node)).toEqual([undefined, undefined, undefined]);
@@ -128,7 +128,7 @@ describe("KV-Attempt", () => {
       () => problem("overloaded"),
       () => WRITTEN,
     );
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     expect((await client.put("k", "v")).attempts).toBe(3);
     expect(attemptsOf(node)).toEqual([undefined, "2", "3"]);
     expect(writeIdsOf(node).size).toBe(1);
@@ -140,7 +140,7 @@ describe("KV-Attempt", () => {
       () => problem("write-unknown"),
       () => WRITTEN,
     );
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     await client.put("k", "v");
     expect(attemptsOf(node)).toEqual([undefined, "2"]);
     await client.close();
@@ -148,7 +148,7 @@ describe("KV-Attempt", () => {
 
   test("is absent while every attempt fails as not-applied, and the final outcome is not-applied", async () => {
     await using node = await FakeNode.open(unavailable);
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.put("k", "v"));
     expect(attemptsOf(node)).toEqual([undefined, undefined, undefined, undefined]);
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
@@ -157,7 +157,10 @@ describe("KV-Attempt", () => {
 
   test("starts at 2 with repeats: true, and the outcome of a failure is then unknown", async () => {
     await using node = await FakeNode.open(unavailable);
-    const client = new KvClient({ endpoints: [node.url], attemptsMax: 2 }, instant().modules);
+    const client = new KvClient(
+      { endpoints: [node.url], attemptsMax: 2 },
+      recordedSleeps().modules,
+    );
     const again = { writeId: "w-1", repeats: true };
     const put = await errorOf(client.put("k", "v", again));
     expect(put).toMatchObject({ outcome: "unknown", data: { writeId: "w-1" } });
@@ -169,7 +172,7 @@ describe("KV-Attempt", () => {
   test("is absent after a refused connection, which proves that nothing was sent", async () => {
     await using node = await FakeNode.open(() => WRITTEN);
     const endpoints = [await FakeNode.closedUrl(), node.url];
-    const client = new KvClient({ endpoints }, instant().modules);
+    const client = new KvClient({ endpoints }, recordedSleeps().modules);
     await client.put("k", "v");
     expect(attemptsOf(node)).toEqual([undefined]);
     await client.close();
@@ -182,7 +185,7 @@ describe("the outcome across all attempts", () => {
       () => "reset",
       () => problem("overloaded", { outcome: "not-applied", retry: "no" }),
     );
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.put("k", "v"));
     expect(error).toMatchObject({ code: "overloaded", outcome: "unknown" });
     await client.close();
@@ -200,7 +203,7 @@ describe("the outcome across all attempts", () => {
 
   test("is unreachable and not-applied if every endpoint refuses the connection", async () => {
     const endpoints = [await FakeNode.closedUrl(), await FakeNode.closedUrl()];
-    const { slept, modules } = instant();
+    const { slept, modules } = recordedSleeps();
     // Attempts that were never sent do not use the retry budget.
     const client = new KvClient({ endpoints, retryBurst: 0, retryRatio: 0 }, modules);
     const error = await errorOf(client.put("k", "v"));
@@ -226,7 +229,7 @@ describe("the outcome across all attempts", () => {
   test("reports a node's error rather than a later refused connection", async () => {
     await using node = await FakeNode.open(unavailable);
     const endpoints = [node.url, await FakeNode.closedUrl()];
-    const client = new KvClient({ endpoints, attemptsMax: 2 }, instant().modules);
+    const client = new KvClient({ endpoints, attemptsMax: 2 }, recordedSleeps().modules);
     expect((await errorOf(client.put("k", "v"))).code).toBe("write-unavailable");
     await client.close();
   });
@@ -236,7 +239,7 @@ describe("failover", () => {
   test("with N-1 of N endpoints dead every call still succeeds at once (N=7, attemptsMax=4)", async () => {
     await using node = await FakeNode.open(() => WRITTEN);
     const dead = await Promise.all(Array.from({ length: 6 }, () => FakeNode.closedUrl()));
-    const { slept, modules } = instant();
+    const { slept, modules } = recordedSleeps();
     const client = new KvClient({ endpoints: [...dead, node.url] }, modules);
     expect((await client.put("k", "v")).attempts).toBe(1);
     expect(slept).toEqual([]);
@@ -249,7 +252,7 @@ describe("failover", () => {
     await using node = await FakeNode.open(() => found("v"));
     const client = new KvClient(
       { endpoints: [hung.url, node.url], attemptTimeoutMs: 500, endpointRestMs: 60_000 },
-      instant().modules,
+      recordedSleeps().modules,
     );
     const first = client.get("k");
     await eventually(() => expect(hung.requests).toHaveLength(1));
@@ -269,7 +272,7 @@ describe("failover", () => {
     let now = 0;
     const client = new KvClient(
       { endpoints: [hung.url, node.url], attemptTimeoutMs: 200, endpointRestMs: 1_000 },
-      { ...instant().modules, now: () => now },
+      { ...recordedSleeps().modules, now: () => now },
     );
     /** Makes `count` calls at once. `probes` of them go to the hung endpoint, time out there, and fail over. */
     const burst = async (count: number, probes: number): Promise<void> => {
@@ -303,7 +306,7 @@ describe("failover", () => {
     async (code) => {
       await using failing = await FakeNode.open(() => problem(code, { retryAfterMs: 1_000 }));
       await using node = await FakeNode.open(() => WRITTEN);
-      const { slept, modules } = instant();
+      const { slept, modules } = recordedSleeps();
       const endpoints = [failing.url, node.url];
       const client = new KvClient({ endpoints }, { ...modules, now: () => 0 });
       for (let call = 0; call < 5; call += 1) await client.put("k", "v");
@@ -324,7 +327,7 @@ describe("failover", () => {
     await using three = await FakeNode.open(lost);
     const endpoints = [one.url, two.url, three.url];
     const options = { endpoints, timeoutMs: 8_000, attemptsMax: 3 };
-    const client = new KvClient(options, { ...instant().modules, now: () => 0 });
+    const client = new KvClient(options, { ...recordedSleeps().modules, now: () => 0 });
     await errorOf(client.get("k"));
     expect(timeouts).toEqual(["3900", "3900", "7900"]);
     await client.close();
@@ -342,7 +345,7 @@ describe("failover", () => {
   test("many calls on few connections to a dead endpoint all fail over (connectionsMax=1)", async () => {
     await using node = await FakeNode.open(() => found("v"));
     const endpoints = [await FakeNode.closedUrl(), node.url];
-    const client = new KvClient({ endpoints, connectionsMax: 1 }, instant().modules);
+    const client = new KvClient({ endpoints, connectionsMax: 1 }, recordedSleeps().modules);
     const reads = await Promise.all(Array.from({ length: 20 }, () => client.get("k")));
     expect(reads.filter((read) => read !== undefined)).toHaveLength(20);
     await client.close();
@@ -354,7 +357,7 @@ describe("retry budget and deadlines", () => {
     await using node = await FakeNode.open(() => problem("read-unavailable"));
     const client = new KvClient(
       { endpoints: [node.url], retryRatio: 0, retryBurst: 5 },
-      { ...instant().modules, now: () => 0 },
+      { ...recordedSleeps().modules, now: () => 0 },
     );
     for (let call = 0; call < 4; call += 1) await errorOf(client.get("k"));
     // 4 + 3 (the budget of 5 ends within the second call's retries) + 1 + 1
@@ -367,7 +370,7 @@ describe("retry budget and deadlines", () => {
     const endpoints = [await FakeNode.closedUrl(), await FakeNode.closedUrl(), node.url];
     const client = new KvClient(
       { endpoints, retryRatio: 0, retryBurst: 2, attemptsMax: 20 },
-      { ...instant().modules, now: () => 0 },
+      { ...recordedSleeps().modules, now: () => 0 },
     );
     await errorOf(client.get("k"));
     // The two refused connections leave both retries for the node that responds.
@@ -382,7 +385,7 @@ describe("retry budget and deadlines", () => {
     );
     const client = new KvClient(
       { endpoints: [node.url], retryBurst: 1 },
-      { ...instant().modules, now: () => 0 },
+      { ...recordedSleeps().modules, now: () => 0 },
     );
     healthy = false;
     await errorOf(client.get("k"));
@@ -401,7 +404,7 @@ describe("retry budget and deadlines", () => {
     let now = 0;
     const client = new KvClient(
       { endpoints: [failing.url, node.url], retryBurst: 2 },
-      { ...instant().modules, now: () => now },
+      { ...recordedSleeps().modules, now: () => now },
     );
     for (; now < 40_000; now += 2_000) await client.put("k", "v");
     expect(failing.requests.length).toBeGreaterThan(5);
@@ -525,7 +528,10 @@ describe("a bucket change whose response is lost", () => {
   test.each(["reset", "hang"] as const)("fails with change-unknown (%s)", async (reply) => {
     const clock = await manualClock();
     await using node = await FakeNode.open(() => reply);
-    const client = new KvClient({ endpoints: [node.url], timeoutMs: 100 }, instant().modules);
+    const client = new KvClient(
+      { endpoints: [node.url], timeoutMs: 100 },
+      recordedSleeps().modules,
+    );
     const put = errorOf(client.putBucket("b", { r: 1 }));
     const remove = errorOf(client.removeBucket("b"));
     const read = errorOf(client.bucket("b"));
@@ -542,7 +548,7 @@ describe("a bucket change whose response is lost", () => {
       () => "reset",
       () => problem("members-missing", { retry: "no" }),
     );
-    const client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.putBucket("b", { r: 1 }));
     expect(error).toMatchObject({ code: "members-missing", outcome: "unknown" });
     await client.close();
@@ -584,7 +590,7 @@ test("rate-limited attempts do not raise KV-Attempt, which nodes limit", async (
     limited,
     () => WRITTEN,
   );
-  await using client = new KvClient({ endpoints: node.url }, instant().modules);
+  await using client = new KvClient({ endpoints: node.url }, recordedSleeps().modules);
   await client.put("k", "v");
   expect(attemptsOf(node)).toEqual([undefined, "2", "2", "2"]);
 });
@@ -594,7 +600,7 @@ test("a write is marked as a retry after a proxy's own retry of it was rate-limi
     () => problem("rate-limited", { retryAfterMs: 1, outcome: "unknown" }),
     () => WRITTEN,
   );
-  await using client = new KvClient({ endpoints: node.url }, instant().modules);
+  await using client = new KvClient({ endpoints: node.url }, recordedSleeps().modules);
   await client.put("k", "v");
   expect(attemptsOf(node)).toEqual([undefined, "2"]);
 });

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { KvClient, Session } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, WRITTEN } from "../../support/fakes/fake-node.ts";
 import type { Reply } from "../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "./support.ts";
+import { errorOf, recordedSleeps } from "./support.ts";
 
 const withToken = (reply: Reply, token: string): Reply => ({
   ...reply,
@@ -38,7 +38,7 @@ test("a retry sends the session token from the failed attempt's response", async
     () => withToken(problem("write-unknown"), "t1"),
     () => withToken(WRITTEN, "t2"),
   );
-  await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+  await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
   await client.put("k", "v", { session: new Session() });
   expect(sent(node)).toEqual(["new", "t1"]);
 });
@@ -80,7 +80,7 @@ test("a call queued in a session can be aborted, and an update's timeout exclude
     () => WRITTEN,
   );
   let now = 0;
-  const modules = { ...instant().modules, now: () => now };
+  const modules = { ...recordedSleeps().modules, now: () => now };
   await using client = new KvClient({ endpoints: [node.url] }, modules);
   const session = new Session();
   const slow = client.put("k", "v", { session });

@@ -3,7 +3,7 @@ import { KvClient, hasCode } from "../../../src/client/client.ts";
 import type { SiblingContent } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found, problem, siblings } from "../../support/fakes/fake-node.ts";
 import type { Behaviour, Reply } from "../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "./support.ts";
+import { errorOf, recordedSleeps } from "./support.ts";
 
 const written = (context: string): Reply => ({
   ...WRITTEN,
@@ -99,7 +99,7 @@ describe("writing with a context", () => {
       () => written("c2"),
       () => written("c3"),
     );
-    await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     expect(await client.put("k", "v", { context: "c1" })).toMatchObject({ context: "c2" });
     expect(await client.delete("k", { context: "c2" })).toMatchObject({ context: "c3" });
     const sent = node.requests.map(({ headers }) => headers["kv-context"]);
@@ -183,7 +183,7 @@ describe("an update", () => {
         () => siblings("c5", [item("v3", "c"), item("v2", "b")]),
         () => written("c6"),
       );
-      const { slept, modules } = instant();
+      const { slept, modules } = recordedSleeps();
       await using client = new KvClient({ endpoints: [node.url] }, modules);
       expect(await client.update("k", union)).toMatchObject({ context: "c6" });
       const [, first, , second] = node.requests;
@@ -209,7 +209,7 @@ describe("an update", () => {
     await using node = await FakeNode.open(twoSiblings, writeUnknown, () =>
       problem("too-many-siblings"),
     );
-    await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.update("k", union));
     expect([error.code, error.outcome]).toEqual(["too-many-siblings", "unknown"]);
     expect(node.requests).toHaveLength(3);
@@ -221,7 +221,7 @@ describe("an update", () => {
       method === "GET" ? twoSiblings() : problem("too-many-siblings"),
     );
     const options = { endpoints: [node.url], timeoutMs: 30_000 };
-    await using client = new KvClient(options, instant().modules);
+    await using client = new KvClient(options, recordedSleeps().modules);
     const merge = (): string => {
       calls += 1;
       return "x";
@@ -238,7 +238,7 @@ describe("an update", () => {
       now += 400;
       return method === "GET" ? twoSiblings() : problem("too-many-siblings");
     });
-    const modules = { ...instant().modules, now: () => now };
+    const modules = { ...recordedSleeps().modules, now: () => now };
     await using client = new KvClient({ endpoints: [node.url] }, modules);
     const error = await errorOf(client.update("k", union, { timeoutMs: 1_000 }));
     // The read ends at 400 ms, the write is rejected at 800, and the next read ends at 1,200, too

@@ -11,7 +11,7 @@ export async function errorOf(promise: Promise<unknown>): Promise<KvError> {
 }
 
 /** Client modules that record sleeps instead of waiting, and try endpoints in the given order. */
-export function instant(): { slept: number[]; modules: Partial<ClientModules> } {
+export function recordedSleeps(): { slept: number[]; modules: Partial<ClientModules> } {
   const slept: number[] = [];
   const sleep = (ms: number) => {
     slept.push(ms);

@@ -9,7 +9,7 @@ import type { SpanContext } from "@opentelemetry/api";
 import { StackContextManager } from "@opentelemetry/sdk-trace";
 import { afterEach, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { FakeNode, keepsValues } from "../../support/fakes/fake-node.ts";
+import { FakeNode, storesValues } from "../../support/fakes/fake-node.ts";
 
 const SPAN = { traceId: "a".repeat(32), spanId: "b".repeat(16), traceFlags: 1 };
 
@@ -17,7 +17,7 @@ afterEach(() => context.disable());
 
 /** A header of a read within the span, and of one outside it. */
 async function sentWithin(span: SpanContext, header = "traceparent"): Promise<readonly unknown[]> {
-  await using node = await FakeNode.open(keepsValues());
+  await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: node.url });
   context.setGlobalContextManager(new StackContextManager().enable());
   await context.with(trace.setSpanContext(ROOT_CONTEXT, span), () => client.get("k"));

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import type { Reading } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, siblings } from "../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "./support.ts";
+import { errorOf, recordedSleeps } from "./support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { manualClock } from "../../support/manual-clock.ts";
 
@@ -54,7 +54,7 @@ test("watch keeps retrying transient errors beyond the retry budget", async () =
     () => found("b"),
   );
   const options = { endpoints: [node.url], retryBurst: 2 };
-  await using client = new KvClient(options, instant().modules);
+  await using client = new KvClient(options, recordedSleeps().modules);
   const watching = client.watch("k", { timeoutMs: undefined });
   const yielded = [await watching.next(), await watching.next()];
   expect(yielded.map(({ value }) => textOf(value))).toEqual(["a", "b"]);
@@ -64,7 +64,7 @@ test("watch backs off while responses alternate between two versions", async () 
   const old = () => found("old", { etag: '"e1"' });
   const now = () => found("now", { etag: '"e2"' });
   await using node = await FakeNode.open(old, now, old, now, old);
-  const { modules, slept } = instant();
+  const { modules, slept } = recordedSleeps();
   await using client = new KvClient({ endpoints: [node.url] }, modules);
   const yielded: string[] = [];
   for await (const reading of client.watch("k", { r: 1 })) {

@@ -62,7 +62,7 @@ describe("explain (N=3 R=W=2)", () => {
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put(key, "new"));
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     const before = await explain(n3);
     expect(before.replicas.map(statusOf)).toEqual(["equal", "equal", "behind"]);
     expect(readsOf(before)).toEqual([
@@ -83,7 +83,7 @@ describe("explain (N=3 R=W=2)", () => {
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put(key, "v"));
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     const result = await explain(n2);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "absent"]);
     expect(readsOf(result)?.[0]).toEqual(["found n1 n2", "absent n3"]);
@@ -116,7 +116,7 @@ describe("explain (N=3 R=W=2)", () => {
     expect(cluster.time.now() - begun).toBe(TIMEOUT_MS);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "deadline"]);
     cluster.unsilence([n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect((await explain(n1)).replicas.map(statusOf)).toEqual(["equal", "equal", "equal"]);
   });
 
@@ -142,11 +142,11 @@ describe("explain (N=3 R=W=2)", () => {
     cluster.cut([n2], [n1, n3]);
     await cluster.run(n1.put(key, "new"));
     cluster.heal([n2], [n1, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     n3.kill();
     n3.disk.rot(addressOf(key), utf8("rotten"));
     await cluster.run(n3.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     const result = await explain(n1);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "behind", "damaged-record"]);
     expect(readsOf(result)?.[1]).toEqual(["found n1n2 +"]);
@@ -164,7 +164,7 @@ describe("explain (N=3 R=W=2)", () => {
     n3.kill();
     if (fault === "rot") n3.disk.rot(addressOf(key), utf8("rotten"));
     await cluster.run(n3.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     if (fault === "cut") cluster.cut([n3], [n1, n2]);
     expect(readsOf(await explain(n1))?.[1]).toEqual([`${outcome} n1n2 +`]);
     const read = n1.get(key, { r: 2 });
@@ -206,7 +206,7 @@ describe("explain (N=3 R=W=2)", () => {
     cluster.cut([n1], [n2, n3]);
     await cluster.run(Promise.all([n1.put(key, "a", { w: 1 }), n2.put(key, "b", { w: 1 })]));
     cluster.heal([n1], [n2, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     const diverged = await explain(n3);
     expect(diverged.replicas.map(statusOf)).toEqual(["concurrent", "concurrent", "concurrent"]);
     expect(diverged.newest).toHaveLength(2);
@@ -226,7 +226,7 @@ describe("explain (N=3 R=W=2)", () => {
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put(key, "v"));
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     const before = cluster.stored(key);
     cluster.requests.length = 0;
     await explain(n1);

@@ -107,7 +107,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
     const key = cluster.keyOf(n1, n2, n3);
     cluster.silence([n2]);
     await cluster.run(n1.get(key));
-    await cluster.time.runUntil(() => !n1.sees(n2));
+    await cluster.time.runUntil(() => !n1.isConnectedTo(n2));
     cluster.requests.length = 0;
     const begun = cluster.time.now();
     await cluster.run(n1.get(key));
@@ -156,7 +156,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put("k", "value"));
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(n3.record("k")).toBeUndefined();
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("value");
     await cluster.time.advance(100);
@@ -268,7 +268,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
 describe("a write without enough acknowledgements", () => {
   test("fails with write-unknown at the deadline if the responses are lost, although it is stored", async () => {
     const cluster = await VirtualCluster.open();
-    cluster.fate = dropWriteResponses(cluster);
+    cluster.deliveryPolicy = dropWriteResponses(cluster);
     const begun = cluster.time.now();
     const error = await cluster.errorOf(cluster.node(1).put("k", "v", { timeoutMs: TIMEOUT_MS }));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown", status: 504 });
@@ -281,7 +281,7 @@ describe("a write without enough acknowledgements", () => {
 
   test("fails with write-unknown if the responses to a second attempt are lost", async () => {
     const cluster = await VirtualCluster.open();
-    cluster.fate = dropWriteResponses(cluster);
+    cluster.deliveryPolicy = dropWriteResponses(cluster);
     const write = cluster.node(1).put("k", "v", { timeoutMs: TIMEOUT_MS, attempt: 2 });
     expect(await cluster.errorOf(write)).toMatchObject({
       code: "write-unknown",
@@ -291,10 +291,10 @@ describe("a write without enough acknowledgements", () => {
 
   test("succeeds when retried with the same write id", async () => {
     const cluster = await VirtualCluster.open();
-    cluster.fate = dropWriteResponses(cluster);
+    cluster.deliveryPolicy = dropWriteResponses(cluster);
     const writeId = writeIdOf("w-1");
     await cluster.errorOf(cluster.node(1).put("k", "v", { timeoutMs: TIMEOUT_MS, writeId }));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
     const read = await cluster.run(cluster.node(3).get("k"));
     expect(read.version?.writeId).toBe("w-1");
@@ -304,7 +304,7 @@ describe("a write without enough acknowledgements", () => {
   test("fails immediately with write-unknown if connections drop in the write round, and is stored locally", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    cluster.fate = () => {
+    cluster.deliveryPolicy = () => {
       if (cluster.requests.at(-1)?.kind !== "write") return [LATENCY_MS];
       cluster.time.after(0, () => cluster.cut([n1], [n2, n3]));
       return [100];
@@ -380,7 +380,7 @@ describe("corrupt records", () => {
     expect(await cluster.errorOf(n2.get("k"))).toMatchObject({ code: "read-unavailable" });
     expect(n2.telemetry.count("damagedRecords", "checksum")).toBe(1);
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(valueOf(await cluster.run(n2.get("k")))).toBe("value");
   });
 

@@ -9,7 +9,7 @@ describe("stopping and starting", () => {
     const before = await cluster.run(node.put("k", "before"));
     await cluster.run(node.stop());
     await cluster.run(node.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(node.actor).toBe(actor);
     const after = await cluster.run(node.put("k", "after"));
     expect(node.record("k")?.version.actor).toBe(actor);
@@ -31,7 +31,7 @@ describe("stopping and starting", () => {
         node[death]();
         node.wallOffsetMs -= 3_600_000;
         await cluster.run(node.start());
-        await cluster.connected();
+        await cluster.untilConnected();
         actors.push(node.actor);
       }
       expect(new Set(actors).size).toBe(4);
@@ -47,7 +47,7 @@ describe("stopping and starting", () => {
     const stopped = n2.stop();
     await cluster.run(Promise.all([...writes, stopped]));
     await cluster.run(n2.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     for (let i = 0; i < 10; i++) {
       expect(valueOf(await cluster.run(n2.get(`${key}-${i}`)))).toBe("v");
     }
@@ -57,7 +57,7 @@ describe("stopping and starting", () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
     await cluster.run(node.idle());
-    cluster.fate = () => [100];
+    cluster.deliveryPolicy = () => [100];
     const write = node.put("k", "v");
     let idle = 0;
     for (const each of [node.idle(), node.idle()]) void each.then(() => (idle += 1));
@@ -75,7 +75,7 @@ describe("power loss", () => {
       const written = await cluster.run(cluster.node(1).put("k", "v"));
       for (const node of cluster.nodes) node.losePower((unsynced) => Math.min(keep, unsynced));
       for (const node of cluster.nodes) await cluster.run(node.start());
-      await cluster.connected();
+      await cluster.untilConnected();
       const read = await cluster.run(cluster.node(3).get("k"));
       expect(read.version?.stamp).toBe(written.version.stamp);
     }
@@ -93,7 +93,7 @@ describe("power loss", () => {
     expect(syncs()).toBe(before);
     for (const node of cluster.nodes) node.losePower();
     for (const node of cluster.nodes) await cluster.run(node.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     expect((await cluster.run(cluster.node(2).get("k"))).version).toBeUndefined();
   });
 
@@ -103,12 +103,12 @@ describe("power loss", () => {
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put("k", "v", { durability: "async" }));
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     const read = await cluster.run(n3.get("k"));
     expect(valueOf(read)).toBe("v");
     for (const node of cluster.nodes) node.losePower();
     for (const node of cluster.nodes) await cluster.run(node.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     const again = await cluster.run(n3.get("k"));
     expect(again.version?.stamp).toBe(read.version?.stamp);
   });
@@ -141,7 +141,7 @@ describe("disk failure", () => {
       node.kill();
       await cluster.run(node.start());
     }
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(valueOf(await cluster.run(n3.get(key)))).toBe("v");
   });
 

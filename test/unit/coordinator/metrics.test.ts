@@ -23,7 +23,9 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("takes the lease", "v"));
     await cluster.time.advance(100);
-    cluster.fate = ({ from, leg }) => [leg === "answer" && from === n3.id ? 40 : LATENCY_MS];
+    cluster.deliveryPolicy = ({ from, leg }) => [
+      leg === "answer" && from === n3.id ? 40 : LATENCY_MS,
+    ];
     const before = n1.telemetry.observations("replicaDuration", "n3", "write").length;
     await cluster.run(n1.put(cluster.keyOf(n1, n2, n3), "v"));
     await cluster.time.advance(100);
@@ -136,7 +138,7 @@ describe("node state metrics", () => {
     n3.disk = new MemoryDisk();
     cluster.cut([n2], [n3]);
     await cluster.run(n3.start());
-    await cluster.time.runUntil(() => n1.sees(n3) && n3.sees(n1));
+    await cluster.time.runUntil(() => n1.isConnectedTo(n3) && n3.isConnectedTo(n1));
     expect(n3.isInSync).toBe(false);
     n1.showState();
     n3.showState();
@@ -144,8 +146,8 @@ describe("node state metrics", () => {
     expect(n3.telemetry.gauge("partitions", "no-quorum")).toBe(all);
 
     cluster.heal([n2], [n3]);
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     await cluster.time.advance(1_000);
     for (const node of cluster.nodes) {
       node.showState();

@@ -91,7 +91,7 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
   test("concurrent writes to one key through all nodes converge on the highest timestamp", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [0, 30, -30] });
     const delays = cluster.rng.fork("delays");
-    cluster.fate = () => [delays.below(40)];
+    cluster.deliveryPolicy = () => [delays.below(40)];
     const writes = Array.from({ length: 30 }, (_, i) =>
       cluster.node((i % 3) + 1).put("k", `value ${i}`),
     );
@@ -166,7 +166,7 @@ describe("timestamp assignment for lww writes", () => {
     let responses = 0;
     let sent = 0;
     const responsesBeforeWrite: number[] = [];
-    cluster.fate = ({ leg }) => {
+    cluster.deliveryPolicy = ({ leg }) => {
       if (leg === "answer") responses += 1;
       // Heartbeats are not among the requests.
       if (cluster.requests.length > sent && cluster.requests.at(-1)?.kind === "write") {
@@ -232,7 +232,7 @@ describe("eventual consistency at R=W=1", () => {
     const cluster = await VirtualCluster.open({ bucket: { r: 1, w: 1 } });
     await cluster.run(cluster.node(1).put("k", "old"));
     await cluster.time.advance(100);
-    cluster.fate = () => [cluster.requests.at(-1)?.kind === "write" ? 500 : 1];
+    cluster.deliveryPolicy = () => [cluster.requests.at(-1)?.kind === "write" ? 500 : 1];
     await cluster.run(cluster.node(1).put("k", "new"));
     expect(valueOf(await cluster.run(cluster.node(1).get("k")))).toBe("new");
     expect(valueOf(await cluster.run(cluster.node(3).get("k")))).toBe("old");
@@ -250,7 +250,7 @@ test.each(["lww", "siblings"] as const)(
     });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(n1, n2, n3);
-    cluster.fate = ({ leg, from }) => {
+    cluster.deliveryPolicy = ({ leg, from }) => {
       const isWrite = leg === "request" && cluster.requests.at(-1)?.kind === "write";
       return [isWrite && from === n1.id ? 150 : LATENCY_MS];
     };

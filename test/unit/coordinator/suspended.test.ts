@@ -20,8 +20,8 @@ test.each([
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "v"));
-    const { fate } = cluster;
-    cluster.fate = (message) => {
+    const { deliveryPolicy: fate } = cluster;
+    cluster.deliveryPolicy = (message) => {
       const isHeartbeat = decodeRequest(message.request).request.kind === "heartbeat";
       if (isHeartbeat) return isConfirmed ? fate(message) : [];
       return fate(message).map((at) => (typeof at === "number" ? at + 20 : at));

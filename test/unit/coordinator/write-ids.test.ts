@@ -23,7 +23,7 @@ function recordedTimestamp(node: VirtualNode, key: string): number | undefined {
 /** Drops write requests to the given nodes. */
 function dropWritesTo(cluster: VirtualCluster, lost: readonly VirtualNode[]): void {
   const ids = new Set(lost.map(({ id }) => id));
-  cluster.fate = ({ leg, to }) =>
+  cluster.deliveryPolicy = ({ leg, to }) =>
     leg === "request" && cluster.requests.at(-1)?.kind === "write" && ids.has(to)
       ? []
       : [LATENCY_MS];
@@ -79,7 +79,7 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
     const first = await cluster.run(cluster.node(1).put("k", "v", { writeId }));
     for (const node of cluster.nodes) node.losePower();
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-    await cluster.connected();
+    await cluster.untilConnected();
     const again = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
     expect(again.version).toEqual(first.version);
   });
@@ -117,7 +117,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
     dropWritesTo(cluster, [n2, n3]);
     const error = await cluster.errorOf(n1.put(key, "v", { writeId, timeoutMs: 200 }));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     const again = await cluster.run(n1.put(key, "v", { writeId, attempt: 2 }));
     expect(again.version.stamp).toBe(error.data.stamp);
     await cluster.time.advance(100);
@@ -131,7 +131,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     dropWritesTo(cluster, [n2, n3]);
     const error = await cluster.errorOf(n1.put(key, "v", { writeId, timeoutMs: 200 }));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.cut([n1], [n2, n3]);
     const again = await cluster.run(n2.put(key, "v", { writeId, attempt: 2 }));
     expect(again.version.stamp).toBeGreaterThan(Number(error.data.stamp));
@@ -143,7 +143,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     dropWritesTo(cluster, [n2, n3]);
     await cluster.errorOf(n1.put(key, "v", { writeId, timeoutMs: 200 }));
-    cluster.fate = ({ leg }) =>
+    cluster.deliveryPolicy = ({ leg }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "repair" ? [] : [LATENCY_MS];
     const error = await cluster.errorOf(n1.put(key, "v", { writeId, attempt: 1, timeoutMs: 200 }));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
@@ -177,7 +177,7 @@ test("a failed retry reports the original write's timestamp, not that of a later
   const cluster = await VirtualCluster.open();
   const first = await cluster.run(cluster.node(1).put("k", "mine", { writeId }));
   await cluster.run(cluster.node(1).put("k", "newer"));
-  cluster.fate = ({ leg }) =>
+  cluster.deliveryPolicy = ({ leg }) =>
     leg === "request" && cluster.requests.at(-1)?.kind === "repair" ? [] : [LATENCY_MS];
   const retry = cluster.node(2).put("k", "mine", { writeId, attempt: 2, timeoutMs: 200 });
   expect((await cluster.errorOf(retry)).data.stamp).toBe(first.version.stamp);

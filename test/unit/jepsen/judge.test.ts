@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
 import { refused } from "../checker/support/operations.ts";
-import { judged, OPERATIONS, SECOND } from "./support/run-folder.ts";
-import type { Left } from "./support/run-folder.ts";
+import { checkRunFiles, OPERATIONS, SECOND } from "./support/run-folder.ts";
+import type { RunFiles } from "./support/run-folder.ts";
 
-function violated(left: Left): readonly string[] {
-  const { results, findings } = judged(left);
+function violated(left: RunFiles): readonly string[] {
+  const { results, findings } = checkRunFiles(left);
   const broken = findings.filter(({ verdict }) => verdict === "false");
   expect(results.verdict === "false").toBe(broken.length > 0);
   return broken.map(({ checker }) => checker);
@@ -12,7 +12,7 @@ function violated(left: Left): readonly string[] {
 
 describe("the verdict on a run", () => {
   test("passes if nothing went wrong", () => {
-    expect(judged({}).results.verdict).toBe("true");
+    expect(checkRunFiles({}).results.verdict).toBe("true");
   });
 
   test("reports a liveness violation if an operation fails after all faults have healed", () => {
@@ -36,13 +36,13 @@ describe("the verdict on a run", () => {
     const exit = { node: "n2", at: 5 * SECOND, how: "code 1", expected: false };
     expect(violated({ facts: { exits: [exit] } })).toEqual(["process-health"]);
     expect(violated({ facts: { exits: [{ ...exit, expected: true }] } })).toEqual([]);
-    const { nodes } = judged({ facts: { exits: [exit] } }).results;
+    const { nodes } = checkRunFiles({ facts: { exits: [exit] } }).results;
     expect(nodes.map(({ exits }) => exits)).toEqual([[], ["code 1 at 5.0 s, unexpectedly"], []]);
   });
 
   test("fails if the cluster does not recover, and is unknown without a fault-free period", () => {
     expect(violated({ facts: { recovered: false, calm: null } })).toEqual(["recovery"]);
-    expect(judged({ facts: { calm: null } }).results.verdict).toBe("unknown");
+    expect(checkRunFiles({ facts: { calm: null } }).results.verdict).toBe("unknown");
   });
 
   test("reports a recovery violation if a key is unreadable after all faults have healed", () => {
@@ -50,7 +50,7 @@ describe("the verdict on a run", () => {
   });
 
   test("is unknown if no fault was injected", () => {
-    expect(judged({ faults: [] }).results).toMatchObject({
+    expect(checkRunFiles({ faults: [] }).results).toMatchObject({
       verdict: "unknown",
       neverSeen: ["a fault was injected"],
     });

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
-import type { Examination } from "../../jepsen-like/harness/doctor.ts";
+import type { RequirementReport } from "../../jepsen-like/harness/doctor.ts";
 import { needsOf } from "../../jepsen-like/harness/needs.ts";
 
-const WITH_NAMESPACES: Examination = new Map([["namespaces", undefined]]);
-const WITHOUT_NAMESPACES: Examination = new Map([["namespaces", "root"]]);
+const WITH_NAMESPACES: RequirementReport = new Map([["namespaces", undefined]]);
+const WITHOUT_NAMESPACES: RequirementReport = new Map([["namespaces", "root"]]);
 
 describe("the host requirements of a run", () => {
   test.each([

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { DrawnReleases } from "../../jepsen-like/harness/releases.ts";
+import { ReleaseChooser } from "../../jepsen-like/harness/releases.ts";
 
 const OPTIONS = { former: "former", present: "present", members: ["n1", "n2"] };
 
@@ -10,7 +10,7 @@ test("members start on the previous release, then upgrade and downgrade as the s
     ["n3", "n2", "n1"],
   ];
   const [one, other] = orders.map((order) => {
-    const releases = new DrawnReleases(OPTIONS, new SeededRng("seed"));
+    const releases = new ReleaseChooser(OPTIONS, new SeededRng("seed"));
     const starts = new Map(order.map((id) => [id, [releases.next(id)]]));
     for (let nth = 0; nth < 20; nth += 1) {
       for (const id of order) starts.get(id)?.push(releases.next(id));

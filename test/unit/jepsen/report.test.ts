@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { DRAWN_OF_CHECKER_MAX, reportPage } from "../../../src/harness/report/page.ts";
 import { junitXml } from "../../../src/harness/report/junit.ts";
 import { get, put } from "../checker/support/operations.ts";
-import { judged, SECOND } from "./support/run-folder.ts";
+import { checkRunFiles, SECOND } from "./support/run-folder.ts";
 
 const CUT = { fault: "partition", what: "n1 | n2 n3", begin: 3 * SECOND, end: 6 * SECOND };
 const LATER = { fault: "kill", what: "kill -9, one: n1", begin: 9 * SECOND, end: null };
@@ -15,7 +15,7 @@ const staleRead = (at: number) => get("a", at * SECOND, at * SECOND + 1, { stamp
 describe("the report of a run", () => {
   test("draws a stale read after the writes that it should have seen, under the fault of that time", () => {
     const operations = [...WRITES, staleRead(5)];
-    const page = reportPage(judged({ operations, faults: [CUT, LATER] }));
+    const page = reportPage(checkRunFiles({ operations, faults: [CUT, LATER] }));
     expect(page).toContain("<h1>register-kill-r2w2-seed1: violated</h1>");
     expect(page).toContain("by client 5 [5.0000 s, 5.0000 s");
     const [, evidence = ""] =
@@ -31,7 +31,7 @@ describe("the report of a run", () => {
 
   test(`draws ${DRAWN_OF_CHECKER_MAX} of 5 violations of a checker and says where the others are`, () => {
     const operations = [...WRITES, ...[5, 6, 7, 8, 9].map(staleRead)];
-    const page = reportPage(judged({ operations }));
+    const page = reportPage(checkRunFiles({ operations }));
     expect(page.split("<h3")[1]?.match(/<h4>/g)).toHaveLength(DRAWN_OF_CHECKER_MAX);
     expect(page).toContain("<p>2 more in the JSON results</p>");
   });
@@ -48,7 +48,7 @@ describe("the report of a run", () => {
       ...finding,
       checker,
     }));
-    const page = reportPage({ ...judged({ operations: WRITES }), findings });
+    const page = reportPage({ ...checkRunFiles({ operations: WRITES }), findings });
     expect(page.split("<h2>")[0]).toMatch(
       /stale reads<.a> \(3\).*not linearizable.*<td>put<.td><td>2</s,
     );
@@ -56,17 +56,17 @@ describe("the report of a run", () => {
   });
 
   test("an incomplete run does not pass, and its reason stays text in HTML and XML", () => {
-    const report = { ...judged({}), incomplete: "<driver> crashed\0" };
+    const report = { ...checkRunFiles({}), incomplete: "<driver> crashed\0" };
     expect(reportPage(report)).toContain(": undecided (incomplete)</h1>");
     expect(reportPage(report)).not.toContain("<driver>");
     expect(junitXml(report)).toContain(
       '<error message="The run is incomplete: &#60;driver&#62; crashed\\u0000">',
     );
-    expect(junitXml(judged({}))).toContain('failures="0" errors="0"');
+    expect(junitXml(checkRunFiles({}))).toContain('failures="0" errors="0"');
   });
 
   test("does not report a checker that examined nothing as passed", () => {
-    const page = reportPage(judged({}));
+    const page = reportPage(checkRunFiles({}));
     expect(page).toContain("<td>one-effect</td><td>examined nothing</td>");
     expect(page).toContain("<td>regular</td><td>passed</td>");
   });

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { Follower } from "../../jepsen-like/workload/subscriber.ts";
+import { Subscriber } from "../../jepsen-like/workload/subscriber.ts";
 import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
 
 test("disposing of a subscriber aborts its change feed", () => {
@@ -16,7 +16,7 @@ test("disposing of a subscriber aborts its change feed", () => {
   };
   const endpoints = [{ node: "n1", client } as unknown as Endpoint];
   {
-    using _follower = new Follower({ bucket: "b", endpoints, rng: new SeededRng("1") });
+    using _follower = new Subscriber({ bucket: "b", endpoints, rng: new SeededRng("1") });
     expect(signals.map(({ aborted }) => aborted)).toEqual([false]);
   }
   expect(signals.map(({ aborted }) => aborted)).toEqual([true]);

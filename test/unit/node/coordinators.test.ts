@@ -69,7 +69,7 @@ test("a coordinator-only node ignores a member that restarts while being removed
   expect(d.clusterConfig.layout.isDead(dead.id)).toBe(true);
   const changed = await cluster.run(d.change(withTtl(60)));
   expect(changed.buckets.get(DEFAULT_BUCKET)?.ttlSeconds).toBe(60);
-  expect(d.sees(dead)).toBe(false);
+  expect(d.isConnectedTo(dead)).toBe(false);
 });
 
 test("without a majority, a coordinator-only node rejects quorum reads but serves R=1", async () => {
@@ -101,7 +101,7 @@ describe("a bucket change takes effect", () => {
     d.kill();
     for (const node of cluster.nodes) node.kill();
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-    await cluster.connected();
+    await cluster.untilConnected();
     const tookMs = await changeMs(cluster, cluster.node(1), 60);
     expect(tookMs).toBeGreaterThan(5_000);
     expect(tookMs).toBeLessThan(15_000);

@@ -45,7 +45,7 @@ test("a graceful stop fails no forwarded write that is in flight as the node exi
   const failures: unknown[] = [];
   for (let phaseMs = 0; phaseMs < 60; phaseMs += latencyMs) {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
-    cluster.fate = () => [latencyMs];
+    cluster.deliveryPolicy = () => [latencyMs];
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n2.put(key, "before"));
@@ -100,7 +100,7 @@ test("a sibling that its sequencer failed to store while stopping is not superse
   resumeDisk();
   await cluster.run(stopped);
   await cluster.run(n1.start());
-  await cluster.connected();
+  await cluster.untilConnected();
   const { context } = await cluster.run(n1.put(key, "new"));
   await cluster.run(n1.put(key, "newer", { context }));
   const { siblings } = await cluster.run(n2.get(key));

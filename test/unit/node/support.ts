@@ -34,7 +34,7 @@ import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import type { DiskWork } from "../../../src/testing/memory-storage.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
-import { fullBytes } from "../../support/virtual/full-bytes.ts";
+import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 
 export const ACTOR = parseActorId("00112233445566778899aabb");
@@ -152,7 +152,7 @@ export class ReplicaBench {
   }
 
   /** Repairs the key with the record that a quorum of peers holds. */
-  prove(key: string, record: KvRecord | undefined): ReplicaResponse<"applied">[] {
+  repairFromQuorum(key: string, record: KvRecord | undefined): ReplicaResponse<"applied">[] {
     const responses: ReplicaResponse<"applied">[] = [];
     const deadline = this.time.now() + LONG_MS;
     void this.store.commits
@@ -235,7 +235,7 @@ export class ReplicaBench {
 
   /** The key's value on disk, bypassing the cache. */
   stored(key: string): string | undefined {
-    const bytes = fullBytes(this.disk, addressOf(key));
+    const bytes = fullRecordBytes(this.disk, addressOf(key));
     if (bytes === undefined) return undefined;
     const record = decodeRecord(addressOf(key), bytes);
     if (record.kind === "newer") return record.kind;
@@ -243,7 +243,7 @@ export class ReplicaBench {
   }
 
   /** Corrupts the stored record by flipping one bit. */
-  rot(key: string): Uint8Array {
+  corruptRecord(key: string): Uint8Array {
     const bytes = Uint8Array.from(this.disk.get(addressOf(key)) ?? utf8("x".repeat(40)));
     bytes[15] = (bytes[15] ?? 0) ^ 4;
     this.disk.overwrite(addressOf(key), bytes);

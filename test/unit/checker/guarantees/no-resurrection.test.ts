@@ -4,7 +4,7 @@ import type { History, Operation, Verdict } from "../../../../src/checker/histor
 import { noResurrection } from "../../../../src/checker/guarantees/no-resurrection.ts";
 import { forAll } from "../../core/support/for-all.ts";
 import { isBefore } from "../support/brute-force.ts";
-import { get, history, holding, put, remove } from "../support/operations.ts";
+import { get, history, replicasHolding, put, remove } from "../support/operations.ts";
 import {
   anyHistory,
   atomicHistory,
@@ -88,7 +88,7 @@ describe("a deleted value, N=3 R=W=2", () => {
   });
 
   test("is reported if a replica still stores it at the end, after a get saw the delete", () => {
-    const left = holding(["b", 2], ["b", 2], ["a", 1]);
+    const left = replicasHolding(["b", 2], ["b", 2], ["a", 1]);
     const { verdict, violations } = noResurrection(history([...deleted, get("b", 4, 5)], left));
     expect(verdict).toBe("false");
     expect(violations[0]?.sentence).toBe(

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { Operation, Verdict } from "../../../../src/checker/history.ts";
 import { oneEffect } from "../../../../src/checker/guarantees/one-effect.ts";
 import { writeOrder } from "../../../../src/checker/guarantees/write-order.ts";
-import { get, history, holding, put } from "../support/operations.ts";
+import { get, history, replicasHolding, put } from "../support/operations.ts";
 
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
   oneEffect(history(operations)).verdict;
@@ -27,7 +27,7 @@ describe("a retry after the acknowledgement", () => {
     expect(verdictOf(FIRST, lost)).toBe("true");
     expect(verdictOf(FIRST, lost, get("a", 4, 5, { stamp: 100 }))).toBe("true");
     expect(verdictOf(FIRST, lost, get("a", 4, 5, { stamp: 101 }))).toBe("false");
-    expect(oneEffect(history([FIRST, lost], holding(["a", 101]))).verdict).toBe("false");
+    expect(oneEffect(history([FIRST, lost], replicasHolding(["a", 101]))).verdict).toBe("false");
   });
 
   test("may see a second version if another attempt began before the acknowledgement", () => {

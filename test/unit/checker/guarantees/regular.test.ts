@@ -6,7 +6,7 @@ import { regular } from "../../../../src/checker/guarantees/regular.ts";
 import { unwritten } from "../../../../src/checker/guarantees/unwritten.ts";
 import { forAll } from "../../core/support/for-all.ts";
 import { isBefore, isWeaklyRegular } from "../support/brute-force.ts";
-import { add, get, history, holding, put } from "../support/operations.ts";
+import { add, get, history, replicasHolding, put } from "../support/operations.ts";
 import {
   anyHistory,
   shuffledStamps,
@@ -134,7 +134,7 @@ test("a get with R=1 may miss a write with W=1, but not after a retry is acknowl
 
 test("unwritten ignores the records that store sets and counters", () => {
   const replicas = [
-    ...holding(["a", 1]),
+    ...replicasHolding(["a", 1]),
     {
       node: "n2",
       records: new Map([["s", { version: "x", stamp: 1, tombstone: false, digest: "x" }]]),

@@ -10,7 +10,7 @@ import { summary } from "../../../../src/checker/summary.ts";
 import { forAll } from "../../core/support/for-all.ts";
 import * as usual from "../support/operations.ts";
 import { sibling, siblingsHistory } from "../support/siblings-store.ts";
-import type { Told } from "../support/siblings-store.ts";
+import type { SiblingsHistory } from "../support/siblings-store.ts";
 
 type Facts = Partial<Causality> & Partial<Operation>;
 
@@ -34,13 +34,16 @@ function get(versions: readonly string[], call: number, end: number, facts: Fact
   return usual.get(undefined, call, end, { r, causality: causalityOf({ siblings, ...facts }) });
 }
 
-function held(siblings: readonly SeenSibling[]): ReturnType<typeof usual.holding> {
+function held(siblings: readonly SeenSibling[]): ReturnType<typeof usual.replicasHolding> {
   const record = { version: "", stamp: 0, tombstone: false, digest: "", siblings };
   return ["n1", "n2", "n3"].map((node) => ({ node, records: new Map([["k", record]]) }));
 }
 
 /** Replaces the siblings that the last get returns. */
-function lastGetShowing({ history }: Told, versions: readonly string[]): readonly Operation[] {
+function lastGetShowing(
+  { history }: SiblingsHistory,
+  versions: readonly string[],
+): readonly Operation[] {
   return history.operations.map((operation, at) =>
     at < history.operations.length - 1 || operation.causality === undefined
       ? operation
@@ -51,7 +54,7 @@ function lastGetShowing({ history }: Told, versions: readonly string[]): readonl
   );
 }
 
-function lastShown({ history }: Told): readonly string[] {
+function lastShown({ history }: SiblingsHistory): readonly string[] {
   const last = history.operations.at(-1)?.causality?.siblings ?? [];
   return last.map(({ version }) => version);
 }

@@ -3,7 +3,7 @@ import type { History, Operation, Verdict } from "../../../../src/checker/histor
 import { writeOrder } from "../../../../src/checker/guarantees/write-order.ts";
 import { forAll } from "../../core/support/for-all.ts";
 import { isBefore, pairs } from "../support/brute-force.ts";
-import { get, history, holding, put } from "../support/operations.ts";
+import { get, history, replicasHolding, put } from "../support/operations.ts";
 import { atomicHistory, shuffledStamps } from "../support/register-histories.ts";
 
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
@@ -94,7 +94,7 @@ describe("which pairs of writes must have increasing timestamps", () => {
 });
 
 test("reports a version whose stored timestamp differs from the acknowledged one", () => {
-  const seen = history([put("a", 0, 1, { stamp: 9 })], holding(["a", 9], ["a", 10]));
+  const seen = history([put("a", 0, 1, { stamp: 9 })], replicasHolding(["a", 9], ["a", 10]));
   expect(writeOrder(seen).violations[0]?.sentence).toBe(
     '"a" has two timestamps: 9 (put of "a" by client 0 [0, 1, timestamp 9]) and 10 at replica n2.',
   );

@@ -13,7 +13,7 @@ import { sessionMonotonicReads } from "../../../../src/checker/sessions/session-
 import { writesFollowReads } from "../../../../src/checker/sessions/writes-follow-reads.ts";
 import { forAll } from "../../core/support/for-all.ts";
 import { isBefore, isMonotonic, pairs } from "../support/brute-force.ts";
-import { get, history, holding, put } from "../support/operations.ts";
+import { get, history, replicasHolding, put } from "../support/operations.ts";
 import {
   anyHistory,
   atomicHistory,
@@ -147,7 +147,7 @@ describe("each guarantee, N=3 R=W=2, processes 1 and 2", () => {
     const writes = [put("a", 0, 1, by(1)), put("b", 2, 3, by(1))];
     const seen = [...writes, get("b", 4, 5, by(2)), get("a", 6, 7, by(3))];
     expect(failingCheckers(history(seen))).toEqual(["monotonic-writes"]);
-    const left = holding(["a", 9], ["a", 9], ["a", 9]);
+    const left = replicasHolding(["a", 9], ["a", 9], ["a", 9]);
     expect(failingCheckers(history(writes, left))).toEqual(["monotonic-writes"]);
   });
 

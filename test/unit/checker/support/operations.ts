@@ -75,7 +75,7 @@ export function history(
 }
 
 /** Replicas n1, n2, … of key "k", each with a version and its timestamp, or with nothing. */
-export function holding(
+export function replicasHolding(
   ...records: readonly (readonly [version: string, stamp: number] | undefined)[]
 ): readonly ReplicaState[] {
   return records.map((held, i) => ({

@@ -9,7 +9,7 @@ type Step =
   | { readonly kind: "put"; readonly context: number | undefined };
 
 /** A history of one atomic store, and for each version all that its writer had seen. */
-export interface Told {
+export interface SiblingsHistory {
   readonly history: History;
   readonly seenBy: ReadonlyMap<string, ReadonlySet<string>>;
 }
@@ -29,7 +29,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** Sequential operations on a naive model store, which keeps the full causal history of each version. */
-export const siblingsHistory: fc.Arbitrary<Told> = fc
+export const siblingsHistory: fc.Arbitrary<SiblingsHistory> = fc
   .record({
     blindWrites: fc.constantFrom<BlindWrites>("overwrite", "sibling"),
     steps: fc.array(step, { minLength: 1, maxLength: 14 }),
@@ -41,7 +41,7 @@ function thenGet(step: Step): readonly Step[] {
   return step.kind === "put" ? [step, { kind: "get" }] : [step];
 }
 
-function play(blindWrites: BlindWrites, steps: readonly Step[]): Told {
+function play(blindWrites: BlindWrites, steps: readonly Step[]): SiblingsHistory {
   const seenBy = new Map<string, ReadonlySet<string>>();
   const contexts: ReadonlySet<string>[] = [];
   const operations: Operation[] = [];

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { wantsColors } from "../../../../src/cli/output/colors.ts";
 import { EXIT, Interrupted } from "../../../../src/cli/exit-code.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
-import { FakeNode, keepsValues, problem, WRITTEN } from "../../../support/fakes/fake-node.ts";
+import { FakeNode, storesValues, problem, WRITTEN } from "../../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import type { RunOptions } from "../../../support/processes/shell.ts";
@@ -84,7 +84,7 @@ describe("the exit code", () => {
   test.for(Object.entries(CASES))(
     "'%s' is produced by a real command, with a message",
     async ([name, { argv, node, options }]) => {
-      await using served = await FakeNode.open(node ?? keepsValues());
+      await using served = await FakeNode.open(node ?? storesValues());
       const env = { KV_ENDPOINTS: served.url, ...options?.env };
       const ran = await kv(argv, { ...options, env });
       expect(ran.exitCode).toBe(EXIT[name as keyof typeof EXIT]);

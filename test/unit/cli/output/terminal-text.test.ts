@@ -3,7 +3,7 @@ import { escapeKeepingColors } from "../../../../src/cli/output/terminal-text.ts
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 import { FakeNode, found, problem } from "../../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../../support/fakes/fake-node.ts";
-import { alive } from "../../../support/fakes/fake-rows.ts";
+import { withReadiness } from "../../../support/fakes/fake-rows.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
 /** Clears the screen (C0 and C1 forms), sets the window title and reverses the text direction. */
@@ -22,7 +22,7 @@ describe("a terminal gets no control characters, a pipe gets the exact bytes", (
   test.for([
     ["a value", ["get", "k"], () => found(NASTY)],
     ["a value as JSON", ["get", "k", "-o", "json"], () => found(NASTY)],
-    ["an exported row", ["export", "-", "--keys", "-"], alive(() => found(NASTY))],
+    ["an exported row", ["export", "-", "--keys", "-"], withReadiness(() => found(NASTY))],
     ["keys as JSON", ["ls", "-o", "jsonl"], () => found(keys)],
     ["an error text", ["get", "k"], () => problem("value-too-large", { detail: NASTY })],
     ["a node's name and state", ["status"], strange],

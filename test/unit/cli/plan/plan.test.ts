@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { problem, FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
-import { openDecided } from "../../io/http/api.ts";
+import { openApiWithVoters } from "../../io/http/api.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 const FIVE = "n1@a=h1:1,n2@a=h2:2,n3@b=h3:3,n4@b=h4:4,n5@c=h5:5";
@@ -12,7 +12,7 @@ function lines({ stdout }: { readonly stdout: Buffer }): readonly string[] {
 
 describe("kv plan make", () => {
   test("shows each member's partitions and submits all changes in one request", async () => {
-    await using cluster = await openDecided(FIVE);
+    await using cluster = await openApiWithVoters(FIVE);
     const changes = [
       "--add",
       "n6@c=h6:6,n7=h7:7",
@@ -54,7 +54,7 @@ describe("kv plan make", () => {
   });
 
   test("--dry-run changes nothing and supports JSON output (5 members, n5 leaves)", async () => {
-    await using cluster = await openDecided(FIVE);
+    await using cluster = await openApiWithVoters(FIVE);
     const argv = ["plan", "make", "--rm", "n5", "--dry-run", "-e", cluster.url];
     const { exitCode, stdout, stderr } = await kv([...argv, "-o", "json"]);
     expect([exitCode, stderr, cluster.asked]).toEqual([0, "kv: nothing was changed\n", []]);
@@ -64,7 +64,7 @@ describe("kv plan make", () => {
   });
 
   test("--rm and --dead require --yes", async () => {
-    await using cluster = await openDecided(FIVE);
+    await using cluster = await openApiWithVoters(FIVE);
     const make = ["plan", "make", "-e", cluster.url];
     const leaving = await kv([...make, "--rm", "n1"]);
     expect([leaving.exitCode, leaving.stderr]).toEqual([
@@ -98,7 +98,7 @@ describe("kv plan make", () => {
   });
 
   test("--wait exits with 4 if the plan is cancelled", async () => {
-    await using cluster = await openDecided(FIVE);
+    await using cluster = await openApiWithVoters(FIVE);
     const argv = ["plan", "make", "--rm", "n1", "--yes", "--wait", "-e", cluster.url];
     const waiting = kv(argv);
     await eventually(() => expect(cluster.asked).not.toEqual([]));
@@ -118,7 +118,7 @@ describe("kv plan make", () => {
 });
 
 test("kv plan show describes the rebalance in progress, and kv plan cancel cancels it", async () => {
-  await using cluster = await openDecided(FIVE);
+  await using cluster = await openApiWithVoters(FIVE);
   const env = { KV_ENDPOINTS: cluster.url };
   expect((await kv(["plan", "show"], { env })).stderr).toBe("kv: no rebalance is in progress\n");
   expect((await kv(["member", "set", "n1", "--zone", "c"], { env })).exitCode).toBe(0);
@@ -132,7 +132,7 @@ test("kv plan show describes the rebalance in progress, and kv plan cancel cance
 
 describe("kv member rm --dead", () => {
   test("lists the data at risk and requires --accept-data-loss when removing two members", async () => {
-    await using cluster = await openDecided(FIVE);
+    await using cluster = await openApiWithVoters(FIVE);
     const argv = ["member", "rm", "n2", "n4", "--dead", "--yes", "-e", cluster.url];
     const refused = await kv(argv);
     expect([refused.exitCode, refused.stderr]).toEqual([
@@ -151,7 +151,7 @@ describe("kv member rm --dead", () => {
 });
 
 test("the plan warns about uneven zones if the only member of a zone would store every key", async () => {
-  await using cluster = await openDecided(FIVE);
+  await using cluster = await openApiWithVoters(FIVE);
   const argv = ["plan", "make", "--weight", "n1=1", "--add", "n6@a=h6:6", "--dry-run"];
   const { stdout } = await kv([...argv, "-e", cluster.url]);
   expect(stdout.toString()).toMatch(/zones are uneven.*n5 in zone c 100% instead of 50%/);
@@ -159,7 +159,7 @@ test("the plan warns about uneven zones if the only member of a zone would store
 
 describe("kv bucket set --n", () => {
   test("shows the plan and reports that the rebalance has started", async () => {
-    await using cluster = await openDecided(FIVE);
+    await using cluster = await openApiWithVoters(FIVE);
     const ran = await kv(["bucket", "set", "default", "--n", "5", "-e", cluster.url]);
     expect([ran.exitCode, cluster.asked]).toMatchObject([
       0,
@@ -175,7 +175,7 @@ describe("kv bucket set --n", () => {
     "bucket set default --n 1 --dry-run",
     "plan make --n default=1 -q",
   ])("kv %s warns of the guarantees that a lower N loses", async (command) => {
-    await using cluster = await openDecided(FIVE);
+    await using cluster = await openApiWithVoters(FIVE);
     const ran = await kv([...command.split(" "), "-e", cluster.url]);
     expect(ran.exitCode).toBe(0);
     expect(ran.stderr).toMatch(
@@ -184,7 +184,7 @@ describe("kv bucket set --n", () => {
   });
 
   test("--dry-run changes nothing, and is a usage error without --n", async () => {
-    await using cluster = await openDecided(FIVE);
+    await using cluster = await openApiWithVoters(FIVE);
     const set = ["bucket", "set", "default", "--dry-run", "-e", cluster.url];
     const dry = await kv([...set, "--n", "2", "-o", "json"]);
     expect(JSON.parse(dry.stdout.toString())).toMatchObject({

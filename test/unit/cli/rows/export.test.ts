@@ -3,15 +3,15 @@ import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { describe, expect, test } from "vitest";
 import { Interrupted } from "../../../../src/cli/exit-code.ts";
-import { apart } from "../../../support/fakes/fake-batch.ts";
+import { splitBatch } from "../../../support/fakes/fake-batch.ts";
 import {
   FakeNode,
   WRITTEN,
   found,
-  keepsValues,
+  storesValues,
   problem,
 } from "../../../support/fakes/fake-node.ts";
-import { alive, rows, writes } from "../../../support/fakes/fake-rows.ts";
+import { withReadiness, rows, writes } from "../../../support/fakes/fake-rows.ts";
 import { rowsFolder } from "../../../support/rows-folder.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
@@ -19,7 +19,7 @@ const { folder, file } = rowsFolder();
 
 describe("kv export", () => {
   test("exports the imported rows in key-list order, and counts missing keys", async () => {
-    await using node = await FakeNode.open(alive(keepsValues()));
+    await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
     const content =
       rows(100) + '{"bucket":"own","key64":"AP8","value64":"/w==","contentType":"a/b"}\n';
@@ -36,13 +36,13 @@ describe("kv export", () => {
       .replaceAll('{"key":', '{"bucket":"default","key":');
     expect(await readFile(copy, "utf8")).toBe(expected);
     const read = node.requests
-      .flatMap(apart)
+      .flatMap(splitBatch)
       .findLast(({ method, path }) => method === "GET" && path !== "/readyz");
     expect(read?.query.get("r")).toBe("all");
   });
 
   test("rows exported from 'default' are imported into it even if KV_BUCKET names another bucket", async () => {
-    await using node = await FakeNode.open(alive(keepsValues()));
+    await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
     const elsewhere = { ...env, KV_BUCKET: "carts" };
     await kv(["put", "a", "v"], { env });
@@ -52,7 +52,7 @@ describe("kv export", () => {
   });
 
   test("-b overrides the bucket in the key list", async () => {
-    await using node = await FakeNode.open(alive(keepsValues()));
+    await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
     await kv(["put", "a", "v", "-b", "copy"], { env });
     const argv = ["export", "-", "--keys", "-", "-b", "copy"];
@@ -64,7 +64,7 @@ describe("kv export", () => {
     const expiresAt = new Date(Date.now() + 3_600_000).toISOString();
     const value = found("v", { "kv-expires-at": expiresAt });
     await using node = await FakeNode.open(
-      alive(({ method }) => (method === "PUT" ? WRITTEN : value)),
+      withReadiness(({ method }) => (method === "PUT" ? WRITTEN : value)),
     );
     const env = { KV_ENDPOINTS: node.url };
     const { stdout } = await kv(["export", "-", "--keys", "-"], { env, stdin: '{"key":"a"}' });
@@ -89,10 +89,10 @@ describe("kv export", () => {
   ] as const)(
     "stops if the last endpoint fails after %i rows, keeps the existing file and reports any partial one",
     async ([count, where]) => {
-      const stores = keepsValues();
+      const stores = storesValues();
       let left = Infinity;
       await using node = await FakeNode.open(
-        alive((request) => {
+        withReadiness((request) => {
           if (left-- > 0) return stores(request);
           void node[Symbol.asyncDispose]();
           return "reset";
@@ -117,7 +117,7 @@ describe("kv export", () => {
   );
 
   test("stops when reads repeatedly fail to reach a quorum", async () => {
-    await using node = await FakeNode.open(alive(() => problem("read-unavailable")));
+    await using node = await FakeNode.open(withReadiness(() => problem("read-unavailable")));
     const keys = join(folder, "keys.jsonl");
     await writeFile(keys, rows(1_000));
     const argv = ["export", file, "--keys", keys, "-e", node.url, "--timeout", "500"];
@@ -128,7 +128,7 @@ describe("kv export", () => {
   });
 
   test("hides the progress bar when the rows go to the terminal", async () => {
-    await using node = await FakeNode.open(alive(() => found("v")));
+    await using node = await FakeNode.open(withReadiness(() => found("v")));
     await writeFile(file, rows(2));
     const argv = ["--keys", file, "-e", node.url];
     const shown = await kv(["export", "-", ...argv], { terminal: true });
@@ -138,7 +138,7 @@ describe("kv export", () => {
   });
 
   test("exporting onto the list of keys itself loses nothing", async () => {
-    await using node = await FakeNode.open(alive(keepsValues()));
+    await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
     await writeFile(file, rows(50));
     await kv(["import", file], { env });
@@ -148,7 +148,7 @@ describe("kv export", () => {
   });
 
   test("preserves an existing file's permissions and writes through a symlink", async () => {
-    await using node = await FakeNode.open(alive(keepsValues()));
+    await using node = await FakeNode.open(withReadiness(storesValues()));
     await writeFile(file, "old", { mode: 0o600 });
     const link = join(folder, "link");
     await symlink("rows.jsonl", link);
@@ -161,7 +161,7 @@ describe("kv export", () => {
 
   test("reports the line of an unreadable key and exits with that error's code", async () => {
     await using node = await FakeNode.open(
-      alive(({ path }) =>
+      withReadiness(({ path }) =>
         path.endsWith("/YmFk")
           ? problem("read-unavailable", { retry: "no" })
           : problem("key-not-found"),
@@ -182,7 +182,9 @@ describe("kv export", () => {
     async ([count, where]) => {
       let left: number = count;
       await using node = await FakeNode.open(
-        alive(() => (left-- > 0 ? found("v") : problem("read-unavailable", { retry: "no" }))),
+        withReadiness(() =>
+          left-- > 0 ? found("v") : problem("read-unavailable", { retry: "no" }),
+        ),
       );
       await writeFile(file, "an older copy");
       const argv = ["export", file, "--keys", "-", "-e", node.url, "--concurrency", "1"];
@@ -199,7 +201,7 @@ describe("kv export", () => {
   test("exits with 130 on SIGINT and leaves no partial file", async () => {
     const control = new AbortController();
     await using node = await FakeNode.open(
-      alive(() => {
+      withReadiness(() => {
         control.abort(new Interrupted("SIGINT"));
         return "hang";
       }),

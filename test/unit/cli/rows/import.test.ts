@@ -6,7 +6,7 @@ import { stripVTControlCharacters } from "node:util";
 import { describe, expect, test } from "vitest";
 import { Interrupted } from "../../../../src/cli/exit-code.ts";
 import { FakeNode, WRITTEN, problem } from "../../../support/fakes/fake-node.ts";
-import { rows, takes, writes } from "../../../support/fakes/fake-rows.ts";
+import { rows, importTarget, writes } from "../../../support/fakes/fake-rows.ts";
 import { rowsFolder } from "../../../support/rows-folder.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
@@ -14,7 +14,7 @@ const { folder, file } = rowsFolder();
 
 describe("kv import", () => {
   test("imports 500 rows and says so in the last line", async () => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     await writeFile(file, rows(500));
     const ran = await kv(["import", file, "-e", node.url]);
     expect(ran.exitCode).toBe(0);
@@ -23,7 +23,7 @@ describe("kv import", () => {
   });
 
   test("reads stdin, prefers a row's bucket to KV_BUCKET, and keeps content headers", async () => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const stdin =
       '{"key":"a","value":"1"}\n{"bucket":"own","key64":"AP8","value64":"/w==","contentType":"a/b","contentEncoding":"gzip"}';
     const env = { KV_BUCKET: "given" };
@@ -37,7 +37,7 @@ describe("kv import", () => {
   });
 
   test("-b overrides the rows' bucket, so that a copy never overwrites its source", async () => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const stdin =
       '{"bucket":"orders","key":"a","value":"1"}\n{"bucket":"orders","key":"b","value":"2"}';
     const ran = await kv(["import", "-", "-b", "report", "-e", node.url], { stdin });
@@ -50,7 +50,7 @@ describe("kv import", () => {
     '{"bucket":"one","key":"a","value":"1"}\n{"bucket":"two","key":"a","value":"2"}\n',
     '{"bucket":"one","key":"a","value":"1"}\n{"key":"a","value":"2"}\n',
   ])("with -b, stops at the first row from a second bucket (%j)", async (mixed) => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const stdin = mixed + rows(100);
     const ran = await kv(["import", "-", "-b", "all", "-e", node.url], { stdin });
     expect(ran.exitCode).toBe(2);
@@ -61,7 +61,7 @@ describe("kv import", () => {
 
   test("lists rejected rows by line, imports the rest and exits with 2", async () => {
     await using node = await FakeNode.open(
-      takes(({ path }) => (path.endsWith("/YmFk") ? problem("value-too-large") : WRITTEN)),
+      importTarget(({ path }) => (path.endsWith("/YmFk") ? problem("value-too-large") : WRITTEN)),
     );
     await writeFile(
       file,
@@ -79,7 +79,7 @@ describe("kv import", () => {
   });
 
   test("lists the first ten rejected rows and counts the rest", async () => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const stdin = `${rows(1)}${'{"key":"a"}\n'.repeat(500)}`;
     const ran = await kv(["import", "-", "-e", node.url], { stdin });
     expect(ran.exitCode).toBe(2);
@@ -89,7 +89,7 @@ describe("kv import", () => {
   });
 
   test("a table without the right columns is refused once, before anything is stored", async () => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const ran = await kv(["import", "-", "-e", node.url], { stdin: "a,1\n".repeat(500) });
     expect(ran).toMatchObject({ exitCode: 2, stdout: Buffer.alloc(0) });
     expect(ran.stderr).toMatch(
@@ -99,7 +99,7 @@ describe("kv import", () => {
   });
 
   test("an empty export of release 0.1.0 has 0 bytes, and is imported with a warning", async () => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const env = { KV_ENDPOINTS: node.url };
     await writeFile(file, "");
     for (const source of [file, "-"]) {
@@ -125,7 +125,7 @@ describe("kv import", () => {
   test("uses the node's clock to decide whether a row has expired", async () => {
     const hour = 3_600_000;
     const date = new Date(Date.now() - hour).toUTCString();
-    const answer = takes(() => WRITTEN);
+    const answer = importTarget(() => WRITTEN);
     await using node = await FakeNode.open((request) =>
       request.path === "/readyz" ? { status: 200, headers: { date } } : answer(request),
     );
@@ -143,7 +143,7 @@ describe("kv import", () => {
     const kept: string[] = [];
     let first = true;
     await using node = await FakeNode.open(
-      takes(({ body }) => {
+      importTarget(({ body }) => {
         // The first attempt is lost, so without ordering its retry would overwrite the later rows.
         if (first) {
           first = false;
@@ -162,7 +162,7 @@ describe("kv import", () => {
   test("retries a row with the same write id until it succeeds", async () => {
     let refusals = 6;
     await using node = await FakeNode.open(
-      takes(() => (refusals-- > 0 ? problem("write-unknown") : WRITTEN)),
+      importTarget(() => (refusals-- > 0 ? problem("write-unknown") : WRITTEN)),
     );
     await writeFile(file, rows(1));
     const ran = await kv(["import", file, "-e", node.url, "-o", "json", "--concurrency", "1"]);
@@ -180,7 +180,7 @@ describe("kv import", () => {
     let inFlight = 0;
     let peak = 0;
     await using node = await FakeNode.open(
-      takes(async () => {
+      importTarget(async () => {
         peak = Math.max(peak, ++inFlight);
         await sleep(2);
         inFlight -= 1;
@@ -196,7 +196,7 @@ describe("kv import", () => {
   test("keeps 100 rows in flight with --concurrency 100", async () => {
     let inFlight = 0;
     await using node = await FakeNode.open(
-      takes(async () => {
+      importTarget(async () => {
         inFlight += 1;
         while (inFlight < 100) await sleep(5);
         return WRITTEN;
@@ -218,7 +218,7 @@ describe("kv import", () => {
 
   test("stops early and exits with 8 if the last endpoint goes down", async () => {
     await using node = await FakeNode.open(
-      takes(() => {
+      importTarget(() => {
         void node[Symbol.asyncDispose]();
         return WRITTEN;
       }),
@@ -232,14 +232,14 @@ describe("kv import", () => {
   });
 
   test("KV_TIMEOUT does not shorten the timeout of a row", async () => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     await writeFile(file, rows(100));
     const env = { KV_ENDPOINTS: node.url, KV_TIMEOUT: "1" };
     expect((await kv(["import", file], { env })).exitCode).toBe(0);
   });
 
   test("stops when writes repeatedly fail to reach a quorum", async () => {
-    await using node = await FakeNode.open(takes(() => problem("write-unavailable")));
+    await using node = await FakeNode.open(importTarget(() => problem("write-unavailable")));
     await writeFile(file, rows(1_000));
     const argv = ["import", file, "-e", node.url, "--timeout", "500", "--concurrency", "8"];
     const ran = await kv(argv);
@@ -253,7 +253,7 @@ describe("kv import", () => {
     const control = new AbortController();
     let written = 0;
     await using node = await FakeNode.open(
-      takes(() => {
+      importTarget(() => {
         written += 1;
         if (written === 5) control.abort(new Interrupted("SIGINT"));
         return written < 5 ? WRITTEN : "hang";
@@ -272,7 +272,7 @@ describe("kv import", () => {
   test("exits with 2 on a read error and prints the cause and the counts so far", async () => {
     const stdin = new PassThrough();
     await using node = await FakeNode.open(
-      takes(() => {
+      importTarget(() => {
         stdin.destroy(Object.assign(new Error("EIO: i/o error, read"), { code: "EIO" }));
         return WRITTEN;
       }),
@@ -285,7 +285,7 @@ describe("kv import", () => {
   });
 
   test("shows a progress bar on a terminal, but not in a pipe", async () => {
-    await using node = await FakeNode.open(takes(() => WRITTEN));
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
     await writeFile(file, rows(5));
     const argv = ["import", file, "-e", node.url];
     const bar = stripVTControlCharacters((await kv(argv, { terminal: true })).stderr);
@@ -294,7 +294,7 @@ describe("kv import", () => {
   });
 
   test("prints a rejected row in full above the progress bar", async () => {
-    await using node = await FakeNode.open(takes(() => problem("value-too-large")));
+    await using node = await FakeNode.open(importTarget(() => problem("value-too-large")));
     await writeFile(file, rows(1));
     const { stderr } = await kv(["import", file, "-e", node.url], { terminal: true });
     const [before = "", after = ""] = stderr.split(/kv: [^\n]*line 1: [^\n]*\n/);

@@ -3,13 +3,13 @@ import { ADAPTIVE } from "../../../../src/cli/rows/concurrency.ts";
 import { RowClient } from "../../../../src/cli/rows/row-client.ts";
 import { KvClient } from "../../../../src/client/client.ts";
 import type { BatchResult } from "../../../../src/client/client.ts";
-import { FakeNode, keepsValues } from "../../../support/fakes/fake-node.ts";
-import { alive } from "../../../support/fakes/fake-rows.ts";
+import { FakeNode, storesValues } from "../../../support/fakes/fake-node.ts";
+import { withReadiness } from "../../../support/fakes/fake-rows.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
 test("read batches pause while 32 MiB of prefetched values are unused", async () => {
-  await using node = await FakeNode.open(alive(keepsValues()));
+  await using node = await FakeNode.open(withReadiness(storesValues()));
   // 8 MiB for a full batch.
   const result = { kind: "value", value: new Uint8Array(32 * 1024) } as BatchResult;
   const batch = vi

@@ -1,9 +1,9 @@
 import { writeFile } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
-import { apart } from "../../../support/fakes/fake-batch.ts";
-import { FakeNode, WRITTEN, keepsValues, problem } from "../../../support/fakes/fake-node.ts";
+import { splitBatch } from "../../../support/fakes/fake-batch.ts";
+import { FakeNode, WRITTEN, storesValues, problem } from "../../../support/fakes/fake-node.ts";
 import type { SeenRequest } from "../../../support/fakes/fake-node.ts";
-import { alive, rows, takes, writes } from "../../../support/fakes/fake-rows.ts";
+import { withReadiness, rows, importTarget, writes } from "../../../support/fakes/fake-rows.ts";
 import { rowsFolder } from "../../../support/rows-folder.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
@@ -14,7 +14,7 @@ describe("concurrent rows", () => {
   const argv = (node: FakeNode) => ["-e", node.url, "--concurrency", "32"];
 
   test("are batched by both import and export", async () => {
-    await using node = await FakeNode.open(alive(keepsValues()));
+    await using node = await FakeNode.open(withReadiness(storesValues()));
     await writeFile(file, rows(640));
     await kv(["import", file, ...argv(node)]);
     expect(writes(node)).toHaveLength(640);
@@ -26,14 +26,14 @@ describe("concurrent rows", () => {
   });
 
   test("are not batched if their values are large", async () => {
-    await using node = await FakeNode.open(alive(keepsValues()));
+    await using node = await FakeNode.open(withReadiness(storesValues()));
     const value = "x".repeat(20_000);
     await writeFile(file, rows(64).replaceAll('"v', `"${value}`));
     await kv(["import", file, ...argv(node)]);
     expect(
       node.requests
         .filter(isBatch)
-        .flatMap(apart)
+        .flatMap(splitBatch)
         .map(({ method }) => method),
     ).not.toContain("PUT");
     node.requests.length = 0;
@@ -44,7 +44,7 @@ describe("concurrent rows", () => {
   test("are retried individually with the same write id if they fail in a batch", async () => {
     const ids = new Map<string, Set<unknown>>();
     await using node = await FakeNode.open(
-      takes(({ path, headers }) => {
+      importTarget(({ path, headers }) => {
         const known = ids.get(path) ?? new Set();
         ids.set(path, known.add(headers["kv-write-id"]));
         return headers["kv-attempt"] === undefined ? problem("write-unknown") : WRITTEN;
@@ -57,7 +57,7 @@ describe("concurrent rows", () => {
   });
 
   test("are sent individually once a proxy responds to a batch with route-not-found", async () => {
-    const store = keepsValues();
+    const store = storesValues();
     await using node = await FakeNode.open((request) => {
       if (request.path === "/readyz") return { status: 200 };
       return isBatch(request) ? problem("route-not-found") : store(request);
@@ -69,7 +69,7 @@ describe("concurrent rows", () => {
   });
 
   test("are sent individually if a proxy responds to a batch with its own error page", async () => {
-    const store = keepsValues();
+    const store = storesValues();
     await using node = await FakeNode.open((request) => {
       if (request.path === "/readyz") return { status: 200 };
       return isBatch(request) ? { status: 403, body: "<html>" } : store(request);

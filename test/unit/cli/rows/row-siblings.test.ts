@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { FakeNode, keepsValues } from "../../../support/fakes/fake-node.ts";
-import { alive } from "../../../support/fakes/fake-rows.ts";
-import { keepsSiblings } from "../../../support/fakes/fake-siblings.ts";
+import { FakeNode, storesValues } from "../../../support/fakes/fake-node.ts";
+import { withReadiness } from "../../../support/fakes/fake-rows.ts";
+import { storesSiblings } from "../../../support/fakes/fake-siblings.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
 describe("siblings", () => {
@@ -13,7 +13,9 @@ describe("siblings", () => {
 
   /** Exports a key with three concurrent versions: two values and a delete. */
   async function cart(): Promise<string> {
-    await using node = await FakeNode.open(alive(keepsSiblings({ blindWrites: "sibling" })));
+    await using node = await FakeNode.open(
+      withReadiness(storesSiblings({ blindWrites: "sibling" })),
+    );
     const env = { KV_ENDPOINTS: node.url, KV_BUCKET: "carts" };
     await kv(["put", "k", "apples"], { env });
     await kv(["del", "k"], { env });
@@ -27,7 +29,7 @@ describe("siblings", () => {
     "are restored without duplicates when imported twice (blindWrites=%s)",
     async (blindWrites) => {
       const copy = await cart();
-      await using node = await FakeNode.open(alive(keepsSiblings({ blindWrites })));
+      await using node = await FakeNode.open(withReadiness(storesSiblings({ blindWrites })));
       const env = { KV_ENDPOINTS: node.url };
       const stdin = `${copy}{"bucket":"carts","key":"one","value":"v"}`;
       for (const time of ["first", "second"]) {
@@ -44,7 +46,7 @@ describe("siblings", () => {
   );
 
   test("are rejected by a single-version bucket, which keeps its existing value", async () => {
-    await using node = await FakeNode.open(alive(keepsValues()));
+    await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
     await kv(["put", "k", "old", ...key], { env });
     const ran = await kv(["import", "-"], { env, stdin: await cart() });
@@ -55,7 +57,7 @@ describe("siblings", () => {
 
   test("beyond siblingsMax=2 are rejected, and the error says how many were stored", async () => {
     const limits = { blindWrites: "overwrite", siblingsMax: 2 } as const;
-    await using node = await FakeNode.open(alive(keepsSiblings(limits)));
+    await using node = await FakeNode.open(withReadiness(storesSiblings(limits)));
     const ran = await kv(["import", "-", "-e", node.url], { stdin: await cart() });
     expect(ran.exitCode).toBe(4);
     expect(ran.stderr).toContain("line 1: ");

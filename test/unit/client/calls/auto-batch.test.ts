@@ -5,17 +5,17 @@ import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { KvClient, KvError, Session } from "../../../../src/client/client.ts";
 import { eventually } from "../../../support/eventually.ts";
-import { apart, takesBatches } from "../../../support/fakes/fake-batch.ts";
+import { splitBatch, withBatchSupport } from "../../../support/fakes/fake-batch.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../../support/fakes/fake-node.ts";
 import type { Behaviour, SeenRequest } from "../../../support/fakes/fake-node.ts";
 import { manualClock } from "../../../support/manual-clock.ts";
-import { errorOf, instant } from "../support.ts";
+import { errorOf, recordedSleeps } from "../support.ts";
 
 const succeeds: Behaviour = ({ method }) =>
   method === "GET" ? found("v", { "content-type": "text/plain" }) : WRITTEN;
 const isBatch = ({ path }: SeenRequest): boolean => path === "/v1/batch";
 /** The number of calls in each request. */
-const sizesAt = ({ requests }: FakeNode): number[] => requests.map((one) => apart(one).length);
+const sizesAt = ({ requests }: FakeNode): number[] => requests.map((one) => splitBatch(one).length);
 
 function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]> {
   return Promise.all(Array.from({ length: count }, (_, nth) => call(`k${nth}`)));
@@ -23,7 +23,7 @@ function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]
 
 test("after a first batch, 256 calls of one tick go out as 4 batches, and a lone call alone", async () => {
   await manualClock();
-  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
   await times(4, (key) => client.put(key, "v"));
   await times(256, (key) => client.put(key, "v"));
@@ -36,7 +36,7 @@ test("batches are limited to 16 calls initially, and for a minute after a node o
   const clock = await manualClock();
   let isOlder = true;
   await using node = await FakeNode.open(async (request) => {
-    const reply = await takesBatches(succeeds)(request);
+    const reply = await withBatchSupport(succeeds)(request);
     return isOlder && typeof reply !== "string" ? { ...reply, headers: {} } : reply;
   });
   await using client = new KvClient({ endpoints: node.url });
@@ -58,7 +58,7 @@ test.for(["put", "get"] as const)(
   "a burst of %s calls to one key waits in the client",
   async (op) => {
     await manualClock();
-    await using node = await FakeNode.open(takesBatches(succeeds));
+    await using node = await FakeNode.open(withBatchSupport(succeeds));
     await using client = new KvClient({ endpoints: node.url });
     const call = (): Promise<unknown> =>
       op === "put" ? client.put("hot", "v") : client.get("hot");
@@ -82,7 +82,10 @@ test.for([429, 502, 503, 504])(
   "a proxy's %i response to a batch of reads counts as an attempt",
   async (status) => {
     await using node = await FakeNode.open(() => ({ status }));
-    await using client = new KvClient({ endpoints: node.url, attemptsMax: 2 }, instant().modules);
+    await using client = new KvClient(
+      { endpoints: node.url, attemptsMax: 2 },
+      recordedSleeps().modules,
+    );
     await times(4, (key) => errorOf(client.get(key)));
     expect(sizesAt(node)).toEqual([4, 1, 1, 1, 1]);
   },
@@ -105,14 +108,14 @@ test.for([
   ["a content type that HTTP trims", "v", { contentType: "text/plain " }],
   ["a large value", "v".repeat(9_000), {}],
 ] as const)("puts with %s are not coalesced", async ([, value, options]) => {
-  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
   await times(8, (key) => client.put(key, value, options));
   expect(node.requests.some(isBatch)).toBe(false);
 });
 
 test("reads, writes, buckets, quorums, timeouts and spans each have their own batch", async () => {
-  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
   context.setGlobalContextManager(new StackContextManager().enable());
   onTestFinished(() => context.disable());
@@ -138,14 +141,14 @@ test("reads, writes, buckets, quorums, timeouts and spans each have their own ba
 });
 
 test("connectionsMax, if set, limits the calls in flight, in batches too", async () => {
-  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, connectionsMax: 5 });
   await times(20, (key) => client.get(key));
   expect(sizesAt(node)).toEqual([5, 5, 5, 5]);
 });
 
 test("a busy client coalesces the calls of a whole event loop turn", async () => {
-  await using node = await FakeNode.open(() => "hang", takesBatches(succeeds));
+  await using node = await FakeNode.open(() => "hang", withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, timeoutMs: 1e7 });
   const control = new AbortController();
   const hanging = times(16, (key) => client.get(key, { signal: control.signal }));
@@ -162,7 +165,7 @@ test("a busy client coalesces the calls of a whole event loop turn", async () =>
 });
 
 test("waitingMax counts calls that lack capacity, not those that wait for the end of the tick", async () => {
-  await using node = await FakeNode.open(takesBatches(succeeds));
+  await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, connectionsMax: 8, waitingMax: 4 });
   const ends = await times(13, (key) => client.get(key).then(({ kind }) => kind, factsOf));
   expect(ends.filter((end) => end !== "value")).toMatchObject([{ code: "overloaded" }]);
@@ -170,9 +173,14 @@ test("waitingMax counts calls that lack capacity, not those that wait for the en
 
 test("batched calls fail over from a draining node, and later batches avoid it", async () => {
   await manualClock();
-  await using draining = await FakeNode.open(takesBatches(() => problem("starting-or-draining")));
-  await using node = await FakeNode.open(takesBatches(succeeds));
-  await using client = new KvClient({ endpoints: [draining.url, node.url] }, instant().modules);
+  await using draining = await FakeNode.open(
+    withBatchSupport(() => problem("starting-or-draining")),
+  );
+  await using node = await FakeNode.open(withBatchSupport(succeeds));
+  await using client = new KvClient(
+    { endpoints: [draining.url, node.url] },
+    recordedSleeps().modules,
+  );
   await times(4, (key) => client.put(key, "v"));
   await times(4, (key) => client.put(key, "v"));
   await times(4, (key) => client.put(key, "v"));
@@ -184,7 +192,7 @@ test("aborting calls of a batch ends them at once; close waits for the others", 
   const gate = new EventEmitter();
   await using node = await FakeNode.open(async (request) => {
     await once(gate, "open");
-    return takesBatches(succeeds)(request);
+    return withBatchSupport(succeeds)(request);
   });
   const client = new KvClient({ endpoints: node.url });
   const [early, late] = [new AbortController(), new AbortController()];
@@ -237,14 +245,14 @@ test.for([
 
 test("after a proxy's 500 response to a batch, its writes are retried as possibly applied", async () => {
   await using node = await FakeNode.open((one) => (isBatch(one) ? { status: 500 } : WRITTEN));
-  await using client = new KvClient({ endpoints: node.url }, instant().modules);
+  await using client = new KvClient({ endpoints: node.url }, recordedSleeps().modules);
   await times(4, (key) => client.put(key, "v"));
   const attempts = node.requests.map(({ headers }) => headers["kv-attempt"]);
   expect(attempts).toEqual([undefined, "2", "2", "2", "2"]);
 });
 
 test("a read that does not fit into the batch's response is resent alone", async () => {
-  const full = takesBatches(() => problem("batch-too-large"));
+  const full = withBatchSupport(() => problem("batch-too-large"));
   await using node = await FakeNode.open(full, succeeds);
   await using client = new KvClient({ endpoints: node.url, attemptsMax: 1 });
   expect(await times(4, async (key) => (await client.get(key)).text())).toEqual([
@@ -256,7 +264,7 @@ test("a read that does not fit into the batch's response is resent alone", async
 });
 
 test("reads stop being batched after large values, even if the batch response exceeded answerBytesMax", async () => {
-  await using node = await FakeNode.open(takesBatches(() => found(new Uint8Array(300_000))));
+  await using node = await FakeNode.open(withBatchSupport(() => found(new Uint8Array(300_000))));
   await using client = new KvClient({
     endpoints: node.url,
     answerBytesMax: 2 ** 20,
@@ -269,7 +277,10 @@ test("reads stop being batched after large values, even if the batch response ex
 
 test("256 calls survive the loss of their batches, although retryBurst is 100", async () => {
   await using node = await FakeNode.open((one) => (isBatch(one) ? "reset" : WRITTEN));
-  await using client = new KvClient({ endpoints: node.url, timeoutMs: 60_000 }, instant().modules);
+  await using client = new KvClient(
+    { endpoints: node.url, timeoutMs: 60_000 },
+    recordedSleeps().modules,
+  );
   const written = await times(256, (key) => client.put(key, "v"));
   expect(new Set(written.map(({ attempts }) => attempts))).toEqual(new Set([2]));
 });
@@ -311,12 +322,12 @@ async function run({ opening, calls, ...scenario }: Scenario, autoBatch: boolean
   const seen = calls.map((): unknown[] => []);
   const indexOf = ({ path }: SeenRequest): number =>
     Number(Buffer.from(path.split("/").at(-1) ?? "", "base64url").toString());
-  const respond = takesBatches((one) => {
+  const respond = withBatchSupport((one) => {
     const fault = calls[indexOf(one)]?.faults[(seen[indexOf(one)]?.length ?? 0) - 1];
     return fault === undefined ? succeeds(one) : problem(fault);
   });
   await using node = await FakeNode.open((request) => {
-    const counts = apart(request).map((one) => {
+    const counts = splitBatch(request).map((one) => {
       const { "kv-write-id": id, "kv-attempt": attempt, "content-type": type } = one.headers;
       return seen[indexOf(one)]?.push([one.method, id, attempt, type, one.body.toString()]);
     });
@@ -331,7 +342,7 @@ async function run({ opening, calls, ...scenario }: Scenario, autoBatch: boolean
   let ids = 0;
   await using client = new KvClient(
     { endpoints, attemptsMax, autoBatch, timeoutMs: 60_000 },
-    { ...instant().modules, mintWriteId: () => `w${ids++}` },
+    { ...recordedSleeps().modules, mintWriteId: () => `w${ids++}` },
   );
   const results = await Promise.all(
     calls.map(({ op }, at) =>

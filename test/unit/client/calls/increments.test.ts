@@ -6,7 +6,7 @@ import {
 import { KvClient } from "../../../../src/client/client.ts";
 import { FakeNode, found, problem } from "../../../support/fakes/fake-node.ts";
 import type { Behaviour, SeenRequest } from "../../../support/fakes/fake-node.ts";
-import { errorOf, instant } from "../support.ts";
+import { errorOf, recordedSleeps } from "../support.ts";
 
 const counted =
   (value: number): Behaviour =>
@@ -22,7 +22,10 @@ describe("an increment", () => {
       return problem("write-unknown");
     };
     await using node = await FakeNode.open(counted(1), overtaken, counted(3), counted(2));
-    await using client: KvClient = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client: KvClient = new KvClient(
+      { endpoints: [node.url] },
+      recordedSleeps().modules,
+    );
     await client.increment("k");
     expect(await client.increment("k")).toMatchObject({ kind: "counted", value: 2, attempts: 2 });
     await client.increment("k", { bucket: "other" });
@@ -37,7 +40,7 @@ describe("an increment", () => {
 
   test("with a caller-supplied write id is sent as a retry without an ETag, unless repeats is false", async () => {
     await using node = await FakeNode.open(counted(1));
-    await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     await client.increment("k");
     await client.increment("k", { writeId: "a" });
     await client.increment("k", { writeId: "b", repeats: false });
@@ -56,7 +59,7 @@ describe("an increment", () => {
     await using node = await FakeNode.open(counted(1), counted(2));
     await using client = new KvClient(
       { endpoints: [node.url], exclusiveWriteIds: true },
-      instant().modules,
+      recordedSleeps().modules,
     );
     await client.increment("k");
     await client.increment("k", { writeId: "a" });
@@ -91,7 +94,7 @@ describe("an increment", () => {
     );
     await using client = new KvClient(
       { endpoints: [node.url], attemptsMax: 1, exclusiveWriteIds: true },
-      instant().modules,
+      recordedSleeps().modules,
     );
     const { writeId } = (await errorOf(client.increment("k"))).data;
     for (let i = 0; i < 2; i++) await errorOf(client.increment("k", { writeId }));
@@ -116,7 +119,7 @@ describe("an increment", () => {
 
   test("is not retried after increment-unknown", async () => {
     await using node = await FakeNode.open(writeUnknown, () => problem("increment-unknown"));
-    await using client = new KvClient({ endpoints: [node.url] }, instant().modules);
+    await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const { code, outcome } = await errorOf(client.increment("k"));
     expect([code, outcome, node.requests.length]).toEqual(["increment-unknown", "unknown", 2]);
   });

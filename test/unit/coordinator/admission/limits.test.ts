@@ -52,7 +52,7 @@ describe("request deadlines", () => {
 
   test("responses that arrive after the deadline are ignored", async () => {
     const cluster = await VirtualCluster.open();
-    cluster.fate = ({ leg }) => [leg === "answer" ? 2 * TIMEOUT_MS : LATENCY_MS];
+    cluster.deliveryPolicy = ({ leg }) => [leg === "answer" ? 2 * TIMEOUT_MS : LATENCY_MS];
     const timeoutMs = TIMEOUT_MS;
     const read = failureOf(cluster.node(1).get("k", { timeoutMs }));
     const write = failureOf(cluster.node(1).put("k", "v", { timeoutMs }));
@@ -164,7 +164,7 @@ describe("operationsMax", () => {
   test("with a limit of 2, rejects and counts a third operation without sending any message", async () => {
     const cluster = await VirtualCluster.open({ options: { operationsMax: 2 } });
     const node = cluster.node(1);
-    cluster.fate = () => [100];
+    cluster.deliveryPolicy = () => [100];
     const running = [node.get("a"), node.put("b", "v")];
     const sent = cluster.requests.length;
     for (const third of [node.get("c"), node.put("c", "v"), node.delete("c")]) {

@@ -32,7 +32,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
   test("logs a slow operation with its duration and the time spent in each phase", async () => {
     const { cluster, n1, n2, n3, key } = await openCluster();
     // Delay the write responses of both peers, as if their disks were slow. n3 is the slowest.
-    cluster.fate = ({ from, leg }) => {
+    cluster.deliveryPolicy = ({ from, leg }) => {
       const isResponse = leg === "answer" && n1.id !== from;
       if (!isResponse || cluster.requests.at(-1)?.kind !== "write") return [LATENCY_MS];
       return [from === n2.id ? SLOW_MS : SLOW_MS + 100];
@@ -75,7 +75,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
       [SLOW_MS, 1],
     ] as const) {
       const { cluster, n1, key } = await openCluster();
-      cluster.fate = ({ leg }) => [leg === "answer" ? ms - LATENCY_MS : LATENCY_MS];
+      cluster.deliveryPolicy = ({ leg }) => [leg === "answer" ? ms - LATENCY_MS : LATENCY_MS];
       await cluster.run(n1.get(key));
       expect(operationLines(n1)).toHaveLength(count);
     }
@@ -109,9 +109,9 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     cluster.cut([n1, n2], [n3]);
     await cluster.run(n2.put(key, "v"));
     cluster.heal([n1, n2], [n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(1_000);
-    cluster.fate = () => [200];
+    cluster.deliveryPolicy = () => [200];
     await cluster.run(n3.get(key, { r: 3, timeoutMs: 5_000 }));
     const phases = operationLines(n3).at(-1)?.fields["phases"] as { phase: string }[];
     expect(phases.map(({ phase }) => phase)).toEqual(["read", "read", "write-back"]);

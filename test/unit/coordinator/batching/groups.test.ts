@@ -33,7 +33,7 @@ function paths({ telemetry }: VirtualNode): readonly number[] {
 }
 
 function dropWrites(cluster: VirtualCluster, to: readonly string[]): void {
-  cluster.fate = ({ leg, to: target, request }) =>
+  cluster.deliveryPolicy = ({ leg, to: target, request }) =>
     leg === "request" && to.includes(target) && decodeRequest(request).request.kind === "write-many"
       ? []
       : [LATENCY_MS];
@@ -44,7 +44,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     expect(await run(cluster, PUTS)).toEqual(WRITTEN);
     expect(sent(cluster)).toEqual(["learn-many", "write-many", "write-many"]);
-    expect(cluster.differing(KEYS)).toEqual([]);
+    expect(cluster.divergentKeys(KEYS)).toEqual([]);
     expect(await run(cluster, GETS)).toEqual(VALUES);
     expect(sent(cluster)).toEqual(["digest-many"]);
     await run(
@@ -109,7 +109,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     cluster.cut([n1], [n2, n3]);
     await cluster.run(n2.put("stale", "new"));
     cluster.heal([n1], [n2, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(500);
     expect(await run(cluster, [get("stale"), get("large"), ...GETS])).toEqual([
       "new",
@@ -124,7 +124,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
   test("only the corrupt key fails when one replica rejects it and another is unresponsive", async () => {
     const cluster = await VirtualCluster.open({ options: { recordCacheBytes: 0 } });
     await cluster.run(cluster.node(1).put("bad", "v", { w: 3 }));
-    cluster.node(1).rot("bad");
+    cluster.node(1).corruptRecord("bad");
     cluster.silence([cluster.node(3)]);
     expect(await run(cluster, [put("bad", "v2"), ...PUTS], { timeoutMs: 300 })).toEqual([
       ["write-unavailable", "not-applied"],
@@ -185,7 +185,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
   test("a retried write that a replica already stores is never reported as not-applied", async () => {
     const cluster = await VirtualCluster.open();
     await run(cluster, PUTS);
-    cluster.fate = ({ leg, request }) =>
+    cluster.deliveryPolicy = ({ leg, request }) =>
       leg === "request" && decodeRequest(request).request.kind === "learn" ? [] : [LATENCY_MS];
     const results = await run(cluster, PUTS, { timeoutMs: 300 });
     expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
@@ -202,10 +202,12 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
   test("a peer without the key-groups feature gets one request per key", async () => {
     const cluster = await VirtualCluster.open();
     const older = cluster.node(3);
-    older.pretence = { features: Object.keys(FEATURES).filter((name) => name !== "key-groups") };
+    older.handshakeOverrides = {
+      features: Object.keys(FEATURES).filter((name) => name !== "key-groups"),
+    };
     cluster.cut([cluster.node(1)], [older]);
     cluster.heal([cluster.node(1)], [older]);
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(500);
     const kindsTo = (id: string) =>
       new Set(cluster.requests.filter(({ to }) => to === id).map(({ kind }) => kind));
@@ -244,7 +246,7 @@ describe("the keys of a batch on 7 nodes", () => {
     await cluster.run(node.put("takes the lease", "v"));
     expect(await run(cluster, PUTS, { node })).toEqual(WRITTEN);
     expect(sent(cluster)).toHaveLength(14);
-    expect(cluster.differing(KEYS)).toEqual([]);
+    expect(cluster.divergentKeys(KEYS)).toEqual([]);
     expect(await run(cluster, GETS, { node })).toEqual(VALUES);
     expect(sent(cluster)).toHaveLength(14);
     expect(paths(node)).toEqual([128, 0, 0]);

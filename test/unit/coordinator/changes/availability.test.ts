@@ -4,7 +4,7 @@ import { isSnapshotCursor } from "../../../../src/core/changes/change-cursor.ts"
 import { changeKey } from "../../../../src/core/changes/log-key.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { Copy } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/copy.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 async function enableChanges(cluster: VirtualCluster): Promise<void> {
@@ -27,7 +27,7 @@ function slowDisks({ nodes, time }: VirtualCluster, ms: number): void {
 
 /** Each request for a value or its digest takes `ms` from now on. */
 function slowReads(cluster: VirtualCluster, ms: number): void {
-  cluster.fate = ({ leg, payload }) => {
+  cluster.deliveryPolicy = ({ leg, payload }) => {
     const kind = leg === "request" ? decodeRequest(payload).request.kind : undefined;
     return [kind === "read" || kind === "digest" ? ms : 1];
   };
@@ -53,7 +53,7 @@ test("a node that loses its configuration lease while it builds a page does not 
   await cluster.time.advance(1_000);
   const n1 = cluster.node(1);
   let isSuspended = false;
-  cluster.fate = ({ from, leg, payload }) => {
+  cluster.deliveryPolicy = ({ from, leg, payload }) => {
     if (leg !== "request" || from !== n1.id) return [1];
     if (decodeRequest(payload).request.kind === "heartbeat") return [];
     // Only the wall clock shows a suspend.
@@ -137,8 +137,8 @@ describe("the change feed with all nodes up", () => {
   });
 
   describe.each(["initial snapshot", "change log"])("from the %s", (source) => {
-    async function subscriber(cluster: VirtualCluster): Promise<Copy> {
-      const copy = new Copy(cluster);
+    async function subscriber(cluster: VirtualCluster): Promise<FeedSubscriber> {
+      const copy = new FeedSubscriber(cluster);
       await enableChanges(cluster);
       await cluster.time.advance(1_000);
       if (source === "change log") await copy.follow([cluster.node(1)]);
@@ -151,7 +151,7 @@ describe("the change feed with all nodes up", () => {
       const keys = await fill(cluster, 60, 50_000);
       slowReads(cluster, 900);
       await copy.follow([cluster.node(1)]);
-      expect(copy.told.toSorted()).toEqual(keys);
+      expect(copy.deliveredKeys.toSorted()).toEqual(keys);
       expect([...copy.values.values()].every(({ length }) => length === 50_000)).toBe(true);
     });
 
@@ -168,7 +168,7 @@ describe("the change feed with all nodes up", () => {
         sizes.push(page.changes.length);
       }
       expect(sizes).toEqual([2, 2, 1]);
-      expect(copy.told.toSorted()).toEqual(keys.toSorted());
+      expect(copy.deliveredKeys.toSorted()).toEqual(keys.toSorted());
     });
   });
 });

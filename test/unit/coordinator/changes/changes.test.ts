@@ -5,16 +5,16 @@ import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseWriteId } from "../../../../src/core/ids.ts";
 import { withoutValue } from "../../../../src/core/version/record-metadata.ts";
 import type { ChangesResult } from "../../../../src/ports/operations.ts";
-import { Copy } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/copy.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 
 async function open(
   options: VirtualClusterOptions = {},
-): Promise<{ cluster: VirtualCluster; copy: Copy }> {
+): Promise<{ cluster: VirtualCluster; copy: FeedSubscriber }> {
   const cluster = await VirtualCluster.open(options);
   await switchChanges(cluster, "on");
-  return { cluster, copy: new Copy(cluster) };
+  return { cluster, copy: new FeedSubscriber(cluster) };
 }
 
 async function switchChanges(
@@ -35,18 +35,18 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     for (const key of ["a", "b", "c"]) await cluster.run(n1.put(key, `${key}1`));
     await copy.follow([n2]);
-    expect(copy.told).toEqual(["a", "b", "c"]);
+    expect(copy.deliveredKeys).toEqual(["a", "b", "c"]);
     await cluster.run(n2.put("b", "b2"));
     await cluster.run(n3.delete("a"));
     await cluster.time.advance(100);
     await copy.follow([n3]);
-    expect(copy.told.slice(3).toSorted()).toEqual(["a", "b"]);
+    expect(copy.deliveredKeys.slice(3).toSorted()).toEqual(["a", "b"]);
     expect([...copy.values]).toEqual([
       ["b", "b2"],
       ["c", "c1"],
     ]);
     await copy.follow([n1]);
-    expect(copy.told).toHaveLength(5);
+    expect(copy.deliveredKeys).toHaveLength(5);
   });
 
   test("does not receive keys that were deleted before it subscribed", async () => {
@@ -55,7 +55,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     for (const key of ["gone", "here"]) await cluster.run(n1.put(key, "v"));
     await cluster.run(n1.delete("gone"));
     await copy.follow([n1]);
-    expect(copy.told).toEqual(["here"]);
+    expect(copy.deliveredKeys).toEqual(["here"]);
   });
 
   test.each(["lww", "siblings", "strong"] as const)(
@@ -91,7 +91,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     const keys = Array.from({ length: 20 }, (_, at) => `key-${at + 10}`);
     for (const key of keys) await cluster.run(cluster.node(1).put(key, key));
     await copy.follow(cluster.nodes, { limit: 1 });
-    expect(copy.told).toEqual(keys);
+    expect(copy.deliveredKeys).toEqual(keys);
     for (const key of keys) await cluster.run(cluster.node(1).put(key, "new"));
     await copy.follow(cluster.nodes, { limit: 1 });
     expect([...copy.values]).toEqual(keys.map((key) => [key, "new"]));
@@ -102,7 +102,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     const n1 = cluster.node(1);
     for (const key of ["a/1", "b/1"]) await cluster.run(n1.put(key, "v"));
     await copy.follow([n1], { prefix: "b/" });
-    expect(copy.told).toEqual(["b/1"]);
+    expect(copy.deliveredKeys).toEqual(["b/1"]);
     const begun = cluster.time.now();
     const waiting = n1.changes({ prefix: "b/", since: copy.cursor, waitMs: 60_000 });
     await cluster.time.advance(5_000);
@@ -153,7 +153,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     await copy.follow([n1]);
     await cluster.run(n1.put("after", "v"));
     await copy.follow([n1]);
-    expect(copy.told).toEqual(["after"]);
+    expect(copy.deliveredKeys).toEqual(["after"]);
   });
 
   test.each([
@@ -165,7 +165,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     "is notified when a value expires (%s, written before changes=on: %s)",
     async (mode, predatesFeed) => {
       const cluster = await VirtualCluster.open({ bucket: { mode } });
-      const copy = new Copy(cluster);
+      const copy = new FeedSubscriber(cluster);
       const n1 = cluster.node(1);
       if (!predatesFeed) await switchChanges(cluster, "on");
       await cluster.run(n1.put("short", "v", { ttlSeconds: 10 }));
@@ -193,8 +193,8 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
       if (restarts) {
         for (const node of cluster.nodes) node.kill();
         await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-        await cluster.connected();
-        await cluster.whole();
+        await cluster.untilConnected();
+        await cluster.untilInSync();
       }
       await cluster.time.advance(5_000);
       await copy.follow([n2]);
@@ -227,12 +227,12 @@ test("the feed agrees with a read after the proposer's messages are lost during 
   await cluster.run(n1.put("k", "old"));
   await copy.follow([n2]);
   // Drop all of n1's messages, so that its write cannot reach another replica.
-  const { fate } = cluster;
-  cluster.fate = (message) => (message.from === n1.id ? [] : fate(message));
+  const { deliveryPolicy: fate } = cluster;
+  cluster.deliveryPolicy = (message) => (message.from === n1.id ? [] : fate(message));
   const writeId = parseWriteId("lost-write");
   void n1.put("k", "lost", { writeId }).catch(() => {});
   await cluster.time.advance(50);
-  cluster.fate = fate;
+  cluster.deliveryPolicy = fate;
   await copy.follow([n3]);
   const delivered = copy.values.get("k");
   const found = await cluster.run(n2.get("k"));
@@ -291,7 +291,7 @@ test.each([
     await cluster.run(n1.put("cart", "milk", { writeId }));
     await cluster.run(n2.put("cart", second, { writeId }));
     cluster.heal([n1], [n2, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     const { siblings } = await cluster.run(n3.get("cart", { r: 3 }));
     expect(siblings).toHaveLength(shown);
     const { changes } = await cluster.run(n3.changes());

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { Copy } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/copy.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -17,7 +17,7 @@ const FAST_ANTI_ENTROPY = {
 async function open(
   given: Readonly<Record<string, unknown>> = {},
   options: VirtualClusterOptions = {},
-): Promise<{ cluster: VirtualCluster; copy: Copy }> {
+): Promise<{ cluster: VirtualCluster; copy: FeedSubscriber }> {
   const cluster = await VirtualCluster.open({ options: FAST_ANTI_ENTROPY, ...options });
   const change = {
     kind: "put",
@@ -26,7 +26,7 @@ async function open(
     expect: "any",
   } as const;
   await cluster.run(cluster.node(1).change(change));
-  return { cluster, copy: new Copy(cluster) };
+  return { cluster, copy: new FeedSubscriber(cluster) };
 }
 
 /** Restarts the node with an empty disk and waits for its resync. */
@@ -34,8 +34,8 @@ async function replaceDisk(cluster: VirtualCluster, node: VirtualNode): Promise<
   node.kill();
   node.disk = new MemoryDisk();
   await cluster.run(node.start());
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
 }
 
 async function writeAll(cluster: VirtualCluster, value: string): Promise<void> {
@@ -53,8 +53,8 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
     await copy.follow([n2]);
     expect(new Set(copy.values.values())).toEqual(new Set(["2"]));
     await cluster.run(n3.start());
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     await cluster.run(n3.put("last", "3"));
     await cluster.run(n1.delete("key-10"));
     await copy.follow([n3]);
@@ -77,10 +77,10 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
         await cluster.run(cluster.node(1).put("often", `${value}`));
         await cluster.run(cluster.node(2).delete(deleted));
         await replaceDisk(cluster, node);
-        const { length } = copy.told;
+        const { length } = copy.deliveredKeys;
         await copy.follow(cluster.nodes);
         expect([copy.values.get("often"), copy.values.has(deleted)]).toEqual([`${value}`, false]);
-        const delivered = copy.told.slice(length);
+        const delivered = copy.deliveredKeys.slice(length);
         // A resync logs every siblings or strong record that it copies, so unchanged keys may be redelivered, once.
         const expected = mode === "lww" ? [deleted, "often"] : [...new Set(delivered)];
         expect(delivered.toSorted()).toEqual(expected.toSorted());
@@ -96,12 +96,12 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
     const n4 = await cluster.join();
     await cluster.run(cluster.node(2).put("joining", "v"));
     await copy.follow([cluster.node(3)]);
-    await cluster.steady();
+    await cluster.untilRebalanced();
     await cluster.run(n4.put("joined", "v"));
     await copy.follow([n4]);
     await cluster.run(cluster.node(1).change({ kind: "remove-member", id: cluster.node(2).id }));
     await cluster.run(cluster.node(1).delete("key-10"));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     await copy.follow([n4]);
     expect([...copy.values.keys()].toSorted()).toEqual(["joined", "joining", ...KEYS.slice(1)]);
   });
@@ -110,16 +110,16 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
     const { cluster, copy } = await open();
     await writeAll(cluster, "1");
     await copy.follow([cluster.node(1)]);
-    const { length } = copy.told;
+    const { length } = copy.deliveredKeys;
     for (const end of ["stop", "kill"] as const) {
       await cluster.run(cluster.node(1).put(end, "v"));
       for (const node of cluster.nodes) await cluster.run(Promise.resolve(node[end]()));
       await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-      await cluster.connected();
-      await cluster.whole();
+      await cluster.untilConnected();
+      await cluster.untilInSync();
       await copy.follow([cluster.node(2)]);
     }
-    expect(copy.told.slice(length)).toEqual(["stop", "kill"]);
+    expect(copy.deliveredKeys.slice(length)).toEqual(["stop", "kill"]);
   });
 });
 

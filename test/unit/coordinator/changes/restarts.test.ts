@@ -2,18 +2,18 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import type { BucketName } from "../../../../src/core/ids.ts";
-import { Copy } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/copy.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const KEYS = ["a", "b", "c"];
 const OTHER = parseBucketName("other");
 
 /** The keys are older than the feed, so only a snapshot can replace a lost log position. */
-async function open(): Promise<{ cluster: VirtualCluster; copy: Copy }> {
+async function open(): Promise<{ cluster: VirtualCluster; copy: FeedSubscriber }> {
   const cluster = await VirtualCluster.open();
   for (const key of KEYS) await cluster.run(cluster.node(1).put(key, "v", { w: 3 }));
   await setChanges(cluster, DEFAULT_BUCKET, "on");
-  return { cluster, copy: new Copy(cluster) };
+  return { cluster, copy: new FeedSubscriber(cluster) };
 }
 
 async function setChanges(
@@ -28,8 +28,8 @@ async function setChanges(
 
 async function startN2(cluster: VirtualCluster): Promise<void> {
   await cluster.run(cluster.node(2).start());
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
 }
 
 async function restartN2(cluster: VirtualCluster): Promise<void> {
@@ -38,12 +38,12 @@ async function restartN2(cluster: VirtualCluster): Promise<void> {
 }
 
 describe("a subscriber keeps its log position on a restarted member (N=3 R=W=2)", () => {
-  async function expectOnlyNewChange(cluster: VirtualCluster, copy: Copy): Promise<void> {
-    const { length } = copy.told;
+  async function expectOnlyNewChange(cluster: VirtualCluster, copy: FeedSubscriber): Promise<void> {
+    const { length } = copy.deliveredKeys;
     cluster.node(3).kill();
     await cluster.run(cluster.node(1).put("new", "v"));
     await copy.follow([cluster.node(1)]);
-    expect(copy.told.slice(length)).toEqual(["new"]);
+    expect(copy.deliveredKeys.slice(length)).toEqual(["new"]);
   }
 
   test("if the member's log is empty", async () => {
@@ -100,7 +100,7 @@ test.each([
     if (fault === "dead") cluster.node(3).kill();
     else cluster.silence([cluster.node(3)]);
     await cluster.run(n1.delete("a"));
-    const other = new Copy(cluster);
+    const other = new FeedSubscriber(cluster);
     for (let polls = 0; polls < 2; polls++) {
       expect((await cluster.errorOf(n1.changes({ since: copy.cursor }))).code).toBe(
         "read-unavailable",

@@ -111,10 +111,13 @@ describe("small values in an lww bucket (N=3 R=W=2)", () => {
   test("are not requested from a member of release 0.5.0", async () => {
     const cluster = VirtualCluster.stopped();
     const n3 = cluster.node(3);
-    n3.pretence = { release: "0.5.0", features: ["live-lists", "newer-formats", "reports"] };
+    n3.handshakeOverrides = {
+      release: "0.5.0",
+      features: ["live-lists", "newer-formats", "reports"],
+    };
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     await cluster.run(cluster.node(1).put("a", "value", { w: 3 }));
     const page = await cluster.run(cluster.node(1).list({ withValues: true, r: 3 }));
     expect(entriesOf(page)).toEqual([["a", "value"]]);

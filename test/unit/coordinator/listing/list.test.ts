@@ -124,7 +124,7 @@ describe("a listing with stale or failed replicas (N=3 R=W=2)", () => {
     const late = Array.from({ length: 40 }, (_, i) => `late-${String(i).padStart(2, "0")}`);
     await cluster.run(Promise.all(late.map((key) => n2.put(key, "value"))));
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(n3.record("late-00")).toBeUndefined();
     const pages = await pagesOf(cluster, [n3], { limit: 30 });
     expect(pages.flatMap(keysOf)).toEqual([...KEYS.slice(40), ...late]);
@@ -180,7 +180,7 @@ describe("a listing with stale or failed replicas (N=3 R=W=2)", () => {
   test("uses the other two replicas if one has a corrupt record", async () => {
     const cluster = await VirtualCluster.open();
     await putAll(cluster);
-    cluster.node(1).rot("key-050");
+    cluster.node(1).corruptRecord("key-050");
     const page = await cluster.run(cluster.node(1).list());
     expect(keysOf(page)).toEqual(KEYS);
     const { telemetry } = cluster.node(1);
@@ -239,7 +239,7 @@ describe("a listing in which replicas differ", () => {
     await cluster.run(n1.delete("key-007"));
     await cluster.run(n2.put("late", "value"));
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     cluster.requests.length = 0;
     const left = [...KEYS.filter((key) => key !== "key-007"), "late"];
     expect(keysOf(await cluster.run(n3.list()))).toEqual(left);

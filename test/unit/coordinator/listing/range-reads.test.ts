@@ -5,7 +5,7 @@ import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { changedBuckets } from "../../../../src/core/layout/bucket-change.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { Copy } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/copy.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { ListOptions } from "../../../support/virtual/virtual-node.ts";
@@ -22,7 +22,7 @@ async function open(
   options: VirtualClusterOptions = {},
 ): Promise<VirtualCluster> {
   const cluster = await VirtualCluster.open(options);
-  await cluster.final();
+  await cluster.untilFinalised();
   const given = { partitionSegments: 2, ...properties };
   await cluster.run(cluster.node(1).change({ kind: "put", name: bucket, given, expect: "absent" }));
   return cluster;
@@ -63,7 +63,7 @@ test.each<Partial<BucketProperties>>([
       Promise.all(items.splice(20, 40).map((key) => cluster.node(1).delete(key, { bucket }))),
     );
     await cluster.run(cluster.node(3).start());
-    await cluster.connected();
+    await cluster.untilConnected();
     const cases: readonly [ListOptions, readonly string[]][] = [
       [{ prefix, limit: 12 }, items],
       [
@@ -103,7 +103,7 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     const node = cluster.node(1);
     expect((await cluster.run(node.list({ bucket, limit: 140 }))).keys).toHaveLength(140);
     expect((await cluster.run(node.changes({ bucket, limit: 140 }))).changes).toHaveLength(140);
-    const copy = new Copy(cluster);
+    const copy = new FeedSubscriber(cluster);
     await copy.follow(cluster.nodes, { bucket });
     await putAll(cluster, ["user/4/100"], "new");
     await cluster.run(node.delete("user/4/101", { bucket }));
@@ -133,7 +133,7 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     const cluster = await open({}, { options: { commitQueueMax: 2 } });
     for (let at = 0; at < 24; at++) await putAll(cluster, [`user/${at % 4}/${at}`]);
     await cluster.join();
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expect(
       cluster.nodes
         .map(({ telemetry }) => telemetry.count("refused", "commitQueueMax"))

@@ -15,7 +15,7 @@ async function openWithStaleReplica(
 ): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await VirtualCluster.open(opts);
   const n3 = cluster.node(3).id;
-  cluster.fate = ({ leg, to }) => {
+  cluster.deliveryPolicy = ({ leg, to }) => {
     const kind = cluster.requests.at(-1)?.kind;
     return leg === "request" && to === n3 && kind === "write" ? [] : [LATENCY_MS];
   };
@@ -42,24 +42,24 @@ describe("a session that reads through a replica that missed its writes (N=3 W=2
   test("at R=W=1, fails a read while the only replica with its write is unreachable", async () => {
     const { cluster, key } = await openWithStaleReplica();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    cluster.fate = ({ leg }) =>
+    cluster.deliveryPolicy = ({ leg }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" ? [] : [LATENCY_MS];
     const { session } = await cluster.run(n1.put(key, "v", { w: "one", session: "new" }));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.cut([n1], [n2, n3]);
     const error = await cluster.errorOf(n3.get(key, { r: "one", session }));
     expect([error.code, error.data.needed]).toEqual(["read-unavailable", 3]);
     cluster.heal([n1], [n2, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(valueOf(await cluster.run(n3.get(key, { r: "one", session })))).toBe("v");
   });
 
   test("sees its own delete", async () => {
     const { cluster, key } = await openWithStaleReplica();
     const n3 = cluster.node(3);
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     await cluster.run(cluster.node(1).put(key, "v", { w: "all" }));
-    cluster.fate = ({ leg, to }) =>
+    cluster.deliveryPolicy = ({ leg, to }) =>
       leg === "request" && to === n3.id && cluster.requests.at(-1)?.kind === "write"
         ? []
         : [LATENCY_MS];
@@ -123,8 +123,8 @@ describe("a session of reads at R=1", () => {
     const { session } = await cluster.run(written);
     n3.losePower(() => 0);
     await cluster.run(n3.start());
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     expect(cluster.stored(key)).toEqual(["v", "v", "old"]);
     expect(valueOf(await cluster.run(n3.get(key, { r: "one", session })))).toBe("v");
   });
@@ -157,7 +157,7 @@ describe("a write in a session", () => {
       const cluster = await VirtualCluster.open({ wallOffsetsMs: [60_000, 0, 0] });
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       const key = cluster.keyOf(n1, n2, n3);
-      cluster.fate = ({ leg }) =>
+      cluster.deliveryPolicy = ({ leg }) =>
         leg === "request" && cluster.requests.at(-1)?.kind === "write" ? [] : [LATENCY_MS];
       const first = n1.put(key, "v", { w, session: "new", timeoutMs: 200 });
       const { session, stamp = Infinity } = await cluster.run(
@@ -166,7 +166,7 @@ describe("a write in a session", () => {
           ({ data }: KvError) => data,
         ),
       );
-      cluster.fate = () => [LATENCY_MS];
+      cluster.deliveryPolicy = () => [LATENCY_MS];
       cluster.cut([n1], [n2, n3]);
       await cluster.time.advance(2_000);
       const { version } = await cluster.run(n2.put(key, "w", { w: "one", session }));
@@ -183,7 +183,7 @@ describe("a write in a session", () => {
     const key = cluster.keyOf(...cluster.nodes);
     const writeId = writeIdOf("w-a");
     const old = await cluster.run(n1.put(key, "a", { w: "all", writeId, session: "new" }));
-    cluster.fate = ({ leg, to }) => {
+    cluster.deliveryPolicy = ({ leg, to }) => {
       const kind = cluster.requests.at(-1)?.kind;
       const writes = kind === "write" || kind === "repair";
       return leg === "request" && to === n3.id && writes ? [] : [LATENCY_MS];
@@ -216,11 +216,11 @@ test("a session whose read overlapped a write still reads with one node down (re
   const key = cluster.keyOf(n1, n2, n3);
   await cluster.run(n1.put(key, "before"));
   // The write has reached n2 alone when the session reads.
-  cluster.fate = ({ from, to }) => [from === n2.id && to !== n2.id ? 100 : LATENCY_MS];
+  cluster.deliveryPolicy = ({ from, to }) => [from === n2.id && to !== n2.id ? 100 : LATENCY_MS];
   const written = n2.put(key, "v");
   await cluster.time.advance(110);
   const { session } = await cluster.run(n1.get(key, { r: 3, session: "new" }));
-  cluster.fate = () => [LATENCY_MS];
+  cluster.deliveryPolicy = () => [LATENCY_MS];
   await cluster.run(written);
   await cluster.run(n2.put(key, "later"));
   await cluster.time.advance(1_000);

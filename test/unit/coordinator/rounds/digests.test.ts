@@ -17,12 +17,12 @@ async function openWithStaleN1(): Promise<{
   const key = cluster.keyOf(...cluster.nodes);
   await cluster.run(cluster.node(2).put(key, "old", { w: 3 }));
   const n1 = cluster.node(1);
-  cluster.fate = ({ leg, to }) =>
+  cluster.deliveryPolicy = ({ leg, to }) =>
     leg === "request" && cluster.requests.at(-1)?.kind === "write" && to === n1.id
       ? []
       : [LATENCY_MS];
   await cluster.run(cluster.node(2).put(key, "new"));
-  cluster.fate = () => [LATENCY_MS];
+  cluster.deliveryPolicy = () => [LATENCY_MS];
   await cluster.time.advance(1_000);
   cluster.requests.length = 0;
   return { cluster, key, n1 };
@@ -57,7 +57,7 @@ describe("digest reads (N=3)", () => {
   test("fall back to another replica if one dies between sending its digest and its record", async () => {
     const { cluster, key, n1 } = await openWithStaleN1();
     const n2 = cluster.node(2);
-    cluster.fate = ({ leg, to }) => {
+    cluster.deliveryPolicy = ({ leg, to }) => {
       const fetch = leg === "request" && cluster.requests.at(-1)?.kind === "read";
       if (fetch && to === n2.id) n2.kill();
       return [LATENCY_MS];
@@ -72,7 +72,9 @@ describe("digest reads (N=3)", () => {
     if (!n1 || !n2 || !n3 || !n4) throw new Error("four nodes");
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n4.put(key, "v", { w: 3 }));
-    cluster.fate = ({ leg, to }) => [leg === "request" && to === n1.id ? 60_000 : LATENCY_MS];
+    cluster.deliveryPolicy = ({ leg, to }) => [
+      leg === "request" && to === n1.id ? 60_000 : LATENCY_MS,
+    ];
     cluster.requests.length = 0;
     expect(valueOf(await cluster.run(n4.get(key)))).toBe("v");
     expect(kinds(cluster)).toEqual(["digest n2", "read n1", "read n3"]);
@@ -98,12 +100,12 @@ describe("digest reads (N=3)", () => {
     const key = cluster.keyOf(...cluster.nodes);
     await cluster.run(cluster.node(1).put(key, "v", { w: 3 }));
     await cluster.time.advance(100);
-    cluster.fate = ({ leg, to }) =>
+    cluster.deliveryPolicy = ({ leg, to }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" && to === "n1"
         ? []
         : [LATENCY_MS];
     await cluster.run(cluster.node(2).delete(key));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     const { version } = await cluster.run(cluster.node(1).get(key));
     expect(version).toMatchObject({ content: undefined });
   });
@@ -115,14 +117,14 @@ describe("reads of a bucket that repairs in the background (N=3 R=W=2)", () => {
     const key = cluster.keyOf(...cluster.nodes);
     const n1 = cluster.node(1);
     await cluster.run(cluster.node(2).put(key, "old", { w: 3 }));
-    cluster.fate = ({ leg, to }) =>
+    cluster.deliveryPolicy = ({ leg, to }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" && to === n1.id
         ? []
         : [LATENCY_MS];
     await cluster.run(cluster.node(2).put(key, "new"));
     await cluster.time.advance(1_000);
     // The write-back takes half a second at each replica.
-    cluster.fate = ({ leg }) => [
+    cluster.deliveryPolicy = ({ leg }) => [
       leg === "request" && cluster.requests.at(-1)?.kind === "repair" ? 500 : LATENCY_MS,
     ];
     n1.disk.pause = () => new Promise((resolve) => void cluster.time.after(500, () => resolve()));
@@ -139,12 +141,12 @@ describe("reads of a bucket that repairs in the background (N=3 R=W=2)", () => {
     });
     const n1 = cluster.node(1);
     const keys = Array.from({ length: 5 }, (_, i) => `key-${i}`);
-    cluster.fate = ({ leg, to }) =>
+    cluster.deliveryPolicy = ({ leg, to }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" && to === n1.id
         ? []
         : [LATENCY_MS];
     for (const key of keys) await cluster.run(cluster.node(2).put(key, "v"));
-    cluster.fate = ({ leg }) => [
+    cluster.deliveryPolicy = ({ leg }) => [
       leg === "request" && cluster.requests.at(-1)?.kind === "repair" ? 500 : LATENCY_MS,
     ];
     n1.disk.pause = (work) =>

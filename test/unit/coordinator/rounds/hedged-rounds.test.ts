@@ -24,7 +24,9 @@ async function openWarmedUp(
 
 /** Delays the node's responses, briefly enough that it does not become suspect. */
 function delayResponsesOf(cluster: VirtualCluster, node: string, forMs: number): void {
-  cluster.fate = ({ from, leg }) => [from === node && leg === "answer" ? forMs : LATENCY_MS];
+  cluster.deliveryPolicy = ({ from, leg }) => [
+    from === node && leg === "answer" ? forMs : LATENCY_MS,
+  ];
 }
 
 describe("a read with a slow replica", () => {
@@ -43,7 +45,7 @@ describe("a read with a slow replica", () => {
 
   test("counts the hedged request as wasted if the slow replica responds first", async () => {
     const { cluster, key, reader } = await openWarmedUp();
-    cluster.fate = ({ from, leg }) => {
+    cluster.deliveryPolicy = ({ from, leg }) => {
       if (leg !== "answer") return [LATENCY_MS];
       return [from === "n2" ? 8 : from === "n3" ? 30 : LATENCY_MS];
     };

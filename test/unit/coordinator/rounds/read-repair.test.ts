@@ -20,12 +20,12 @@ async function diverged(
   const missing = new Set(
     cluster.nodes.filter((_, i) => !opts.holders.includes(i + 1)).map(({ id }) => id),
   );
-  cluster.fate = ({ leg, to }) => {
+  cluster.deliveryPolicy = ({ leg, to }) => {
     const write = leg === "request" && cluster.requests.at(-1)?.kind === "write";
     return write && missing.has(to) ? [] : [LATENCY_MS];
   };
   await cluster.run(cluster.node(1).put(key, "new", { w: opts.holders.length }));
-  cluster.fate = () => [LATENCY_MS];
+  cluster.deliveryPolicy = () => [LATENCY_MS];
   expect(holders(cluster, key)).toEqual(opts.holders.map((i) => `n${i}`));
   cluster.requests.length = 0;
   return { cluster, key };
@@ -71,7 +71,7 @@ describe("replicas that differ", () => {
     const [n2, n3] = [cluster.node(2), cluster.node(3)];
     // Delay the repair of n2, so that the second confirmation must come from the coordinator's own
     // commit.
-    cluster.fate = ({ leg, to }) => {
+    cluster.deliveryPolicy = ({ leg, to }) => {
       const toHolder = leg === "request" && to === n2.id;
       return [toHolder && cluster.requests.at(-1)?.kind === "repair" ? 300 : LATENCY_MS];
     };
@@ -108,12 +108,12 @@ describe("replicas that differ", () => {
     const key = cluster.keyOf(...cluster.nodes);
     await cluster.run(cluster.node(1).put(key, "v"));
     await cluster.time.advance(100);
-    cluster.fate = ({ leg, to }) => {
+    cluster.deliveryPolicy = ({ leg, to }) => {
       const write = leg === "request" && cluster.requests.at(-1)?.kind === "write";
       return write && to === cluster.node(3).id ? [] : [LATENCY_MS];
     };
     await cluster.run(cluster.node(1).delete(key));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     expect(cluster.stored(key)).toEqual([undefined, undefined, "v"]);
     const { version } = await cluster.run(cluster.node(3).get(key));
     expect(version).toMatchObject({ content: undefined });
@@ -144,7 +144,7 @@ describe("replicas that differ", () => {
     const reader = cluster.node(2);
     // Stagger the write-backs, to show exactly how many the read waits for.
     let delayMs = 0;
-    cluster.fate = ({ leg }) => {
+    cluster.deliveryPolicy = ({ leg }) => {
       if (leg !== "request" || cluster.requests.at(-1)?.kind !== "repair") return [LATENCY_MS];
       delayMs += 10;
       return [delayMs];
@@ -160,7 +160,7 @@ describe("replicas that differ", () => {
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const read = n1.get(key);
     // While the write-back is under way a newer version arrives.
-    cluster.fate = ({ leg }) => [leg === "answer" ? 30 : LATENCY_MS];
+    cluster.deliveryPolicy = ({ leg }) => [leg === "answer" ? 30 : LATENCY_MS];
     const write = n2.put(key, "newer", { w: 1 });
     const [{ version }] = await cluster.run(Promise.all([read, write]));
     expect(version).toBeDefined();
@@ -184,7 +184,7 @@ describe("a read whose write-back cannot reach enough replicas (N=5 R=W=2)", () 
     expect(cluster.time.now() - begun).toBeLessThan(50);
     expect(repairs(n2, "unreachable")).toBe(1);
     cluster.heal([n4, n5], [n1, n2, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(valueOf(await cluster.run(n2.get(key)))).toBe("new");
   });
 
@@ -208,7 +208,7 @@ describe("a read whose write-back cannot reach enough replicas (N=5 R=W=2)", () 
     const withheld = await cluster.run(failureOf(cluster.node(2).get(key)));
     expect(withheld.code).toBe("read-unconfirmed");
     cluster.heal(far, near);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(valueOf(await cluster.run(cluster.node(1).get(key)))).toBe("new");
     for (const reader of cluster.nodes) {
       expect(valueOf(await cluster.run(reader.get(key)))).toBe("new");

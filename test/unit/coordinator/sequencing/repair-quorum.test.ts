@@ -46,7 +46,7 @@ async function threeReplicas() {
     bucket: { mode: "strong" },
     programs: { 3: tapped },
   });
-  await cluster.final();
+  await cluster.untilFinalised();
   const n1 = cluster.node(1);
   await cluster.run(n1.put("k", "v"));
   const [n3] = opened;

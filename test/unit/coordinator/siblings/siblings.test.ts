@@ -86,7 +86,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     await cluster.run(cluster.node(1).put("k", "left", { context }));
     await cluster.run(cluster.node(5).put("k", "right", { context }));
     cluster.heal(left, right);
-    await cluster.connected();
+    await cluster.untilConnected();
     const read = await cluster.run(cluster.node(3).get("k", { r: 5 }));
     expect(valuesOf(read)).toEqual(["left", "right"]);
     const bytes = new Set(cluster.nodes.map((node) => node.siblings("k")?.bytes.toString()));
@@ -97,7 +97,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     const cluster = await open({ bucket: { blindWrites: "sibling" } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     let lost = 0;
-    cluster.fate = ({ leg }) =>
+    cluster.deliveryPolicy = ({ leg }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" && (lost += 1) <= 2
         ? []
         : [LATENCY_MS];
@@ -113,7 +113,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     const { context } = await cluster.run(n2.put("k", "old"));
     const seen = { context: contextOf({ context }) };
     await cluster.time.advance(100);
-    cluster.fate = ({ leg, to }) =>
+    cluster.deliveryPolicy = ({ leg, to }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" && to !== n1.id
         ? []
         : [LATENCY_MS];
@@ -121,11 +121,11 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
       "write-unknown",
     );
     n1.kill();
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     await cluster.run(n2.put("k", "new", seen));
     await cluster.run(n1.start());
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     expect(valuesOf(await cluster.run(n3.get("k", { r: 3 })))).toEqual(["new"]);
   });
 
@@ -310,7 +310,7 @@ describe("siblingsMax", () => {
       for (const value of ["x", "y"]) await cluster.run(node.put("k", `${node.id}${value}`));
     }
     for (const a of nodes) for (const b of nodes) if (a !== b) cluster.heal([a], [b]);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(valuesOf(await cluster.run(cluster.node(1).get("k", { r: 3 })))).toHaveLength(6);
   });
 });
@@ -320,7 +320,7 @@ test("a forwarded write is never hedged, because a second sequencer could apply 
   const [n1, ...others] = cluster.nodes;
   if (n1 === undefined) throw new Error("five nodes");
   const key = cluster.keyOf(...others.slice(0, 3));
-  cluster.fate = ({ leg, payload }) =>
+  cluster.deliveryPolicy = ({ leg, payload }) =>
     leg === "request" && decodeRequest(payload).request.kind === "mint" ? [] : [LATENCY_MS];
   const failure = await failureOf(cluster.run(n1.put(key, "v", { timeoutMs: 2_000 })));
   expect(failure).toMatchObject({ code: "write-unknown", outcome: "unknown" });
@@ -398,7 +398,7 @@ describe("a retry with the same write id", () => {
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "first"));
     await cluster.time.advance(100);
-    n1.rot("k");
+    n1.corruptRecord("k");
     await cluster.run(n1.put("k", "second", retry));
     expect(valuesOf(await cluster.run(cluster.node(3).get("k")))).toEqual(["second"]);
   });
@@ -413,16 +413,16 @@ describe("a retry with the same write id", () => {
   test("has an unknown outcome on too-many-siblings, because the first attempt may still become visible", async () => {
     const cluster = await open({ bucket: { blindWrites: "sibling", siblingsMax: 1 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    cluster.fate = ({ leg }) =>
+    cluster.deliveryPolicy = ({ leg }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" ? [] : [LATENCY_MS];
     await cluster.errorOf(n1.put("k", "mine", { writeId, timeoutMs: 200 }));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.cut([n1], [n2, n3]);
     await cluster.run(n2.put("k", "theirs"));
     const error = await cluster.errorOf(n2.put("k", "mine", retry));
     expect([error.code, error.outcome]).toEqual(["too-many-siblings", "unknown"]);
     cluster.heal([n1], [n2, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(valuesOf(await cluster.run(n2.get("k", { r: 3 })))).toEqual(["mine", "theirs"]);
   });
 
@@ -456,8 +456,8 @@ describe("a sequencer's actor id", () => {
     const previousActor = n1.actor;
     n1.losePower(() => 0);
     await cluster.run(n1.start());
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     const read = await cluster.run(n2.get("k"));
     await cluster.run(n1.put("k", "second", { context: contextOf(read) }));
     expect(n1.actor).not.toBe(previousActor);
@@ -469,13 +469,13 @@ describe("a sequencer's actor id", () => {
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     await cluster.run(n1.put("k", "first"));
     await cluster.time.advance(10);
-    cluster.fate = ({ leg }) => {
+    cluster.deliveryPolicy = ({ leg }) => {
       const isWrite = leg === "request" && cluster.requests.at(-1)?.kind === "write";
       if (isWrite) n1.disk.fail("getMany", { key: addressOf("k") });
       return [LATENCY_MS];
     };
     await cluster.run(n1.put("k", "second"));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     const held = (node: VirtualNode): readonly string[] =>
       (node.siblings("k")?.versions ?? []).map(
         ({ content }) => utf8Text(content?.value ?? NONE) ?? "",
@@ -524,12 +524,12 @@ describe("a sequencer's actor id", () => {
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     await cluster.run(n1.put("k", "first"));
     await cluster.time.advance(100);
-    n1.rot("k");
+    n1.corruptRecord("k");
     cluster.requests.length = 0;
-    cluster.fate = ({ from }) =>
+    cluster.deliveryPolicy = ({ from }) =>
       cluster.requests.at(-1)?.kind === "read" && from === n1.id ? [] : [LATENCY_MS];
     await cluster.run(n1.put("k", "second"));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     expect(cluster.requests.some(({ kind }) => kind === "mint")).toBe(true);
     expect(n3.siblings("k")?.entries).toHaveLength(2);
     // The repair begins when every write that the node had acknowledged has ended.

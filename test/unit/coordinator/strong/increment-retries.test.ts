@@ -2,7 +2,11 @@ import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import type { Increment } from "../../../../src/core/version/strong/update.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { endOf, endsOf, openCounters } from "../../../support/virtual/counters.ts";
+import {
+  incrementOutcome,
+  incrementOutcomes,
+  openCounters,
+} from "../../../support/virtual/counters.ts";
 import { LATENCY_MS, valueOf, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 
@@ -19,7 +23,7 @@ async function open(opts: VirtualClusterOptions = {}) {
   return {
     ...opened,
     send: (increment: Partial<Increment>, request = X) =>
-      cluster.run(endOf(n2.increment(key, increment, request))),
+      cluster.run(incrementOutcome(n2.increment(key, increment, request))),
     others: async (count: number) => {
       for (let i = 0; i < count; i++) await cluster.run(n2.increment(key));
     },
@@ -95,7 +99,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
     await others(20);
     await cluster.run(n1.put(key, "0", { ...X, attempt: 2 }));
     expect(await value()).toBe("20");
-    expect(await cluster.run(endOf(n1.increment(key, {}, X)))).toBe("write-id-reused");
+    expect(await cluster.run(incrementOutcome(n1.increment(key, {}, X)))).toBe("write-id-reused");
   });
 
   test("is recognised by replicas that resynced or joined since", async () => {
@@ -106,15 +110,15 @@ describe("a retried increment (N=3, a window of 4)", () => {
       node.kill();
       node.disk = new MemoryDisk();
       await cluster.run(node.start());
-      await cluster.connected();
-      await cluster.whole();
+      await cluster.untilConnected();
+      await cluster.untilInSync();
     }
     expect(await send(RETRY)).toBe(1);
     const n4 = await cluster.join();
     const keys = Array.from({ length: 12 }, (_, i) => `moved-${i}`);
-    await cluster.run(endsOf(keys.map((each) => n1.increment(each, {}, X))));
-    await cluster.steady();
-    const moved = keys.filter((each) => cluster.holders(each).includes(n4.id));
+    await cluster.run(incrementOutcomes(keys.map((each) => n1.increment(each, {}, X))));
+    await cluster.untilRebalanced();
+    const moved = keys.filter((each) => cluster.replicaIdsOf(each).includes(n4.id));
     expect(moved).not.toEqual([]);
     for (const each of moved) expect(n4.register(each)?.window).toBeDefined();
   });
@@ -157,13 +161,13 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
     await cluster.time.advance(100);
     const holder = n1.increment(key);
     await cluster.time.advance(0.1);
-    const batch = endsOf([n1.increment(key), n1.increment(key)]);
+    const batch = incrementOutcomes([n1.increment(key), n1.increment(key)]);
     // n3 accepts the batch, but its response is lost. n2 gets it only after it has become a proposer itself.
     let deliver = (): void => {};
     const late = new Promise<void>((resolve) => {
       deliver = resolve;
     });
-    cluster.fate = ({ leg, from, to, request }) => {
+    cluster.deliveryPolicy = ({ leg, from, to, request }) => {
       const sent = request.length === 0 ? undefined : decodeRequest(request).request;
       const isBatch = sent?.kind === "accept" && valueOf(sent.record) === "3";
       if (isBatch && leg === "answer" && to === n1.id) return [];
@@ -172,7 +176,7 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
     await cluster.run(holder);
     await cluster.time.advance(5);
     await others(count);
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     deliver();
     await cluster.time.advance(5);
     cluster.cut([n1], [n3]);
@@ -185,9 +189,14 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
     await cluster.run(n1.increment(key));
     const holder = n1.increment(key);
     await cluster.time.advance(0.1);
-    const batch = endsOf([n1.increment(key), n1.increment(key), n1.increment(key, { max: 0 })]);
+    const batch = incrementOutcomes([
+      n1.increment(key),
+      n1.increment(key),
+      n1.increment(key, { max: 0 }),
+    ]);
     await cluster.run(holder);
-    cluster.fate = ({ leg, to }) => (leg === "answer" && to === n1.id ? [] : [LATENCY_MS]);
+    cluster.deliveryPolicy = ({ leg, to }) =>
+      leg === "answer" && to === n1.id ? [] : [LATENCY_MS];
     await cluster.time.advance(5);
     cluster.network.cut(n1.id, n2.id);
     cluster.network.cut(n1.id, n3.id);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
-import { endsOf, openCounters } from "../../../support/virtual/counters.ts";
+import { incrementOutcomes, openCounters } from "../../../support/virtual/counters.ts";
 import { valueOf, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 
 const MAX = Number.MAX_SAFE_INTEGER;
@@ -75,17 +75,25 @@ describe("an increment (N=3)", () => {
     const ends = [0, 1, 2].map((i) =>
       n1.increment(key, {}, i === 0 ? { timeoutMs: 500 } : ifMatch),
     );
-    expect(await cluster.run(endsOf(ends))).toEqual([2, "condition-unmet", "condition-unmet"]);
+    expect(await cluster.run(incrementOutcomes(ends))).toEqual([
+      2,
+      "condition-unmet",
+      "condition-unmet",
+    ]);
     const absent = { condition: { ifNoneMatch: ["*"] } };
     const creations = [0, 1, 2].map(() => n1.increment("other", {}, absent));
-    expect(await cluster.run(endsOf(creations))).toEqual([1, "condition-unmet", "condition-unmet"]);
+    expect(await cluster.run(incrementOutcomes(creations))).toEqual([
+      1,
+      "condition-unmet",
+      "condition-unmet",
+    ]);
   });
 
   test("leaves room for a value of the largest size on top of a full window", async () => {
     const { cluster, key, n1, n2 } = await openCounters();
     const writeId = writeIdOf("last");
     for (let i = 0; i < 11; i++) {
-      await cluster.run(endsOf(Array.from({ length: 100 }, () => n1.increment(key))));
+      await cluster.run(incrementOutcomes(Array.from({ length: 100 }, () => n1.increment(key))));
     }
     await cluster.run(n1.increment(key, {}, { writeId }));
     expect(n1.register(key)?.bytes.length).toBeLessThan(16 * 1024);
@@ -114,7 +122,7 @@ describe("increments that wait for the key's lock (N=3)", () => {
   test("fail independently, and a duplicate write id is applied once", async () => {
     const { cluster, key, n1 } = await openCounters();
     const twice = { writeId: writeIdOf("twice") };
-    const ends = endsOf([
+    const ends = incrementOutcomes([
       n1.increment(key),
       n1.increment(key, {}, twice),
       n1.increment(key, { max: 2 }),
@@ -130,10 +138,12 @@ describe("increments that wait for the key's lock (N=3)", () => {
     ["a later one", [2_000, 30, 2_000]],
   ])("still succeed when %s times out without being applied", async (_, timeouts) => {
     const { cluster, key, n1 } = await openCounters();
-    cluster.fate = () => [20];
+    cluster.deliveryPolicy = () => [20];
     const holder = n1.put(key, "0");
     await cluster.time.advance(1);
-    const ends = endsOf(timeouts.map((timeoutMs) => n1.increment(key, {}, { timeoutMs })));
+    const ends = incrementOutcomes(
+      timeouts.map((timeoutMs) => n1.increment(key, {}, { timeoutMs })),
+    );
     const [results] = await cluster.run(Promise.all([ends, holder]));
     expect(results.filter((end) => typeof end === "number")).toEqual([1, 2]);
     await cluster.time.advance(1_000);

@@ -48,8 +48,8 @@ class Scenario {
   async restart(nodes: readonly VirtualNode[]): Promise<void> {
     for (const node of nodes) node.kill();
     await this.cluster.run(Promise.all(nodes.map((node) => node.start())));
-    await this.cluster.connected();
-    await this.cluster.whole();
+    await this.cluster.untilConnected();
+    await this.cluster.untilInSync();
   }
 
   get elapsedMs(): number {
@@ -245,7 +245,7 @@ test("a replica that resyncs a lock after losing its disk does not expire it ear
   await cluster.time.advance(60_000);
   await scenario.start({ ...LOCK, ttlSeconds: 60 });
   cluster.unsilence([node]);
-  await cluster.whole();
+  await cluster.untilInSync();
   cluster.node(1).kill();
   expect(scenario.elapsedMs).toBeLessThan(55_000);
   expectBetween(await scenario.lastedMs("waiter", 70_000), 60_000);

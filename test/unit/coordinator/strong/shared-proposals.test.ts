@@ -41,7 +41,7 @@ function counts({ requests }: VirtualCluster, ...kinds: readonly string[]): read
 }
 
 function drop(cluster: VirtualCluster, lost: "request" | "answer", kind: string): void {
-  cluster.fate = ({ leg, request }) =>
+  cluster.deliveryPolicy = ({ leg, request }) =>
     leg === lost && decodeRequest(request).request.kind === kind ? [] : [LATENCY_MS];
 }
 
@@ -137,10 +137,12 @@ describe("the strong writes of one batch (N=3)", () => {
   test("a peer without the strong-groups feature gets one request per key", async () => {
     const cluster = await open();
     const [others, older] = [cluster.nodes.slice(0, 2), cluster.node(3)];
-    older.pretence = { features: Object.keys(FEATURES).filter((name) => name !== "strong-groups") };
+    older.handshakeOverrides = {
+      features: Object.keys(FEATURES).filter((name) => name !== "strong-groups"),
+    };
     cluster.cut(others, [older]);
     cluster.heal(others, [older]);
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(2_000);
     expect(await outcomes(cluster, PUTS)).toEqual(KEYS);
     const kinds = cluster.requests.filter(({ to }) => to === older.id).map(({ kind }) => kind);

@@ -34,10 +34,10 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
       await cluster.run(other.put(key, "old"));
 
       // Only `other` accepts "one".
-      cluster.fate = (message) => (kindOf(message) === "accept" ? [] : [LATENCY_MS]);
+      cluster.deliveryPolicy = (message) => (kindOf(message) === "accept" ? [] : [LATENCY_MS]);
       expect((await cluster.errorOf(other.put(key, "one"))).outcome).toBe("unknown");
       cluster.heal([other], [slow]);
-      await cluster.connected();
+      await cluster.untilConnected();
 
       // `slow` and `lost` promise a higher ballot, and "two" stalls on its way to the disk of
       // `slow`.
@@ -45,7 +45,7 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
       const stall = new Promise<void>((resolve) => {
         free = resolve;
       });
-      cluster.fate = (message) => {
+      cluster.deliveryPolicy = (message) => {
         const kind = kindOf(message);
         if (kind === "accept")
           slow.disk.pause = (work) => (work === "sync" ? stall : Promise.resolve());
@@ -55,12 +55,12 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
       };
       expect((await cluster.errorOf(slow.put(key, "two"))).outcome).toBe("unknown");
 
-      cluster.fate = () => [LATENCY_MS];
+      cluster.deliveryPolicy = () => [LATENCY_MS];
       lost.kill();
       lost.disk = new MemoryDisk();
       await lost.start();
-      await cluster.connected();
-      await cluster.whole();
+      await cluster.untilConnected();
+      await cluster.untilInSync();
       cluster.cut([slow], [other, lost]);
       const seen = valueOf(await cluster.run(other.get(key)));
 
@@ -90,7 +90,7 @@ describe("a read that needs a proposal", () => {
     const key = cluster.keyOf(first, second, third);
     await cluster.run(second.put(key, "over", { ttlSeconds: 1 }));
     await cluster.time.advance(2_000);
-    cluster.fate = (message) => {
+    cluster.deliveryPolicy = (message) => {
       if (kindOf(message) === "mint" && message.to === first.id)
         cluster.time.after(0, () => first.kill());
       return [LATENCY_MS];
@@ -104,10 +104,10 @@ describe("a read that needs a proposal", () => {
     const key = cluster.keyOf(first, second, third);
     await cluster.run(first.put(key, "old"));
     await cluster.time.advance(10);
-    cluster.fate = (message) =>
+    cluster.deliveryPolicy = (message) =>
       kindOf(message) === "accept" && message.to === second.id ? [] : [LATENCY_MS];
     await cluster.run(first.put(key, "new"));
-    cluster.fate = () => [LATENCY_MS];
+    cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.silence([third]);
     const begun = cluster.time.now();
     expect(valueOf(await cluster.run(second.get(key)))).toBe("new");
@@ -123,7 +123,7 @@ describe("a strong read concurrent with writes (N=3)", () => {
     await cluster.run(first.put(key, "a"));
     await cluster.time.advance(10);
     let delaysMs = new Map([[third.id, 50]]);
-    cluster.fate = (message) => [
+    cluster.deliveryPolicy = (message) => [
       (kindOf(message) === "accept" ? delaysMs.get(message.to) : undefined) ?? LATENCY_MS,
     ];
     await cluster.run(first.put(key, "b"));
@@ -202,15 +202,15 @@ async function openWithRestartedProposer(): Promise<{ cluster: VirtualCluster; k
   await cluster.run(n1.put(key, "before"));
   await cluster.run(n1.stop());
   await cluster.run(n1.start());
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
   await cluster.time.advance(2_000);
   return { cluster, key };
 }
 
 /** Makes n1's wall clock jump while prepare requests are in flight. */
 function jumpClockDuringPrepare(cluster: VirtualCluster, ms: number): void {
-  cluster.fate = (message) => {
+  cluster.deliveryPolicy = (message) => {
     if (kindOf(message) === "promise") cluster.node(1).clock.wallOffsetMs = ms;
     return [LATENCY_MS];
   };

@@ -104,7 +104,7 @@ describe("a strong bucket (N=3)", () => {
     cluster.cut([n1], [n2, n3]);
     await cluster.run(n2.put(key, "e"));
     cluster.heal([n1], [n2, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(3_000);
     const { data } = await cluster.errorOf(n1.put(key, "f", ABSENT));
     expect(data.etag).toBe(etagOf((await cluster.run(n3.get(key))).version ?? second.version));
@@ -136,11 +136,11 @@ describe("a strong bucket (N=3)", () => {
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       const key = cluster.keyOf(n1, n2, n3);
       await cluster.run(n1.put(key, "old"));
-      cluster.fate = ({ from, leg, to }) =>
+      cluster.deliveryPolicy = ({ from, leg, to }) =>
         leg === "request" && from === n1.id && to !== n1.id ? [] : [LATENCY_MS];
       const error = await cluster.errorOf(n1.put(key, "new"));
       expect(error.outcome).toBe("unknown");
-      cluster.fate = () => [LATENCY_MS];
+      cluster.deliveryPolicy = () => [LATENCY_MS];
       await cluster.time.advance(3_000);
       const seen = valueOf(await cluster.run(cluster.node(reader).get(key)));
       for (const node of cluster.nodes) {
@@ -161,12 +161,12 @@ describe("a strong bucket (N=3)", () => {
       await cluster.time.advance(1_000);
     }
     cluster.unsilence([n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     for (const value of ["b", "c"]) {
       await cluster.run(n1.put(key, value));
       await cluster.time.advance(100);
     }
-    expect(cluster.differing([key])).toEqual([]);
+    expect(cluster.divergentKeys([key])).toEqual([]);
   });
 
   test("never returns a value after any node has reported it expired, despite clock skew", async () => {

@@ -68,11 +68,11 @@ describe("a touch", () => {
         .map((id) => cluster.node(Number(id.slice(1))));
       if (proposer === undefined || other === undefined) throw new Error("there are replicas");
       await cluster.run(proposer.put("k", "old"));
-      cluster.fate = ({ leg, payload }) =>
+      cluster.deliveryPolicy = ({ leg, payload }) =>
         leg === "request" && decodeRequest(payload).request.kind === delayed ? [300] : [LATENCY_MS];
       const slow = touch(other, "k", { ttlSeconds: 60 }).catch(() => undefined);
       await cluster.time.advance(10);
-      cluster.fate = () => [LATENCY_MS];
+      cluster.deliveryPolicy = () => [LATENCY_MS];
       // Another replica has to propose if the change is to overtake the proposer's own requests.
       if (delayed === "accept") cluster.cut([other], [proposer]);
       await cluster.time.advance(10);

@@ -70,7 +70,7 @@ describe("a watch on a key (N=3 R=W=2)", () => {
 
   test("returns within about a second on a node that is not a replica", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
-    const nonReplica = cluster.nodes.find(({ id }) => !cluster.holders(KEY).includes(id));
+    const nonReplica = cluster.nodes.find(({ id }) => !cluster.replicaIdsOf(KEY).includes(id));
     if (nonReplica === undefined) throw new Error("expected a node that is not a replica");
     const watched = watch(nonReplica, { known: undefined });
     await cluster.time.advance(5_500);

@@ -23,7 +23,7 @@ import { supersede } from "../../../../src/core/version/siblings/siblings.ts";
 import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import { minted, nodeIds, subsets } from "../support/arbitraries.ts";
+import { newLwwRecord, nodeIds, subsets } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import { responseOf } from "../support/rounds.ts";
 
@@ -47,7 +47,7 @@ function write(nth: number, fields: Partial<Version> = {}): Version {
 /** The record of a replica that has merged these writes. */
 function recordOf(...versions: readonly Version[]): KvRecord | undefined {
   return versions
-    .map((version) => minted(KEY, version))
+    .map((version) => newLwwRecord(KEY, version))
     .reduce<KvRecord | undefined>((all, record) => merge(KEY, all, record), undefined);
 }
 

@@ -19,7 +19,7 @@ import { encodeStrong } from "../../../../src/core/version/strong/strong-record.
 import type { Version } from "../../../../src/core/version/version.ts";
 import { isLive } from "../../../../src/core/version/view.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import { collidingVersion, minted } from "../support/arbitraries.ts";
+import { collidingVersion, newLwwRecord } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const BUCKET = parseBucketName("b");
@@ -45,12 +45,12 @@ function register(key: Key, { stamp, actor, writeId }: Version): KvRecord {
   const content = actor === FIRST_ACTOR ? undefined : value;
   const version = { stamp, actor, writeId, content, expiresAt: stamp === 1 ? 1 : undefined };
   const accepted = ballotOf({ stamp, actor });
-  const held = minted(recordKey(BUCKET, key), version);
+  const held = newLwwRecord(recordKey(BUCKET, key), version);
   return encodeStrong(recordKey(BUCKET, key), { promised: accepted, accepted, held });
 }
 
 const MODES: readonly (readonly [string, RecordOf])[] = [
-  ["lww", (key, version) => minted(recordKey(BUCKET, key), version)],
+  ["lww", (key, version) => newLwwRecord(recordKey(BUCKET, key), version)],
   ["siblings", sibling],
   ["strong", register],
 ];

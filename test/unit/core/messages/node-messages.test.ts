@@ -20,7 +20,13 @@ import { scanEntryBytes } from "../../../../src/core/messages/scan.ts";
 import type { ScanPage } from "../../../../src/core/messages/scan.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
-import { bitsOf, minted, recordKeys, version, withBitFlipped } from "../support/arbitraries.ts";
+import {
+  bitsOf,
+  newLwwRecord,
+  recordKeys,
+  version,
+  withBitFlipped,
+} from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 function encoded(encode: (writer: ByteWriter) => void): Uint8Array {
@@ -62,7 +68,7 @@ describe("a heartbeat response", () => {
 describe("scan pages", () => {
   const entry = fc
     .tuple(recordKeys, version)
-    .map(([key, of]) => ({ key, record: minted(key, of) }));
+    .map(([key, of]) => ({ key, record: newLwwRecord(key, of) }));
   const page: fc.Arbitrary<ScanPage> = fc
     .record({ entries: fc.array(entry, { maxLength: 3 }), ended: fc.boolean() })
     .filter(({ entries, ended }) => ended || entries.length > 0);
@@ -112,7 +118,7 @@ describe("list pages", () => {
   };
   const entry = (text: string) => {
     const key = parseKey(utf8(text));
-    return { key, value: minted(recordKey(bucket, key), one) };
+    return { key, value: newLwwRecord(recordKey(bucket, key), one) };
   };
   const [one] = fc.sample(version, 1) as [Version];
   const sent = (of: Partial<ListResponse>): Uint8Array => {

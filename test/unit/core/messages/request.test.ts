@@ -20,13 +20,13 @@ import {
   envelope,
   ENVELOPE,
   write,
-  question,
+  queryRequest,
   message,
   encoded,
   requestBytes,
   plain,
   decodedOr,
-  cutsOf,
+  truncationsOf,
   readOf,
 } from "./support.ts";
 
@@ -88,7 +88,7 @@ describe("requests", () => {
   test("are rejected if truncated or followed by an extra byte", () => {
     forAll([message, fc.nat(255)], (sent, more) => {
       const payload = requestBytes(sent);
-      const accepted = cutsOf(payload).filter((cut) => decodedOr(() => decodeRequest(cut)));
+      const accepted = truncationsOf(payload).filter((cut) => decodedOr(() => decodeRequest(cut)));
       expect(accepted).toEqual([]);
       expect(decodedOr(() => decodeRequest(Uint8Array.from([...payload, more])))).toBeUndefined();
     });
@@ -137,7 +137,7 @@ describe("requests", () => {
 
   test("one flipped bit never turns a read, digest or timestamp query into another kind of request", () => {
     forAll(
-      [envelope, question],
+      [envelope, queryRequest],
       (header, request) => {
         const payload = requestBytes({ envelope: header, request });
         const flips = bitsOf(payload).map((bit) => withBitFlipped(payload, bit));

@@ -18,7 +18,7 @@ import type { TimestampQueryResponse } from "../../../../src/core/messages/respo
 import { digestOf } from "../../../../src/core/version/record.ts";
 import { bitsOf, bytes, recordKeys, stamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
-import { u32, keyed, encoded, decodedOr, cutsOf, readOf, FAILURES } from "./support.ts";
+import { u32, keyed, encoded, decodedOr, truncationsOf, readOf, FAILURES } from "./support.ts";
 
 describe("replica responses", () => {
   const records = fc.option(keyed, { nil: undefined, freq: 5 });
@@ -152,8 +152,10 @@ describe("replica responses", () => {
         const read = encoded((w) => encodeReadResponse(w, readOf(record)));
         const query = encoded((w) => encodeTimestampQueryResponse(w, { kind: "ok", value }));
         const accepted = [
-          ...cutsOf(read).filter((cut) => decodedOr(() => decodeReadResponse(cut, key))),
-          ...cutsOf(query).filter((cut) => decodedOr(() => decodeTimestampQueryResponse(cut))),
+          ...truncationsOf(read).filter((cut) => decodedOr(() => decodeReadResponse(cut, key))),
+          ...truncationsOf(query).filter((cut) =>
+            decodedOr(() => decodeTimestampQueryResponse(cut)),
+          ),
         ];
         expect(accepted).toEqual([]);
       },

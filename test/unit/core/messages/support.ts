@@ -15,7 +15,14 @@ import type { KvRecord } from "../../../../src/core/version/record.ts";
 import type { Update } from "../../../../src/core/version/strong/update.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import type { WriteIdHash } from "../../../../src/core/version/write-identity.ts";
-import { bucketName, key, minted, recordKeys, stamp, version } from "../support/arbitraries.ts";
+import {
+  bucketName,
+  key,
+  newLwwRecord,
+  recordKeys,
+  stamp,
+  version,
+} from "../support/arbitraries.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 
 interface Message {
@@ -34,14 +41,14 @@ export const ENVELOPE = { start: 1, byteLength: 12 };
 
 export const keyed = fc.tuple(recordKeys, version).map(([key, of]) => ({
   key,
-  record: minted(key, of),
+  record: newLwwRecord(key, of),
 }));
 export const write: fc.Arbitrary<PeerRequest> = fc
   .tuple(keyed, fc.constantFrom("sync" as const, "async" as const))
   .map(([{ key, record }, durability]) => ({ kind: "write", key, record, durability }));
 const repair: fc.Arbitrary<PeerRequest> = keyed.map((of) => ({ kind: "repair", ...of }));
 const idHash = fc.constantFrom("0123456789abcdef", "ffffffffffffffff") as fc.Arbitrary<WriteIdHash>;
-export const question: fc.Arbitrary<PeerRequest> = fc
+export const queryRequest: fc.Arbitrary<PeerRequest> = fc
   .tuple(fc.constantFrom("read" as const, "digest" as const, "learn" as const), recordKeys, idHash)
   .map(([kind, key, hash]) => (kind === "learn" ? { kind, key, idHash: hash } : { kind, key }));
 const directory = fc.record({
@@ -222,7 +229,7 @@ export const message: fc.Arbitrary<Message> = fc.record({
     repair,
     mint,
     mintMany,
-    question,
+    queryRequest,
     heartbeat,
     attend,
     missed,
@@ -338,7 +345,7 @@ export function decodedOr<T>(decode: () => T): T | undefined {
 }
 
 /** Every truncation of the payload. */
-export function cutsOf(payload: Uint8Array): Uint8Array[] {
+export function truncationsOf(payload: Uint8Array): Uint8Array[] {
   return Array.from(payload.keys(), (length) => payload.subarray(0, length));
 }
 

@@ -10,7 +10,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
 import { digestOf } from "../../../../src/core/version/record.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
-import { collidingVersion, minted } from "../support/arbitraries.ts";
+import { collidingVersion, newLwwRecord } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import { outcomeOf } from "../support/outcome.ts";
 import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
@@ -21,7 +21,7 @@ type StoredRecord = KvRecord | undefined;
 const KEY = recordKey(parseBucketName("default"), parseKey(utf8("k")));
 /** Each replica decodes its own copy, so equality must not depend on object identity. */
 const held = fc.option(
-  collidingVersion.map((of) => minted(KEY, of)),
+  collidingVersion.map((of) => newLwwRecord(KEY, of)),
   { nil: undefined, freq: 3 },
 );
 const [few] = fc.sample(fc.uniqueArray(collidingVersion, { minLength: 2, maxLength: 2 }), {
@@ -30,7 +30,7 @@ const [few] = fc.sample(fc.uniqueArray(collidingVersion, { minLength: 2, maxLeng
 });
 const fewHeld = fc
   .constantFrom(undefined, ...(few ?? []))
-  .map((of) => (of === undefined ? undefined : minted(KEY, of)));
+  .map((of) => (of === undefined ? undefined : newLwwRecord(KEY, of)));
 /** A response with the full record or only its digest. */
 const reply = fc
   .record({ record: fc.oneof(held, fewHeld, fewHeld), full: fc.boolean(), clock: fc.nat(9) })
@@ -140,7 +140,7 @@ describe("ReadQuorum", () => {
 
   test("a later round keeps the highest replica clock of the earlier round, for expiry checks", () => {
     const [record] = fc.sample(collidingVersion, { numRuns: 1, seed: 1 });
-    const held = record && minted(KEY, record);
+    const held = record && newLwwRecord(KEY, record);
     const round = { replicas: ["a", "b"] as NodeId[], needed: 2 };
     const earlier = new ReadQuorum(KEY, round);
     const later = new ReadQuorum(KEY, round);

@@ -10,7 +10,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import { digestOf } from "../../../../src/core/version/record.ts";
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
-import { minted, nodeIds } from "../support/arbitraries.ts";
+import { newLwwRecord, nodeIds } from "../support/arbitraries.ts";
 
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
 const ACTOR = parseActorId("0123456789abcdef01234567");
@@ -22,7 +22,7 @@ function accepted(ms: number, promisedMs = ms) {
   if (ballot === undefined || promised === undefined) throw new Error("two ballots");
   const content = { value: utf8(`v${ms}`), contentType: undefined, contentEncoding: undefined };
   const dot = { stamp: timestampOfMs(ms), actor: ACTOR };
-  const held = minted(KEY, { ...dot, writeId: "w" as never, content, expiresAt: undefined });
+  const held = newLwwRecord(KEY, { ...dot, writeId: "w" as never, content, expiresAt: undefined });
   return encodeStrong(KEY, { promised, accepted: ballot, held });
 }
 

@@ -110,7 +110,7 @@ export const collidingVersion: fc.Arbitrary<Version> = fc.record({
 });
 
 /** The record that a coordinator creates for a new version. */
-export function minted(key: RecordKey, of: Version): LwwRecord {
+export function newLwwRecord(key: RecordKey, of: Version): LwwRecord {
   const identity = writeIdentity({ ...of, ttlSeconds: undefined });
   return encodeRecord(key, of, recentOf(of.stamp, identity));
 }

@@ -7,14 +7,14 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { merge as mergeRecords } from "../../../../src/core/version/merge.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
 import type { LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import { collidingVersion, minted, version } from "../support/arbitraries.ts";
+import { collidingVersion, newLwwRecord, version } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const KEY = recordKey(parseBucketName("default"), parseKey(utf8("k")));
 
 const record: fc.Arbitrary<LwwRecord> = fc
   .oneof({ weight: 9, arbitrary: collidingVersion }, { weight: 1, arbitrary: version })
-  .map((of) => minted(KEY, of));
+  .map((of) => newLwwRecord(KEY, of));
 /** Records that result from earlier merges. */
 const mixed = fc
   .array(record, { minLength: 1, maxLength: 3 })
@@ -178,7 +178,7 @@ describe("last-write-wins ordering", () => {
     writeId?: string;
     value?: number;
   }): LwwRecord =>
-    minted(KEY, {
+    newLwwRecord(KEY, {
       expiresAt: undefined,
       stamp: (fields.stamp ?? 5) as HlcTimestamp,
       actor: parseActorId((fields.actor ?? "5").repeat(24)),

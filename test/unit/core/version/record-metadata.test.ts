@@ -16,7 +16,7 @@ import type { SiblingsRecord } from "../../../../src/core/version/siblings/sibli
 import type { Version } from "../../../../src/core/version/version.ts";
 import { isLive } from "../../../../src/core/version/view.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import { collidingVersion, minted } from "../support/arbitraries.ts";
+import { collidingVersion, newLwwRecord } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
@@ -37,7 +37,7 @@ function expectSameLiveness(records: readonly KvRecord[]): void {
   }
 }
 
-const lwwRecords = collidingVersion.map((version) => minted(KEY, version));
+const lwwRecords = collidingVersion.map((version) => newLwwRecord(KEY, version));
 
 /** One write to a key on three replicas: replica `at` merges the record of `from`, then writes. */
 interface Step {
@@ -134,7 +134,7 @@ describe("record metadata", () => {
 
   test("is a valid record with its values emptied", () => {
     const content = { value: new Uint8Array(100_000), contentType: "a", contentEncoding: "b" };
-    const record = minted(KEY, {
+    const record = newLwwRecord(KEY, {
       ...versionOf({ at: 1, i: 0, dead: false, expiresAt: 5 }),
       content,
     });

@@ -18,7 +18,7 @@ import type { Version } from "../../../../src/core/version/version.ts";
 import {
   bitsOf,
   bytes,
-  minted,
+  newLwwRecord,
   recordKeys,
   version,
   withBitFlipped,
@@ -103,7 +103,7 @@ describe("a record", () => {
     forAll(
       [recordKeys, version],
       (key, of) => {
-        const { bytes: encoded, version: kept } = minted(key, of);
+        const { bytes: encoded, version: kept } = newLwwRecord(key, of);
         expect(plain(kept)).toEqual(plain(of));
         const record = decodeRecord(key, encoded);
         expect(record.kind === "record" && record.versions.map(plain)).toEqual([plain(of)]);
@@ -145,7 +145,7 @@ describe("a record", () => {
       "60c5590f72eef292346d78b9" +
       "6869" +
       "90db569c";
-    const { bytes: encoded } = minted(KEY, { ...of, expiresAt: 0x19123456789 });
+    const { bytes: encoded } = newLwwRecord(KEY, { ...of, expiresAt: 0x19123456789 });
     expect(Buffer.from(encoded).toString("hex")).toBe(stored);
     expect(decodeRecord(KEY, Buffer.from(stored, "hex"))).toMatchObject({ kind: "record" });
   });
@@ -163,25 +163,25 @@ describe("a record", () => {
     if (old.kind !== "record" || old.mode !== "lww") throw new Error("a record");
     expect(plain(old.version)).toEqual(plain(of));
     expect(old.recent.byteLength).toBe(0);
-    const { recent } = minted(KEY, of);
+    const { recent } = newLwwRecord(KEY, of);
     const rewritten = withRecent(KEY, old, recent);
-    expect(Buffer.from(rewritten.bytes)).toEqual(Buffer.from(minted(KEY, of).bytes));
+    expect(Buffer.from(rewritten.bytes)).toEqual(Buffer.from(newLwwRecord(KEY, of).bytes));
   });
 
   test("keeps its version when its recent writes are replaced", () => {
     forAll([recordKeys, version, version], (key, one, other) => {
-      const changed = withRecent(key, minted(key, one), minted(key, other).recent);
+      const changed = withRecent(key, newLwwRecord(key, one), newLwwRecord(key, other).recent);
       const record = decodeRecord(key, changed.bytes);
       expect(record.kind === "record" && record.versions.map(plain)).toEqual([plain(one)]);
       expect(record.kind === "record" && [...record.recent]).toEqual([
-        ...minted(key, other).recent,
+        ...newLwwRecord(key, other).recent,
       ]);
     });
   });
 
   test("adds at most RECORD_OVERHEAD_BYTES_MAX to its value", () => {
     forAll([version], (of) => {
-      const overhead = minted(KEY, of).bytes.byteLength - (of.content?.value.byteLength ?? 0);
+      const overhead = newLwwRecord(KEY, of).bytes.byteLength - (of.content?.value.byteLength ?? 0);
       expect(overhead).toBeLessThanOrEqual(RECORD_OVERHEAD_BYTES_MAX);
     });
     const longest: Version = {
@@ -204,10 +204,13 @@ describe("a record", () => {
 describe("digests", () => {
   test("are equal for a record and its copy, and differ when anything in the record does", () => {
     forAll([version, version], (one, other) => {
-      const record = minted(KEY, one);
+      const record = newLwwRecord(KEY, one);
       const copy = decodeRecord(KEY, Uint8Array.from(record.bytes));
       expect(copy.kind === "record" && digestOf(copy)).toBe(digestOf(record));
-      for (const differing of [minted(KEY, other), withRecent(KEY, record, Uint8Array.of())]) {
+      for (const differing of [
+        newLwwRecord(KEY, other),
+        withRecent(KEY, record, Uint8Array.of()),
+      ]) {
         const same = compareBytes(differing.bytes, record.bytes) === 0;
         expect(digestOf(differing) === digestOf(record)).toBe(same);
       }
@@ -216,7 +219,7 @@ describe("digests", () => {
 
   test("distinguish an absent key from any record", () => {
     expect(digestOf(undefined)).toBe(NO_RECORD);
-    forAll([version], (of) => expect(digestOf(minted(KEY, of))).not.toBe(NO_RECORD));
+    forAll([version], (of) => expect(digestOf(newLwwRecord(KEY, of))).not.toBe(NO_RECORD));
   });
 });
 
@@ -227,7 +230,7 @@ describe("corruption detection", () => {
       [recordKeys, small],
       (key, { value, version: of }) => {
         const content = of.content && { ...of.content, value };
-        const { bytes: encoded } = minted(key, { ...of, content });
+        const { bytes: encoded } = newLwwRecord(key, { ...of, content });
         const missed = bitsOf(encoded).filter(
           (bit) => decodeRecord(key, withBitFlipped(encoded, bit)).kind !== "damaged",
         );
@@ -246,7 +249,7 @@ describe("corruption detection", () => {
       content: { value, contentType: undefined, contentEncoding: undefined },
       expiresAt: undefined,
     };
-    const encoded = Uint8Array.from(minted(KEY, of).bytes);
+    const encoded = Uint8Array.from(newLwwRecord(KEY, of).bytes);
     forAll(
       [fc.nat(encoded.byteLength * 8 - 1)],
       (bit) => {
@@ -267,7 +270,7 @@ describe("corruption detection", () => {
     forAll(
       [recordKeys, version, burst],
       (key, of, [place, bits]) => {
-        const damaged = Uint8Array.from(minted(key, of).bytes);
+        const damaged = Uint8Array.from(newLwwRecord(key, of).bytes);
         const at = place % (damaged.byteLength - 3);
         for (const shift of [24, 16, 8, 0]) {
           const i = at + 3 - shift / 8;
@@ -282,7 +285,7 @@ describe("corruption detection", () => {
   test("detects a record stored under the wrong key", () => {
     forAll([recordKeys, recordKeys, version], (key, other, of) => {
       fc.pre(compareBytes(key, other) !== 0);
-      expect(decodeRecord(other, minted(key, of).bytes)).toEqual({
+      expect(decodeRecord(other, newLwwRecord(key, of).bytes)).toEqual({
         kind: "damaged",
         reason: "checksum",
       });
@@ -293,7 +296,7 @@ describe("corruption detection", () => {
     forAll(
       [recordKeys, version],
       (key, of) => {
-        const { bytes: encoded } = minted(key, of);
+        const { bytes: encoded } = newLwwRecord(key, of);
         const missed = bitsOf(key.subarray(0, 64)).filter((bit) => {
           const other = withBitFlipped(key, bit) as RecordKey;
           return decodeRecord(other, encoded).kind !== "damaged";
@@ -306,7 +309,7 @@ describe("corruption detection", () => {
 
   test("detects truncation and extra bytes", () => {
     forAll([recordKeys, version, bytes({ minLength: 1, maxLength: 8 })], (key, of, tail) => {
-      const { bytes: encoded } = minted(key, of);
+      const { bytes: encoded } = newLwwRecord(key, of);
       const missed = Array.from(encoded.keys()).filter(
         (length) => decodeRecord(key, encoded.subarray(0, length)).kind !== "damaged",
       );
@@ -370,7 +373,7 @@ describe("corruption detection", () => {
     ["a timestamp of 2^53 is malformed", [2, 1, 0, 0, 0x20, 0, 0, 0, 0, 0, 0], damaged],
     ["a tombstone with bytes after it is malformed", undefined, damaged],
   ])("with a valid checksum, %s", (_, head, verdict) => {
-    const { bytes: encoded } = minted(KEY, {
+    const { bytes: encoded } = newLwwRecord(KEY, {
       stamp: 1 as HlcTimestamp,
       actor: parseActorId("a".repeat(24)),
       writeId: parseWriteId("w"),

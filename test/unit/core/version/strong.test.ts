@@ -17,7 +17,7 @@ import { accept, mergeStrong, promise } from "../../../../src/core/version/stron
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
 import type { StrongRecord } from "../../../../src/core/version/strong/strong-record.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { minted, stamp, version } from "../support/arbitraries.ts";
+import { newLwwRecord, stamp, version } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
@@ -34,7 +34,7 @@ const register = fc.tuple(collidingBallot, collidingBallot).map(([a, b]) => {
   const { stamp: at, actor } = dotOfBallot(accepted);
   const content = { value: utf8(accepted), contentType: undefined, contentEncoding: undefined };
   const writeId = parseWriteId("w");
-  const held = minted(KEY, { stamp: at, actor, writeId, content, expiresAt: undefined });
+  const held = newLwwRecord(KEY, { stamp: at, actor, writeId, content, expiresAt: undefined });
   return encodeStrong(KEY, { promised, accepted, held });
 });
 
@@ -53,7 +53,7 @@ describe("ballots", () => {
 describe("a strong register", () => {
   test("round-trips through its encoding, and a flipped bit is detected", () => {
     forAll([ballot, ballot, fc.option(version, { nil: undefined }), fc.nat()], (a, b, of, at) => {
-      const held = of && minted(KEY, of);
+      const held = of && newLwwRecord(KEY, of);
       const state = { promised: a > b ? a : b, accepted: a > b ? b : a, held };
       const { bytes } = encodeStrong(KEY, state);
       const record = decodeRecord(KEY, bytes);

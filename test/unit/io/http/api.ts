@@ -153,7 +153,7 @@ export function openApi(given: {
           return given.clusterConfig?.() ?? given.view?.clusterConfig ?? FIRST;
         },
       },
-      dev: given.dev ?? ofDev(),
+      dev: given.dev ?? stubDevNodes(),
       diagnostics: given.diagnostics ?? new Diagnostics({}),
       process: () => processView({ host: "127.0.0.1", port: 7080 }, undefined),
       users: given.users,
@@ -166,7 +166,7 @@ export function openApi(given: {
 }
 
 /** A stub of `kv dev` that runs only n1. */
-export function ofDev(act: DevNodes["act"] = async () => () => undefined): DevNodes {
+export function stubDevNodes(act: DevNodes["act"] = async () => () => undefined): DevNodes {
   return { all: [{ node: "n1", url: "http://127.0.0.1:7080", state: "running" }], act };
 }
 
@@ -178,15 +178,15 @@ export function fetchFrom(api: HttpApi, path: string, init: RequestInit = {}): P
 }
 
 /** A cluster configuration with voters, so that changes are decided by majority. */
-export function decidedDocument(peers: string = PEERS): ClusterConfig {
+export function configWithVoters(peers: string = PEERS): ClusterConfig {
   const entries = parsePeers(peers);
   const voters = new Map(entries.map(({ id }, at) => [id, `${at}`.padStart(16, "0")]));
   return { ...firstClusterConfig(entries), voters };
 }
 
 /** Opens a stub node that applies each configuration change immediately and moves no data. */
-export async function openDecided(peers?: string) {
-  let clusterConfig = decidedDocument(peers);
+export async function openApiWithVoters(peers?: string) {
+  let clusterConfig = configWithVoters(peers);
   const asked: ConfigChange[] = [];
   const api = await openApi({
     change: async (change) => {

@@ -56,19 +56,19 @@ export class OpenApiDocument {
   }
 
   /** The ways in which a response violates the document; empty if it conforms. */
-  objections({ path, method }: Operation, answer: RawResponse, schema?: string): string[] {
+  violations({ path, method }: Operation, answer: RawResponse, schema?: string): string[] {
     const operation = (this.root["paths"] as Record<string, Json>)[path]?.[method.toLowerCase()];
     const responses = (operation as Json)["responses"] as Json;
     const found = responses[String(answer.status)];
     if (found === undefined) return [`status ${answer.status} is not described`];
     const response = this.#resolve(found) as Json;
     return [
-      ...this.#headerObjections(response, answer),
-      ...(method === "HEAD" ? bodiless(answer) : this.#bodyObjections(response, answer, schema)),
+      ...this.#headerViolations(response, answer),
+      ...(method === "HEAD" ? bodiless(answer) : this.#bodyViolations(response, answer, schema)),
     ];
   }
 
-  #headerObjections(response: Json, { headers, body }: RawResponse): string[] {
+  #headerViolations(response: Json, { headers, body }: RawResponse): string[] {
     const ofBodies = Object.entries(this.root["x-headers-of-bodies"] as Json).map(
       ([name, value]) => [name.toLowerCase(), value] as const,
     );
@@ -97,7 +97,7 @@ export class OpenApiDocument {
     return [...missing, ...wrong, ...unguarded];
   }
 
-  #bodyObjections(response: Json, answer: RawResponse, schema: string | undefined): string[] {
+  #bodyViolations(response: Json, answer: RawResponse, schema: string | undefined): string[] {
     const content = response["content"] as Record<string, Json> | undefined;
     if (content === undefined) return bodiless(answer);
     const type = answer.headers["content-type"] ?? "";

@@ -8,7 +8,7 @@ import { KvError } from "../../../../src/core/errors.ts";
 import { Diagnostics } from "../../../../src/node/io/debug/diagnostics.ts";
 import { startNode } from "../../../../src/node/main.ts";
 import type { Change } from "../../../../src/ports/operations.ts";
-import { changes, decidedDocument, ofDev, openApi } from "./api.ts";
+import { changes, configWithVoters, stubDevNodes, openApi } from "./api.ts";
 
 export interface World extends AsyncDisposable {
   readonly port: number;
@@ -16,7 +16,7 @@ export interface World extends AsyncDisposable {
 
 const ALONE = "n1=127.0.0.1:1";
 /** A peer list in which n2 and n3 are unreachable. */
-const LONELY = `${ALONE},n2=127.0.0.1:2,n3=127.0.0.1:3`;
+const UNREACHABLE_PEERS = `${ALONE},n2=127.0.0.1:2,n3=127.0.0.1:3`;
 
 /** A complete in-process node with a real disk, clock and sockets, and a stub of `kv dev`. */
 export async function realNode(options: Partial<Record<OptionName, string>> = {}): Promise<World> {
@@ -35,7 +35,7 @@ export async function realNode(options: Partial<Record<OptionName, string>> = {}
   const flags = new Map(Object.entries(texts));
   const node = await startNode(
     parseConfig({ flags, variables: new Map(), file: new Map() }),
-    ofDev(),
+    stubDevNodes(),
   );
   return {
     port: node.clientAddress.port,
@@ -47,8 +47,8 @@ export async function realNode(options: Partial<Record<OptionName, string>> = {}
 }
 
 /** One of three; the others are down. */
-export function lonelyNode(): Promise<World> {
-  return realNode({ peers: LONELY });
+export function nodeWithoutQuorum(): Promise<World> {
+  return realNode({ peers: UNREACHABLE_PEERS });
 }
 
 /** Its disk counts as full from the start. */
@@ -58,13 +58,13 @@ export function fullNode(): Promise<World> {
 
 /** Only the HTTP API of one of four members, with support for plans. */
 export async function planningNode(): Promise<World> {
-  const clusterConfig = decidedDocument("n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4");
+  const clusterConfig = configWithVoters("n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4");
   const api = await openApi({ change: changes(clusterConfig), view: { clusterConfig } });
   return { port: api.address.port, [Symbol.asyncDispose]: () => api.drain() };
 }
 
 /** Only the HTTP API. Its change feed returns these changes, and rejects every cursor as too old. */
-export async function followedNode(changes: readonly Change[]): Promise<World> {
+export async function nodeWithChangeFeed(changes: readonly Change[]): Promise<World> {
   const tooOld = new KvError("cursor-too-old", "nobody remembers what was deleted since");
   const api = await openApi({
     operations: {
@@ -96,7 +96,7 @@ export async function failing(error: unknown, clockProblem?: string): Promise<Wo
       caughtUp: fail,
     },
     change: fail,
-    dev: ofDev(fail),
+    dev: stubDevNodes(fail),
     scrape: fail,
     diagnostics: Object.defineProperties(new Diagnostics({}), {
       profiler: { value: { record: fail } },

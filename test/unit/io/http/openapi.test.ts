@@ -16,9 +16,9 @@ import { OpenApiDocument } from "./openapi-document.ts";
 import type { Operation, Parameter } from "./openapi-document.ts";
 import {
   failing,
-  followedNode,
+  nodeWithChangeFeed,
   fullNode,
-  lonelyNode,
+  nodeWithoutQuorum,
   planningNode,
   realNode,
 } from "./openapi-worlds.ts";
@@ -174,7 +174,7 @@ describe("a real node", () => {
   beforeAll(async () => {
     [node, isolated, full, shortTimeout] = await Promise.all([
       realNode(),
-      lonelyNode(),
+      nodeWithoutQuorum(),
       fullNode(),
       realNode({ clientHeadersTimeoutMs: "100" }),
     ]);
@@ -216,7 +216,7 @@ describe("a real node", () => {
       status,
       response.body.slice(0, 400),
     ]);
-    expect(api.objections(operation, response, schema)).toEqual([]);
+    expect(api.violations(operation, response, schema)).toEqual([]);
     expect(styleFaults(response)).toEqual([]);
     const id = `${operation.id} ${status}`;
     produced.set(id, (produced.get(id) ?? 0) + 1);
@@ -419,7 +419,7 @@ describe("a real node", () => {
       siblings: [],
       ...about,
     });
-    await using on = await followedNode([
+    await using on = await nodeWithChangeFeed([
       of("value", {}),
       of("\xff", { expired: true }),
       of("deleted", { version: version() }),

@@ -8,7 +8,7 @@ import { judge } from "../../../jepsen-like/harness/judge.ts";
 import type { Judged, RunFacts } from "../../../jepsen-like/harness/judge.ts";
 import type { FaultSpan } from "../../../../src/harness/workload/recorder.ts";
 import type { RunOptions } from "../../../jepsen-like/harness/run-options.ts";
-import { get, holding, put } from "../../checker/support/operations.ts";
+import { get, replicasHolding, put } from "../../checker/support/operations.ts";
 
 export const SECOND = 1e9;
 const OPTIONS: RunOptions = {
@@ -37,18 +37,22 @@ export const OPERATIONS = [
   get("a", 61 * SECOND, 62 * SECOND, { stamp: 1 }),
 ];
 
-export interface Left {
+export interface RunFiles {
   readonly operations?: readonly Operation[];
   readonly faults?: readonly FaultSpan[];
   readonly facts?: Partial<RunFacts>;
 }
 
 /** Writes a run's output files and runs the checkers on them. */
-export function judged({ operations = OPERATIONS, faults = [KILL], facts = {} }: Left): Judged {
+export function checkRunFiles({
+  operations = OPERATIONS,
+  faults = [KILL],
+  facts = {},
+}: RunFiles): Judged {
   const folder = mkdtempSync(join(tmpdir(), "quorate-judge-"));
   const writeLines = (file: string, lines: readonly string[]): void =>
     writeFileSync(join(folder, file), lines.join("\n"));
-  const replicas = holding(["a", 1], ["a", 1], ["a", 1]);
+  const replicas = replicasHolding(["a", 1], ["a", 1], ["a", 1]);
   writeLines("history.jsonl", operations.map(operationLine));
   writeLines(
     "replicas.jsonl",

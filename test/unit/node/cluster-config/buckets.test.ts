@@ -46,17 +46,20 @@ function isHeartbeat({ leg, from, payload }: Message, node: VirtualNode): boolea
 }
 
 /** Drops messages to the node once n1 has the change. @returns the previous `fate`. */
-function isolateAfterChange(cluster: VirtualCluster, node: VirtualNode): VirtualCluster["fate"] {
-  const { fate } = cluster;
+function isolateAfterChange(
+  cluster: VirtualCluster,
+  node: VirtualNode,
+): VirtualCluster["deliveryPolicy"] {
+  const { deliveryPolicy: fate } = cluster;
   const first = cluster.node(1);
-  cluster.fate = (message) =>
+  cluster.deliveryPolicy = (message) =>
     message.to === node.id && first.clusterConfig.buckets.has(CARTS) ? [] : fate(message);
   return fate;
 }
 
 /** Advances time until every change has reached every node. */
 async function converge(cluster: VirtualCluster): Promise<void> {
-  await cluster.connected();
+  await cluster.untilConnected();
   await cluster.time.advance(2_000);
 }
 
@@ -196,13 +199,13 @@ describe("a bucket change (3 nodes)", () => {
     await cluster.run(n2.change(CREATE));
     n1.kill();
     n1.disk = new MemoryDisk();
-    cluster.fate = (message) => (isHeartbeat(message, n1) ? [] : fate(message));
+    cluster.deliveryPolicy = (message) => (isHeartbeat(message, n1) ? [] : fate(message));
     await cluster.run(n1.start());
     await cluster.time.advance(2_000);
     const other = { ...CREATE, name: parseBucketName("other") };
     const { buckets } = await cluster.run(n2.change(other));
     expect([...buckets.keys()]).toEqual(["default", "carts", "other"]);
-    cluster.fate = fate;
+    cluster.deliveryPolicy = fate;
     await converge(cluster);
     for (const node of [n1, n3]) expect(clusterConfigOf(node)).toBe(clusterConfigOf(n2));
   });
@@ -221,7 +224,7 @@ describe("a bucket change (3 nodes)", () => {
     await cluster.time.advance(50);
     n1.kill();
     n1.disk = new MemoryDisk();
-    cluster.fate = fate;
+    cluster.deliveryPolicy = fate;
     await cluster.run(n1.start());
     await cluster.time.advance(500);
     const changed = n1.change({ ...CREATE, name: parseBucketName("other") });
@@ -274,7 +277,7 @@ describe("a node without the newest configuration", () => {
     // The first request arrives before any peer has responded.
     const written = await cluster.run(node.put("k", "v", { bucket: CARTS }));
     expect(written).toMatchObject({ quorum: { needed: 3 } });
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(node.clusterConfig.buckets.get(CARTS)).toMatchObject({ w: 3 });
   });
 

@@ -10,7 +10,7 @@ test("when a member crashes before distributing its change, the others complete 
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await cluster.run(n1.put("k", "v"));
   // Heartbeats announce the new configuration, but every attempt to push or fetch it is dropped.
-  cluster.fate = ({ request }) => {
+  cluster.deliveryPolicy = ({ request }) => {
     const decoded = request.length === 0 ? undefined : decodeRequest(request).request;
     const isLost =
       decoded?.kind === "document" &&
@@ -21,7 +21,7 @@ test("when a member crashes before distributing its change, the others complete 
   await cluster.time.runUntil(() => n1.clusterConfig.buckets.has(CARTS));
   await cluster.time.advance(500);
   n1.kill();
-  cluster.fate = () => [LATENCY_MS];
+  cluster.deliveryPolicy = () => [LATENCY_MS];
   expect([n2, n3].map((node) => node.clusterConfig.buckets.has(CARTS))).toEqual([false, false]);
   await cluster.time.advance(5_000);
   expect([n2, n3].map((node) => node.clusterConfig.buckets.has(CARTS))).toEqual([true, true]);

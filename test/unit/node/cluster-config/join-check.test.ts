@@ -22,7 +22,7 @@ test("adding a node in a zone other than its own is rejected, and the error name
   const cluster = await VirtualCluster.open();
   const n1 = cluster.node(1);
   const n4 = cluster.machine();
-  n4.toldDocument = inZoneA(n4.toldDocument, n4.id);
+  n4.initialConfig = inZoneA(n4.initialConfig, n4.id);
   await cluster.run(n4.start());
   const error = await cluster.errorOf(n1.change(additionOf(n4)));
   expect(error).toMatchObject({
@@ -39,7 +39,7 @@ test("a node of another cluster is not added, and keeps serving its own keys", a
   const cluster = await VirtualCluster.open();
   await cluster.coordinator();
   const [n1, n4] = [cluster.node(1), cluster.machine()];
-  n4.toldDocument = clusterConfigOf([n4.id]);
+  n4.initialConfig = clusterConfigOf([n4.id]);
   await cluster.run(n4.start());
   await cluster.time.runUntil(() => n4.clusterConfig.finality !== undefined);
   await cluster.run(n4.put("k", "mine"));

@@ -51,7 +51,7 @@ test("a member that cannot store its own change waits for its lease to expire be
 test("a change waits for the vote that completes its majority, which takes 200 ms", async () => {
   const cluster = await VirtualCluster.open();
   await cluster.time.advance(1_000);
-  cluster.fate = () => [100];
+  cluster.deliveryPolicy = () => [100];
   const put = { kind: "put", name: parseBucketName("b"), given: {}, expect: "any" } as const;
   const { buckets } = await cluster.run(cluster.node(1).change(put));
   expect(buckets.has(put.name)).toBe(true);

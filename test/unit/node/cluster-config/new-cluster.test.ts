@@ -24,7 +24,7 @@ async function newCluster(
       () => false,
     );
   while (!(await cluster.run(create()))) await cluster.time.advance(5);
-  await cluster.whole();
+  await cluster.untilInSync();
   return [n1, n2, n3];
 }
 
@@ -32,7 +32,7 @@ test("a bucket created during bootstrap survives a full restart and the loss of 
   const cluster = VirtualCluster.stopped({ seed: 4 });
   const first = cluster.node(1).id;
   // The link between n2 and n3 is slower than their links to n1.
-  cluster.fate = ({ from, to }) => [from !== first && to !== first ? 20 : LATENCY_MS];
+  cluster.deliveryPolicy = ({ from, to }) => [from !== first && to !== first ? 20 : LATENCY_MS];
   const [n1, n2] = await newCluster(cluster, 30);
   await cluster.run(n1.put("k", "v", { bucket: CARTS }));
   await cluster.time.advance(60_000);
@@ -52,7 +52,7 @@ test("a wiped node fetches the newest configuration when all nodes restart toget
   for (const node of cluster.nodes) node.kill();
   n1.disk = new MemoryDisk();
   // The link between n2 and n3 is slow, so they reach n1 before they reach each other.
-  cluster.fate = ({ from, to }) => [from !== n1.id && to !== n1.id ? 20 : LATENCY_MS];
+  cluster.deliveryPolicy = ({ from, to }) => [from !== n1.id && to !== n1.id ? 20 : LATENCY_MS];
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.time.advance(10);
   expect(valueOf(await cluster.run(n1.get("k", { bucket: CARTS })))).toBe("v");
@@ -118,7 +118,7 @@ describe("a new cluster (N=3 R=W=2)", () => {
       message: expect.stringContaining("n3"),
     });
     await cluster.run(n3.start());
-    await cluster.whole();
+    await cluster.untilInSync();
     expect(valueOf(await cluster.run(n1.get("k")))).toBeUndefined();
   });
 
@@ -132,6 +132,6 @@ describe("a new cluster (N=3 R=W=2)", () => {
     await cluster.time.advance(1_000);
     expect(n1.resync).toMatchObject({ cause: "new", partitions: 256 });
     await cluster.run(n3.start());
-    await cluster.whole();
+    await cluster.untilInSync();
   });
 });

@@ -33,9 +33,9 @@ async function missWrite(cluster: VirtualCluster): Promise<void> {
   await cluster.run(cluster.node(3).stop());
   await cluster.run(cluster.node(1).put("k", "v"));
   await cluster.run(cluster.node(3).start());
-  await cluster.connected();
+  await cluster.untilConnected();
   await cluster.time.advance(2_000);
-  expect(cluster.differing(["k"])).toEqual(["k"]);
+  expect(cluster.divergentKeys(["k"])).toEqual(["k"]);
 }
 
 test.each(["lww", "siblings", "strong"] as const)(
@@ -48,7 +48,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     expect(members[2]).toMatchObject({ state: "unverified", verifiedAgoMs: null, repair: null });
     const begunMs = node.clock.wallMs();
     expect(states(await repaired(cluster))).toBe("verified verified verified");
-    expect(cluster.differing(["k"])).toEqual([]);
+    expect(cluster.divergentKeys(["k"])).toEqual([]);
     node.showState();
     expect(node.telemetry.gauge("replicaBehind")).toBe(0);
     expect(node.telemetry.gauge("replicaVerified")).toBeGreaterThanOrEqual(begunMs / 1_000);
@@ -81,7 +81,7 @@ test("with a dead member nobody is verified, although an earlier repair succeede
 
 test("a member without the feature is not sent the request, and is unknown", async () => {
   const cluster = await VirtualCluster.open({ options });
-  cluster.node(3).pretence = { features: [] };
+  cluster.node(3).handshakeOverrides = { features: [] };
   await missWrite(cluster);
   const members = await repaired(cluster);
   expect(states(members)).toBe("unverified unverified unknown");
@@ -90,7 +90,7 @@ test("a member without the feature is not sent the request, and is unknown", asy
 
 test.each([1, 3])("a coordinator-only node relays a repair to %i members", async (nodes) => {
   const cluster = await VirtualCluster.open({ nodes, options });
-  await cluster.final();
+  await cluster.untilFinalised();
   const members = await repaired(cluster, await cluster.coordinator());
   expect(members).toMatchObject(
     Array.from({ length: nodes }, () => ({ state: "verified", repair: { running: false } })),
@@ -157,7 +157,7 @@ test("a joining member is verified only after the rebalance, and then within sec
   const cluster = await VirtualCluster.open({
     options: { antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: 600_000 },
   });
-  await cluster.final();
+  await cluster.untilFinalised();
   const n1 = cluster.node(1);
   const limit = (bytesPerSecond: number | null) =>
     cluster.run(n1.change({ kind: "transfer-limit", bytesPerSecond }));

@@ -16,7 +16,7 @@ test("a voter that is partitioned after accepting a change stops serving (N=2 R=
   await cluster.run(n3.start());
   // Making n3 a voter needs both existing votes. n1 accepts that change and is then partitioned.
   let isAccepted = false;
-  cluster.fate = ({ from, leg, payload, to }) => {
+  cluster.deliveryPolicy = ({ from, leg, payload, to }) => {
     if (isAccepted && (from === n1.id || to === n1.id)) return [];
     const decoded = leg === "request" && to === n1.id ? decodeRequest(payload).request : undefined;
     const question = decoded?.kind === "document" ? decoded.question : undefined;

@@ -24,15 +24,15 @@ async function heartbeatsDuring(
   ms: number,
 ): Promise<readonly SentHeartbeat[]> {
   const beats: SentHeartbeat[] = [];
-  const { fate } = cluster;
-  cluster.fate = (message) => {
+  const { deliveryPolicy: fate } = cluster;
+  cluster.deliveryPolicy = (message) => {
     const { from, leg, payload, to } = message;
     const isBeat = leg === "request" && decodeRequest(payload).request.kind === "heartbeat";
     if (isBeat) beats.push({ from, to });
     return fate(message);
   };
   await cluster.time.advance(ms);
-  cluster.fate = fate;
+  cluster.deliveryPolicy = fate;
   return beats;
 }
 
@@ -58,7 +58,7 @@ describe("members in idle mode", () => {
 
   test("keep the reduced heartbeat rate on links with 80 ms of latency", async () => {
     const cluster = await idleCluster(3);
-    cluster.fate = () => [80];
+    cluster.deliveryPolicy = () => [80];
     await cluster.time.advance(10_000);
     expect(await meanIntervalMs(cluster, 20_000)).toBeGreaterThan(650);
   });
@@ -147,7 +147,7 @@ describe("members in idle mode", () => {
     const [first, silent] = [cluster.node(1), cluster.node(2)];
     cluster.silence([silent]);
     await cluster.time.advance(2_500 + 600 + HEARTBEAT_MS);
-    expect(first.sees(silent)).toBe(false);
+    expect(first.isConnectedTo(silent)).toBe(false);
   });
 });
 
@@ -155,7 +155,7 @@ test("a busy member of 7 sends its heartbeats together, at the usual rate, and k
   const cluster = await VirtualCluster.open({ nodes: 7 });
   await cluster.time.advance(1_000);
   const instants: number[] = [];
-  cluster.fate = ({ from, leg }) => {
+  cluster.deliveryPolicy = ({ from, leg }) => {
     if (from === "n1" && leg === "request") instants.push(cluster.time.now());
     return [LATENCY_MS];
   };

@@ -390,8 +390,8 @@ describe("in a cluster", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n1], [n2, n3]);
-    const { fate } = cluster;
-    cluster.fate = ({ leg, to, request }) => {
+    const { deliveryPolicy: fate } = cluster;
+    cluster.deliveryPolicy = ({ leg, to, request }) => {
       if (leg !== "answer" || to !== n1.id) return [1];
       return decodeRequest(request).request.kind === "heartbeat" ? [] : [1];
     };
@@ -403,8 +403,8 @@ describe("in a cluster", () => {
     await cluster.run(n1.put("k", "v", { w: 1 }));
     await cluster.time.advance(100);
     expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
-    cluster.fate = fate;
-    await cluster.connected();
+    cluster.deliveryPolicy = fate;
+    await cluster.untilConnected();
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");
   });
 });

@@ -71,9 +71,9 @@ async function underLoad(fault: Fault, options: Partial<Config> = {}): Promise<R
 const dropping =
   (isLost: (cluster: VirtualCluster, faulty: VirtualNode, message: Message) => boolean): Fault =>
   (cluster, faulty) => {
-    cluster.fate = (message) => (isLost(cluster, faulty, message) ? [] : [LATENCY_MS]);
+    cluster.deliveryPolicy = (message) => (isLost(cluster, faulty, message) ? [] : [LATENCY_MS]);
     return () => {
-      cluster.fate = () => [LATENCY_MS];
+      cluster.deliveryPolicy = () => [LATENCY_MS];
     };
   };
 
@@ -148,9 +148,9 @@ describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R
     "delaying n3's messages by %i ms slows at most two operations per client",
     async (ms) => {
       const run = await underLoad((cluster, faulty) => {
-        cluster.fate = ({ from }) => [from === faulty.id ? ms : LATENCY_MS];
+        cluster.deliveryPolicy = ({ from }) => [from === faulty.id ? ms : LATENCY_MS];
         return () => {
-          cluster.fate = () => [LATENCY_MS];
+          cluster.deliveryPolicy = () => [LATENCY_MS];
         };
       });
       expectNoErrors(run);

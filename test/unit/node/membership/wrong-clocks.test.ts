@@ -44,7 +44,7 @@ test.each(["lww", "siblings", "strong"] as const)(
       expect(msOfTimestamp(version.stamp) - n1.clock.wallMs()).toBeLessThan(LIMIT_MS);
       await cluster.run(n1.stop());
       await cluster.run(n1.start());
-      await cluster.connected();
+      await cluster.untilConnected();
       await cluster.time.advance(HEARTBEATS_MS);
     }
   },
@@ -165,7 +165,7 @@ describe("clock skew (N=3 R=W=2)", () => {
     n1.kill();
     n1.wallOffsetMs = 86_400_000;
     // The peers respond to n1, but their own requests to it are dropped.
-    cluster.fate = ({ leg, from, to }) =>
+    cluster.deliveryPolicy = ({ leg, from, to }) =>
       leg === "request" && to === n1.id && from !== n1.id ? [] : [1];
     void n1.start();
     await cluster.time.runUntil(() => n1.clockProblem !== undefined, { withinMs: 2_000 });
@@ -186,7 +186,7 @@ describe("clock skew (N=3 R=W=2)", () => {
     await cluster.run(n1.put("k", "v"));
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");
     for (const node of [n2, n3]) await cluster.run(node.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(HEARTBEATS_MS);
     expect((await cluster.errorOf(n1.get("k"))).code).toBe("clock-unsafe");
   });

@@ -28,7 +28,7 @@ import { PeerServer } from "../../../../src/node/peers/peer-server.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
-import { ofNewerVersion } from "../../../support/fakes/newer-version.ts";
+import { newerFormatRecord } from "../../../support/fakes/newer-version.ts";
 import { addressOf, writeOf } from "../support.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 
@@ -482,7 +482,7 @@ describe("an invalid request", () => {
     const later = encoded({
       kind: "write",
       key: KEY,
-      record: ofNewerVersion(KEY, record),
+      record: newerFormatRecord(KEY, record),
       durability: "sync",
     });
     const unknown = encoded({ kind: "read", key: KEY });

@@ -47,10 +47,13 @@ test("a node collects each peer's status report, or the reason why it is missing
 test("a peer on a release without status reports is not sent the request", async () => {
   const cluster = VirtualCluster.stopped();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  n2.pretence = { release: "0.4.0", features: ["live-lists", "newer-formats", "usual-w"] };
+  n2.handshakeOverrides = {
+    release: "0.4.0",
+    features: ["live-lists", "newer-formats", "usual-w"],
+  };
   n3.isSilent = true;
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.connected();
+  await cluster.untilConnected();
   expect(await collectReports(cluster, n1)).toEqual({
     n2: "ready: it runs release 0.4.0, which does not send status reports",
     n3: "ready: it runs release 0.1.0, which does not send status reports",

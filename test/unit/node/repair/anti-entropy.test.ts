@@ -28,10 +28,10 @@ describe("anti-entropy, without client reads,", () => {
     cluster.cut([n3], [n1, n2]);
     for (const key of keys.slice(0, 10)) await cluster.run(n1.delete(key));
     for (const key of keys.slice(10)) await cluster.run(n2.put(key, "new"));
-    expect(cluster.differing(keys)).toEqual(keys);
+    expect(cluster.divergentKeys(keys)).toEqual(keys);
     cluster.heal([n3], [n1, n2]);
     await cluster.time.advance(PASS_MS);
-    expect(cluster.differing(keys)).toEqual([]);
+    expect(cluster.divergentKeys(keys)).toEqual([]);
     expect(cluster.stored("key-0")).toEqual([undefined, undefined, undefined]);
     expect(cluster.stored("key-29")).toEqual(["new", "new", "new"]);
   });
@@ -42,10 +42,10 @@ describe("anti-entropy, without client reads,", () => {
     n5.kill();
     const keys = makeKeys(40);
     for (const key of keys) await cluster.run(n1.put(key, key));
-    expect(cluster.differing(keys).length).toBeGreaterThan(10);
+    expect(cluster.divergentKeys(keys).length).toBeGreaterThan(10);
     await cluster.run(n5.start());
     await cluster.time.advance(PASS_MS);
-    expect(cluster.differing(keys)).toEqual([]);
+    expect(cluster.divergentKeys(keys)).toEqual([]);
   });
 
   test("repairs a restarted replica that is slow to respond at first", async () => {
@@ -55,13 +55,13 @@ describe("anti-entropy, without client reads,", () => {
     const keys = makeKeys(20);
     for (const key of keys) await cluster.run(n1.put(key, key));
     await cluster.run(n3.start());
-    const { fate } = cluster;
-    cluster.fate = (message) =>
+    const { deliveryPolicy: fate } = cluster;
+    cluster.deliveryPolicy = (message) =>
       [message.from, message.to].includes(n3.id) ? [1_500] : fate(message);
     await cluster.time.advance(6_000);
-    cluster.fate = fate;
+    cluster.deliveryPolicy = fate;
     await cluster.time.advance(EVERY_MS);
-    expect(cluster.differing(keys)).toEqual([]);
+    expect(cluster.divergentKeys(keys)).toEqual([]);
   });
 
   test("reconciles the live replicas while another one is down", async () => {
@@ -79,10 +79,10 @@ describe("anti-entropy, without client reads,", () => {
   test("repairs a dropped write in the next pass, although no connection was lost", async () => {
     const cluster = await open();
     const [n1, , n3] = cluster.nodes;
-    const { fate } = cluster;
-    cluster.fate = (message) => (message.to === n3?.id ? [] : fate(message));
+    const { deliveryPolicy: fate } = cluster;
+    cluster.deliveryPolicy = (message) => (message.to === n3?.id ? [] : fate(message));
     await cluster.run(n1?.put("k", "v") ?? Promise.reject(new Error("n1")));
-    cluster.fate = fate;
+    cluster.deliveryPolicy = fate;
     await cluster.time.advance(10);
     expect(cluster.stored("k")).toEqual(["v", "v", undefined]);
     await cluster.time.advance(EVERY_MS + PASS_MS);
@@ -101,9 +101,9 @@ describe("anti-entropy, without client reads,", () => {
       .slice(0, 5);
     await cluster.run(Promise.all(keys.map((key) => n1.put(key, "v"))));
     await cluster.time.advance(100);
-    expect(cluster.differing(keys).length).toBeGreaterThan(2);
+    expect(cluster.divergentKeys(keys).length).toBeGreaterThan(2);
     await cluster.time.advance(EVERY_MS + PASS_MS);
-    expect(cluster.differing(keys)).toEqual([]);
+    expect(cluster.divergentKeys(keys)).toEqual([]);
   });
 
   test("keeps the writes from both sides of a network partition as siblings", async () => {
@@ -114,7 +114,7 @@ describe("anti-entropy, without client reads,", () => {
     await cluster.run(n3.put("k", "right", { w: 1 }));
     cluster.heal([n3], [n1, n2]);
     await cluster.time.advance(PASS_MS);
-    expect(cluster.differing(["k"])).toEqual([]);
+    expect(cluster.divergentKeys(["k"])).toEqual([]);
     expect(n2.siblings("k")?.versions).toHaveLength(2);
   });
 
@@ -126,13 +126,13 @@ describe("anti-entropy, without client reads,", () => {
     await cluster.run(Promise.all(keys.map((key) => n1.put(key, "v"))));
     cluster.heal([n3], [n1, n2]);
     await cluster.time.advance(PASS_MS + 3 * keys.length);
-    expect(cluster.differing(keys)).toEqual([]);
+    expect(cluster.divergentKeys(keys)).toEqual([]);
   });
 });
 
 describe("anti-entropy on corruption that no read has hit", () => {
   test.each([
-    ["a corrupt record", (node: VirtualNode) => node.rot("a")],
+    ["a corrupt record", (node: VirtualNode) => node.corruptRecord("a")],
     ["a block that cannot be read", (node: VirtualNode) => node.disk.breakBlock(addressOf("a"))],
   ])("finds and repairs %s", async (_, corrupt) => {
     const cluster = await open({ options: { recordCacheBytes: 0 } });
@@ -141,7 +141,7 @@ describe("anti-entropy on corruption that no read has hit", () => {
     await cluster.time.advance(PASS_MS);
     corrupt(cluster.node(2));
     await cluster.time.advance(2 * EVERY_MS);
-    expect(cluster.differing(keys)).toEqual([]);
+    expect(cluster.divergentKeys(keys)).toEqual([]);
     expect(cluster.node(2).telemetry.count("recordRepairs", "repaired")).toBe(1);
     expect(cluster.node(2).telemetry.gauge("quarantinedRecords")).toBe(0);
   });
@@ -151,7 +151,7 @@ describe("anti-entropy on corruption that no read has hit", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("a", "old"));
     await cluster.time.advance(PASS_MS);
-    n2.rot("a");
+    n2.corruptRecord("a");
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put("a", "new"));
     cluster.heal([n3], [n1, n2]);

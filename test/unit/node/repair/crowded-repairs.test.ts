@@ -37,7 +37,7 @@ describe("repairs of strong keys that one replica has missed", () => {
       await cluster.time.advance(30_000);
       cluster.requests.length = 0;
       await cluster.time.advance(5_000);
-      expect(cluster.differing(KEYS)).toEqual([]);
+      expect(cluster.divergentKeys(KEYS)).toEqual([]);
       expect(cluster.requests.filter(({ kind }) => kind === "accept")).toEqual([]);
     },
   );

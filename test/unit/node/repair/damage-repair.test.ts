@@ -22,14 +22,14 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     const keys = Array.from({ length: 30 }, (_, i) => `key-${i}`);
     for (const key of keys) await cluster.run(cluster.node(1).put(key, key));
     await cluster.time.advance(100);
-    for (const key of keys) cluster.node(2).rot(key);
+    for (const key of keys) cluster.node(2).corruptRecord(key);
     for (const key of keys) {
       for (const node of cluster.nodes) {
         expect(valueOf(await cluster.run(node.get(key)))).toBe(key);
       }
     }
     await cluster.time.advance(REPAIR_DELAY_MS + 1_000);
-    expect(cluster.differing(keys)).toEqual([]);
+    expect(cluster.divergentKeys(keys)).toEqual([]);
     expect(quarantined(cluster.node(2))).toBe(0);
     expect(cluster.node(2).telemetry.count("recordRepairs", "repaired")).toBe(30);
   });
@@ -53,7 +53,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     await cluster.time.advance(100);
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put("k", "new"));
-    n2.rot("k");
+    n2.corruptRecord("k");
     cluster.cut([n1], [n2]);
     cluster.heal([n3], [n2]);
     await cluster.time.advance(REPAIR_DELAY_MS + 2_000);
@@ -62,7 +62,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     await cluster.time.advance(10_000);
     expect(quarantined(n2)).toBe(1);
     cluster.heal([n1], [n2, n3]);
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.runUntil(() => quarantined(n2) === 0, { withinMs: 60_000 });
     expect(n2.record("k")?.version.writeId).toBe(n1.record("k")?.version.writeId);
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("new");
@@ -73,7 +73,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("k", "old"));
     await cluster.time.advance(100);
-    n2.rot("k");
+    n2.corruptRecord("k");
     cluster.cut([n3], [n2]);
     expect((await cluster.run(n1.put("k", "new", { w: 3 }))).quorum.acked).toBe(3);
     expect(quarantined(n2)).toBe(1);
@@ -83,19 +83,21 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     expect(await cluster.errorOf(n2.get("k"))).toMatchObject({ code: "read-unavailable" });
     expect(quarantined(n2)).toBe(1);
     cluster.heal([n3], [n2]);
-    await cluster.connected();
-    await cluster.time.runUntil(() => cluster.differing(["k"]).length === 0, { withinMs: 60_000 });
+    await cluster.untilConnected();
+    await cluster.time.runUntil(() => cluster.divergentKeys(["k"]).length === 0, {
+      withinMs: 60_000,
+    });
     expect(cluster.stored("k")).toEqual(["new", "new", "new"]);
   });
 
   test("a corrupt record that no other replica has is dropped, and the key reads as absent", async () => {
     const cluster = await VirtualCluster.open({ options: NO_CACHE });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    cluster.fate = ({ leg, to }) => (leg === "request" && to !== n2.id ? [] : [1]);
+    cluster.deliveryPolicy = ({ leg, to }) => (leg === "request" && to !== n2.id ? [] : [1]);
     await cluster.errorOf(n2.put("k", "v", { timeoutMs: 100 }));
     n2.disk.overwrite(addressOf("k"), Uint8Array.of(1, 2, 3));
-    cluster.fate = () => [1];
-    await cluster.connected();
+    cluster.deliveryPolicy = () => [1];
+    await cluster.untilConnected();
     expect((await cluster.run(n2.get("k"))).version).toBeUndefined();
     await cluster.time.advance(REPAIR_DELAY_MS + 1_000);
     expect([n1, n2, n3].map(({ disk }) => disk.get(addressOf("k")))).toEqual([
@@ -112,12 +114,12 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`);
     for (const key of keys) await cluster.run(n1.put(key, key));
     await cluster.time.advance(100);
-    for (const key of keys) n2.rot(key);
+    for (const key of keys) n2.corruptRecord(key);
     for (const key of keys) await cluster.errorOf(n1.get(key, { r: 3 }));
     await cluster.time.advance(REPAIR_DELAY_MS + 5_000);
     expect(quarantined(n2)).toBe(0);
     cluster.cut([n2], [n1, n3]);
-    for (const key of keys) n2.rot(key);
+    for (const key of keys) n2.corruptRecord(key);
     for (const key of keys) await cluster.errorOf(n2.get(key));
     await cluster.time.advance(600_000);
     const attempts = n2.telemetry.count("recordRepairs", "unproven") / keys.length;
@@ -133,7 +135,7 @@ describe("corrupt records in a siblings bucket", () => {
     const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
     for (const key of [...keys, "busy"]) await cluster.run(n1.put(key, key));
     await cluster.time.advance(100);
-    for (const key of keys) n1.rot(key);
+    for (const key of keys) n1.corruptRecord(key);
     await cluster.run(Promise.all(keys.map((key) => n1.get(key))));
     expect(quarantined(n1)).toBe(200);
     await cluster.time.advance(REPAIR_DELAY_MS - 100);
@@ -153,7 +155,7 @@ test("gradual corruption of 20 records leaves another siblings key with fewer th
   for (const key of keys) await cluster.run(n1.put(key, key));
   await cluster.time.advance(100);
   for (const key of keys) {
-    n1.rot(key);
+    n1.corruptRecord(key);
     await cluster.run(n1.get(key));
     await cluster.time.advance(4_000);
     await cluster.run(n1.put("busy", "v"));
@@ -193,7 +195,7 @@ describe("a corrupt record under other quorum settings", () => {
       const n1 = cluster.node(1);
       await cluster.run(n1.put("k", "v"));
       await cluster.time.advance(100);
-      n1.rot("k");
+      n1.corruptRecord("k");
       expect(await cluster.errorOf(n1.get("k"))).toMatchObject({ code: "read-unavailable" });
       await cluster.time.advance(300_000);
       expect(await cluster.errorOf(n1.get("k"))).toMatchObject({ code: "read-unavailable" });
@@ -206,7 +208,7 @@ describe("a corrupt record under other quorum settings", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("k", "v"));
     cluster.cut([n3], [n1, n2]);
-    n2.rot("k");
+    n2.corruptRecord("k");
     expect(valueOf(await cluster.run(n2.get("k")))).toBe("v");
     await cluster.time.advance(REPAIR_DELAY_MS + 1_000);
     expect(quarantined(n2)).toBe(0);

@@ -33,15 +33,15 @@ describe("hinted handoff", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n3], [n1, n2]);
     for (const [i, key] of MISSED.entries()) await cluster.run((i % 2 ? n1 : n2).put(key, "cut"));
-    expect(cluster.differing(MISSED)).toEqual(MISSED);
+    expect(cluster.divergentKeys(MISSED)).toEqual(MISSED);
     cluster.heal([n3], [n1, n2]);
     await cluster.time.advance(HANDED_OFF_MS);
-    expect(cluster.differing(MISSED)).toEqual([]);
+    expect(cluster.divergentKeys(MISSED)).toEqual([]);
     n3.kill();
     for (const key of MISSED) await cluster.run(n1.delete(key));
     await cluster.run(n3.start());
     await cluster.time.advance(HANDED_OFF_MS);
-    expect(cluster.differing(MISSED)).toEqual([]);
+    expect(cluster.divergentKeys(MISSED)).toEqual([]);
   });
 });
 

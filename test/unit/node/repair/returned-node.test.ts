@@ -41,7 +41,7 @@ test("a wiped node does not count towards read quorums of a bucket that it does 
   cluster.cut([n1, n2, n3], [n4, n5]);
   await cluster.run(n1.put(key, "v", { bucket: WIDE }));
   cluster.heal([n1, n2, n3], [n4, n5]);
-  await cluster.connected();
+  await cluster.untilConnected();
   for (const node of [n1, n2, n3]) node.kill();
   n1.disk = new MemoryDisk();
   // n4 and n5 can dial n1 but not the reverse, so n1 cannot fetch the configuration.
@@ -68,7 +68,7 @@ test("a rolled-back node does not count towards read quorums until every live pe
   cluster.heal([n1, n3], [n2]);
   n1.disk = copy;
   // n3 is up and connected, but its messages reach n1 later than n2's.
-  cluster.fate = ({ from, to }) => [from === n3.id && to === n1.id ? 150 : LATENCY_MS];
+  cluster.deliveryPolicy = ({ from, to }) => [from === n3.id && to === n1.id ? 150 : LATENCY_MS];
   await cluster.run(n1.start());
   expect(await readOutcomes(cluster, { node: n2, keys })).not.toContain("absent");
 });

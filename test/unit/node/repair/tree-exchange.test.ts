@@ -49,7 +49,7 @@ test.for(["lww", "siblings", "strong"] as const)(
     await putAll(cluster, ["changed", "created"], "new");
     await putAll(cluster, ["large"], "v".repeat(20_000));
     await returnOfN3(cluster);
-    expect(cluster.differing(["changed", "created", "large", "same"])).toEqual([]);
+    expect(cluster.divergentKeys(["changed", "created", "large", "same"])).toEqual([]);
     expect(cluster.node(3).telemetry.count("treeExchanges", "verified")).toBe(2);
   },
 );
@@ -60,7 +60,7 @@ test("one missed delete among 400 keys of a partition reads fewer than 20 record
   await cluster.run(n1.delete(KEY));
   const before = n1.disk.read.values;
   await returnOfN3(cluster);
-  expect(cluster.differing(KEYS)).toEqual([]);
+  expect(cluster.divergentKeys(KEYS)).toEqual([]);
   expect(n1.disk.read.values - before).toBeLessThan(20);
 });
 
@@ -68,7 +68,7 @@ test("400 missed writes are pulled with two requests", async () => {
   const cluster = await withN3Down([]);
   await putAll(cluster, KEYS, "new");
   await returnOfN3(cluster);
-  expect(cluster.differing(KEYS)).toEqual([]);
+  expect(cluster.divergentKeys(KEYS)).toEqual([]);
   expect([sent(cluster, "read-many"), sent(cluster, "read")]).toEqual([2, 0]);
 });
 
@@ -113,7 +113,7 @@ test("a segment that contradicts its hash makes the peer rebuild its tree", asyn
 
 test("a peer without the feature gets no tree request", async () => {
   const cluster = await withN3Down([KEY]);
-  for (const number of [1, 2]) cluster.node(number).pretence = { features: [] };
+  for (const number of [1, 2]) cluster.node(number).handshakeOverrides = { features: [] };
   await returnOfN3(cluster);
   expect(sent(cluster, "tree")).toBe(0);
   expect(cluster.node(3).telemetry.count("treeExchanges", "unsupported")).toBe(2);

@@ -84,7 +84,7 @@ test("a rewrite leaves a corrupt record on disk, so the key does not look absent
   const bench = await ReplicaBench.open();
   bench.write(writeOf("k", "v"));
   await bench.settle();
-  bench.rot("k");
+  bench.corruptRecord("k");
   const rewritten = bench.store.commits.maintain({ kind: "rewrite", key: addressOf("k") });
   await bench.settle();
   expect(await rewritten).toEqual({ kind: "refused", reason: "damaged-record" });

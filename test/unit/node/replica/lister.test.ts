@@ -190,7 +190,7 @@ describe("the disk reads of a listing", () => {
   test("bypass cached records after a minute, so corruption is detected", async () => {
     const bench = await benchWith(KEYS, large, { apartBytesMin: Infinity });
     await listPage(bench);
-    bench.rot("key-007");
+    bench.corruptRecord("key-007");
     expect(keysOf(await listPage(bench))).toEqual(KEYS);
     await bench.time.advance(60_001);
     const responses = requestPage(bench);
@@ -244,7 +244,7 @@ describe("the disk reads of a listing", () => {
 describe("a list request fails", () => {
   test("if its page contains a corrupt record, while the pages before and after it succeed", async () => {
     const bench = await benchWith(KEYS);
-    bench.rot("key-150");
+    bench.corruptRecord("key-150");
     const responses = requestPage(bench, { entriesMax: 1_000 });
     await bench.settle();
     expect(responses).toEqual(refused("damaged-record"));
@@ -401,7 +401,7 @@ describe("listing a replica's live keys", () => {
     bench.write(writeOf("dead-0777", "value", 2));
     await bench.settle();
     expect(keysOf(await listPage(bench, { aliveAt }))).toEqual(["a", "dead-0777", "z"]);
-    bench.rot("dead-0007");
+    bench.corruptRecord("dead-0007");
     await bench.time.advance(60_001);
     const responses = requestPage(bench, { aliveAt });
     await bench.settle();
@@ -488,7 +488,7 @@ describe("listing a replica's live keys", () => {
       const bench = await benchWith(KEYS);
       bench.write(writeOf("dead", undefined));
       await bench.settle();
-      bench.rot(corrupted);
+      bench.corruptRecord(corrupted);
       const responses = requestPage(bench, { aliveAt });
       await bench.settle();
       expect(responses).toEqual(refused("damaged-record"));
@@ -522,7 +522,7 @@ describe("listing named keys", () => {
     const bench = await benchWith(["a", "b", "c", "e"]);
     bench.write(writeOf("d", undefined));
     await bench.settle();
-    bench.rot("e");
+    bench.corruptRecord("e");
     const page = await listPage(bench, { keys: ["b", "d", "x"] });
     expect([keysOf(page), page.ended]).toEqual([["b", "d"], true]);
     const responses = requestPage(bench, { keys: ["b", "e"] });

@@ -92,7 +92,7 @@ describe("reads", () => {
 
   test("a corrupt record fails reads and timestamp queries, is counted once, and does not affect other keys", async () => {
     const bench = await benchWith({ a: "1", b: "2" });
-    bench.rot("a");
+    bench.corruptRecord("a");
     const responses = [bench.read("a"), bench.queryTimestamp("a")];
     const good = bench.read("b");
     await bench.settle();

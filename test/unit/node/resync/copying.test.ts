@@ -17,11 +17,11 @@ async function wipeFirst(cluster: VirtualCluster): Promise<void> {
 
 test("a source without the feature scan-digests is sent no hints", async () => {
   const cluster = await VirtualCluster.open({ options: OPTIONS });
-  cluster.node(3).pretence = {
+  cluster.node(3).handshakeOverrides = {
     features: Object.keys(FEATURES).filter((name) => name !== "scan-digests"),
   };
   const scans = new Set<string>();
-  cluster.fate = (message) => {
+  cluster.deliveryPolicy = (message) => {
     const request = message.leg === "request" ? decodeRequest(message.request).request : undefined;
     if (request?.kind === "scan")
       scans.add(`${message.to} ${request.scan.hint === undefined ? "plain" : "hinted"}`);

@@ -52,7 +52,7 @@ async function writeToTwo(
   cluster.cut([third], [by, other]);
   await writeAll(cluster, by, value);
   cluster.heal([third], [by, other]);
-  await cluster.connected();
+  await cluster.untilConnected();
 }
 
 test("a rolled-back peer's stale report does not make an in-sync node resync (N=3 R=W=2)", async () => {
@@ -65,7 +65,7 @@ test("a rolled-back peer's stale report does not make an in-sync node resync (N=
   // n2 ends up on its third data directory, and knows of the first only from its peers.
   for (const _ of [2, 3]) {
     await restartOn(cluster, n2, new MemoryDisk());
-    await cluster.connected();
+    await cluster.untilConnected();
     await allInSync();
     await cluster.time.advance(10_000);
   }
@@ -73,9 +73,9 @@ test("a rolled-back peer's stale report does not make an in-sync node resync (N=
   await cluster.time.advance(10_000);
   // Restart n2: the process that did the resync would stay in sync whatever a peer reported.
   await restartOn(cluster, n2, n2.disk);
-  await cluster.connected();
+  await cluster.untilConnected();
   await restartOn(cluster, n3, older);
-  await cluster.connected();
+  await cluster.untilConnected();
   expect([n2.isInSync, n3.isInSync]).toEqual([true, false]);
   await allInSync();
 });
@@ -91,7 +91,7 @@ describe("a node restarted on the same data directory", () => {
       await cluster.run(Promise.resolve(n1[end]()));
       await cluster.run(n1.start());
       expect(n1.resync).toBeUndefined();
-      await cluster.time.runUntil(() => n1.sees(n2) && n2.sees(n1));
+      await cluster.time.runUntil(() => n1.isConnectedTo(n2) && n2.isConnectedTo(n1));
       await cluster.time.advance(10_000);
       expect(n1.resync).toBeUndefined();
       for (const key of KEYS) expect(valueOf(await cluster.run(n1.get(key)))).toBe("v");
@@ -134,7 +134,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
           await cluster.run(n1.stop());
           const copy = n1.disk.copy();
           await cluster.run(n1.start());
-          await cluster.connected();
+          await cluster.untilConnected();
           return () => restartOn(cluster, n1, copy);
         },
       },
@@ -155,8 +155,8 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
           const outdated = n1.disk.copy();
           await restartOn(cluster, n1, new MemoryDisk());
           await cluster.time.advance(1_000);
-          await cluster.connected();
-          await cluster.whole();
+          await cluster.untilConnected();
+          await cluster.untilInSync();
           return () => restartOn(cluster, n1, outdated);
         },
       },
@@ -189,13 +189,13 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
         }
       }
       n2.clock.resume();
-      await cluster.connected();
+      await cluster.untilConnected();
       for (const key of KEYS.slice(0, 10)) {
         for (const node of cluster.nodes) {
           expect(valueOf(await cluster.run(node.get(key)))).toBe("new");
         }
       }
-      await cluster.whole();
+      await cluster.untilInSync();
       expect(recordsOf(n1)).toEqual(recordsOf(n2));
       // With n2 down, n1 must supply the writes that n3 missed.
       n2.kill();
@@ -204,7 +204,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
       }
       for (const node of cluster.nodes) expect(recordsOf(node)).toEqual(recordsOf(n2));
       await cluster.run(n2.start());
-      await cluster.connected();
+      await cluster.untilConnected();
       // n1 stays in sync: no peer's memory of the lost directory triggers another resync.
       await cluster.time.advance(10_000);
       for (const node of cluster.nodes) expect(node.resync).toBeUndefined();
@@ -221,7 +221,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     await writeAll(cluster, n1, "v".repeat(2_000));
     await restartOn(cluster, n1, new MemoryDisk());
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(1_000);
     const partitions = n1.resync?.partitions ?? 0;
     expect(partitions).toBeGreaterThan(100);
@@ -245,7 +245,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
       awaited: [{ node: "n3", what: "a copy of its partitions: unreachable" }],
     });
     await cluster.run(n3.start());
-    await cluster.whole();
+    await cluster.untilInSync();
     expect(recordsOf(n1)).toEqual(recordsOf(n3));
   });
 
@@ -257,7 +257,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     n2.kill();
     await restartOn(cluster, n1, new MemoryDisk());
     await restartOn(cluster, n2, new MemoryDisk());
-    await cluster.whole();
+    await cluster.untilInSync();
     expect([n1, n2].map(recordsOf)).toEqual([recordsOf(n3), recordsOf(n3)]);
   });
 
@@ -274,7 +274,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.run(n1.start({ acceptDataLoss: true }));
     expect(n1.resync).toBeUndefined();
     expect(n1.telemetry.lines.find(({ level }) => level === "warn")?.message).toMatch(/accepted/);
-    await cluster.time.runUntil(() => n1.sees(n2) && n2.sees(n1));
+    await cluster.time.runUntil(() => n1.isConnectedTo(n2) && n2.isConnectedTo(n1));
     await cluster.time.advance(2_000);
     expect(n1.resync).toBeUndefined();
     n1.kill();
@@ -298,7 +298,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     // Writes that only n1 and n2 had are lost; those on n3 survive.
     n2.kill();
     await cluster.run(n2.start({ acceptDataLoss: true }));
-    await cluster.whole();
+    await cluster.untilInSync();
     expect(recordsOf(n1)).toEqual(recordsOf(n3));
   });
 
@@ -316,8 +316,8 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     n1.disk.pause = () => Promise.resolve();
     await cluster.run(n1.start());
     expect(n1.resync).toMatchObject({ cause: "new", partitions: 256 });
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     expect(recordsOf(n1)).toEqual(recordsOf(n3));
   });
 
@@ -333,12 +333,12 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     n2.kill();
     await restartOn(cluster, n1, older);
     await cluster.run(n3.start());
-    await cluster.time.runUntil(() => n1.sees(n3) && n3.sees(n1));
+    await cluster.time.runUntil(() => n1.isConnectedTo(n3) && n3.isConnectedTo(n1));
     await cluster.time.advance(3_000);
     for (let i = 0; i < 10; i++) await cluster.run(n1.put(`more-${i}`, "v"));
     await restartOn(cluster, n1, n1.disk);
     await cluster.run(n2.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(10_000);
     expect(n1.telemetry.lines.some(({ message }) => message.includes("resync complete"))).toBe(
       true,
@@ -363,13 +363,13 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     n2.kill();
     await restartOn(cluster, n1, older);
     await cluster.run(n3.start());
-    await cluster.time.runUntil(() => n1.sees(n3) && n3.sees(n1));
+    await cluster.time.runUntil(() => n1.isConnectedTo(n3) && n3.isConnectedTo(n1));
     await cluster.time.advance(5_000);
     await cluster.run(n1.put(key, "before"));
     const { context } = await cluster.run(n1.get(key));
     await cluster.run(n1.put(key, "after", { context }));
     await cluster.run(n2.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(20_000);
     const { siblings } = await cluster.run(n2.get(key, { r: 3 }));
     const values = siblings.map((version) => valueOf({ version }) ?? "");
@@ -396,9 +396,9 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.time.advance(1_000);
     n1.kill();
     await cluster.run(n1.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(n1.resync).toMatchObject({ cause: "lost", partitions: 256 });
-    await cluster.whole();
+    await cluster.untilInSync();
     expect(recordsOf(n1)).toEqual(recordsOf(n3));
   });
 
@@ -408,14 +408,14 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "before"));
     await cluster.time.advance(100);
-    n1.rot("k");
+    n1.corruptRecord("k");
     await cluster.run(n1.get("k"));
     await cluster.run(n1.put("k", "after"));
     await cluster.time.advance(100_000);
     expect(n1.telemetry.gauge("quarantinedRecords")).toBe(1);
     await restartOn(cluster, n1, new MemoryDisk(), {}, salvage);
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     expect(valueOf(await cluster.run(n1.get("k", { r: 3 })))).toBe("after");
     expect(n1.telemetry.gauge("quarantinedRecords")).toBe(0);
   });
@@ -425,7 +425,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const n1 = cluster.node(1);
     await writeAll(cluster, n1, "v");
     await restartOn(cluster, n1, new MemoryDisk());
-    await cluster.whole();
+    await cluster.untilInSync();
     expect(recordsOf(n1)).toHaveLength(KEYS.length);
   });
 
@@ -440,7 +440,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(n1.resync?.partitions).toBeLessThan(128);
     await cluster.time.advance(1_000);
     expect(n1.resync?.partitions).toBeLessThan(128);
-    await cluster.whole();
+    await cluster.untilInSync();
     expect(recordsOf(n1)).toEqual(recordsOf(cluster.node(2)));
   });
 
@@ -530,7 +530,7 @@ describe("a peer's last known directory state", () => {
       await cluster.run(node.start());
     }
     await restartOn(cluster, n1, older);
-    await cluster.connected();
+    await cluster.untilConnected();
     expect(n1.resync).toMatchObject({ cause: "lost", partitions: 256 });
   });
 });

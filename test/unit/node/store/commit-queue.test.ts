@@ -7,7 +7,7 @@ import {
   recordKeyPrefix,
 } from "../../../../src/core/record-key.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
-import { fullBytes } from "../../../support/virtual/full-bytes.ts";
+import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
 import { decodeMeta, metaKey } from "../../../../src/node/store/meta.ts";
 import { addressOf, APPLIED, refused, ReplicaBench, unknown, writeOf } from "../support.ts";
 import type { Write } from "../support.ts";
@@ -315,7 +315,7 @@ describe("merge", () => {
             await bench.settle();
             expect(responses).toEqual(order.map(() => APPLIED));
             const keys = bench.disk.entries().flatMap(([key]) => parseRecordKey(key) ?? []);
-            return keys.map((key) => `${hex(key)}=${hex(fullBytes(bench.disk, key) ?? key)}`);
+            return keys.map((key) => `${hex(key)}=${hex(fullRecordBytes(bench.disk, key) ?? key)}`);
           };
           const inOrder = await store(writes, ALL_INLINE);
           expect(await store(writes.toReversed(), ALL_INLINE)).toEqual(inOrder);

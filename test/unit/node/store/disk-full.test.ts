@@ -105,7 +105,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put("k", "v"));
     cluster.heal([n3], [n1, n2]);
-    await cluster.connected();
+    await cluster.untilConnected();
     for (const node of cluster.nodes) fill(node, MiB - 1);
     await cluster.time.advance(1_100);
     expect(await cluster.errorOf(n1.put("x", "v"))).toMatchObject({
@@ -130,7 +130,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     await cluster.time.advance(5_000);
     await cluster.join();
     expect(valueOf(await cluster.run(n3.get("key-0")))).toBe("v");
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expect(keys.some((key) => n3.record(key) === undefined)).toBe(true);
   });
 

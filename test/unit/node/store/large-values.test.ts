@@ -115,7 +115,7 @@ test("an unreadable large value stays quarantined after a write, until a repair 
   const quarantined = bench.digest("k");
   await bench.settle();
   expect(quarantined).toEqual([{ kind: "refused", reason: "damaged-record" }]);
-  const proof = bench.prove("k", writeOf("k", `${LARGE}newest`, 7).record);
+  const proof = bench.repairFromQuorum("k", writeOf("k", `${LARGE}newest`, 7).record);
   await bench.settle();
   expect(proof).toEqual(APPLIED);
   expect(bench.stored("k")).toBe(`${LARGE}newest`);

@@ -27,8 +27,8 @@ test("a record in a newer format fails reads, writes, repairs and purges, and is
     bench.read("k"),
     bench.queryTimestamp("k"),
     bench.write(writeOf("k", "newest", 99)),
-    bench.prove("k", writeOf("k", "proven", 98).record),
-    bench.prove("k", undefined),
+    bench.repairFromQuorum("k", writeOf("k", "proven", 98).record),
+    bench.repairFromQuorum("k", undefined),
   ];
   const other = bench.write(writeOf("other", "changed", 3));
   const purged = bench.store.commits.maintain({ kind: "purge", key: KEY, canPurge: () => true });
@@ -77,7 +77,7 @@ test("a key stays available while one replica has it in a newer format, and that
   await cluster.run(n3.stop());
   n3.disk.overwrite(KEY, NEWER);
   await cluster.run(n3.start());
-  await cluster.connected();
+  await cluster.untilConnected();
   for (const node of [n1, n2, n3]) {
     await cluster.run(node.put("k", `by ${node.id}`));
     expect(valueOf(await cluster.run(node.get("k")))).toBe(`by ${node.id}`);

@@ -14,7 +14,7 @@ async function benchWithCorruptKey(): Promise<ReplicaBench> {
   const bench = await ReplicaBench.open();
   bench.write(writeOf("bad", "lost", 5));
   await bench.settle();
-  bench.rot("bad");
+  bench.corruptRecord("bad");
   const read = bench.read("bad");
   await bench.settle();
   expect(read).toEqual(DAMAGED);
@@ -63,7 +63,7 @@ describe("a corrupt record", () => {
       const next = await ReplicaBench.open({}, bench.disk);
       expect(await valueOf(next, "bad")).toEqual(DAMAGED);
       expect(next.telemetry.count("damagedRecords", "unconfirmed")).toBe(1);
-      next.prove("bad", recordOf("older", 2));
+      next.repairFromQuorum("bad", recordOf("older", 2));
       expect(await valueOf(next, "bad")).toBe("new");
     },
   );
@@ -74,7 +74,7 @@ describe("a corrupt record", () => {
       bench.write(writeOf("bad", `at ${at}`, at));
       await bench.settle();
     }
-    bench.prove("bad", recordOf("peers", 6));
+    bench.repairFromQuorum("bad", recordOf("peers", 6));
     expect(await valueOf(bench, "bad")).toBe("at 8");
   });
 
@@ -86,7 +86,7 @@ describe("a corrupt record", () => {
     expect(await valueOf(bench, "bad")).toEqual(DAMAGED);
     bench.disk.overwrite(addressOf("bad"), recordOf("older", 1).bytes);
     expect(await valueOf(bench, "bad")).toEqual(DAMAGED);
-    bench.prove("bad", recordOf("peers", 6));
+    bench.repairFromQuorum("bad", recordOf("peers", 6));
     expect(await valueOf(bench, "bad")).toBe("peers");
   });
 
@@ -109,7 +109,7 @@ describe("a corrupt record", () => {
     const early = bench.read("bad");
     await bench.settle();
     bench.disk.pause = () => Promise.resolve();
-    bench.rot("bad");
+    bench.corruptRecord("bad");
     expect(await valueOf(bench, "bad")).toEqual(DAMAGED);
     release();
     await bench.settle();
@@ -118,7 +118,7 @@ describe("a corrupt record", () => {
     bench.write(writeOf("bad", "new", 9));
     await bench.settle();
     expect(await valueOf(bench, "bad")).toEqual(DAMAGED);
-    bench.prove("bad", undefined);
+    bench.repairFromQuorum("bad", undefined);
     expect(await valueOf(bench, "bad")).toBe("new");
   });
 });
@@ -132,7 +132,7 @@ describe("repairing a quarantined record from peers", () => {
     bench.write(writeOf("bad", "written", 7));
     await bench.settle();
     expect(bench.telemetry.gauge("quarantinedRecords")).toBe(1);
-    const responses = bench.prove("bad", recordOf("peers", at));
+    const responses = bench.repairFromQuorum("bad", recordOf("peers", at));
     await bench.settle();
     expect(responses).toEqual(APPLIED);
     expect(bench.telemetry.gauge("quarantinedRecords")).toBe(0);
@@ -145,7 +145,7 @@ describe("repairing a quarantined record from peers", () => {
 
   test("merges with a write in the same batch", async () => {
     const bench = await benchWithCorruptKey();
-    bench.prove("bad", recordOf("peers", 6));
+    bench.repairFromQuorum("bad", recordOf("peers", 6));
     const responses = bench.write(writeOf("bad", "written", 7));
     await bench.settle();
     expect(responses).toEqual(APPLIED);
@@ -155,7 +155,7 @@ describe("repairing a quarantined record from peers", () => {
 
   test("deletes the record if no peer has the key", async () => {
     const bench = await benchWithCorruptKey();
-    bench.prove("bad", undefined);
+    bench.repairFromQuorum("bad", undefined);
     await bench.settle();
     expect(bench.disk.get(addressOf("bad"))).toBeUndefined();
     const read = bench.read("bad");
@@ -168,7 +168,7 @@ describe("repairing a quarantined record from peers", () => {
     const bench = await benchWithCorruptKey();
     bench.write(writeOf("bad", "written", 7));
     await bench.settle();
-    bench.prove("bad", undefined);
+    bench.repairFromQuorum("bad", undefined);
     expect(await valueOf(bench, "bad")).toBe("written");
   });
 
@@ -176,16 +176,16 @@ describe("repairing a quarantined record from peers", () => {
     const bench = await ReplicaBench.open();
     bench.write(writeOf("bad", "fine", 7));
     await bench.settle();
-    for (const record of [undefined, recordOf("older", 1)]) bench.prove("bad", record);
+    for (const record of [undefined, recordOf("older", 1)]) bench.repairFromQuorum("bad", record);
     expect(await valueOf(bench, "bad")).toBe("fine");
-    bench.prove("bad", recordOf("newer", 8));
+    bench.repairFromQuorum("bad", recordOf("newer", 8));
     expect(await valueOf(bench, "bad")).toBe("newer");
   });
 
   test("does not end the quarantine if the batch fails", async () => {
     const bench = await benchWithCorruptKey();
     bench.disk.fail("batch", { kind: "no-space" });
-    bench.prove("bad", recordOf("peers", 6));
+    bench.repairFromQuorum("bad", recordOf("peers", 6));
     await bench.settle();
     expect(bench.telemetry.gauge("quarantinedRecords")).toBe(1);
     expect(await valueOf(bench, "bad")).toEqual(DAMAGED);
@@ -194,7 +194,7 @@ describe("repairing a quarantined record from peers", () => {
   test("stores exactly the bytes that the peers have", async () => {
     const bench = await benchWithCorruptKey();
     const record = recordOf("peers", 6);
-    bench.prove("bad", record);
+    bench.repairFromQuorum("bad", record);
     await bench.settle();
     const stored = bench.disk.get(addressOf("bad"));
     expect(stored !== undefined && equalBytes(stored, record.bytes)).toBe(true);
@@ -221,7 +221,7 @@ test("corruption that a listing detects during a write of the key is repaired no
   const bench = await ReplicaBench.open({ recordCacheBytes: 1_000_000 });
   bench.write(writeOf("k", "v1", 1));
   await bench.settle();
-  bench.rot("k");
+  bench.corruptRecord("k");
   // This write merges with the cached record, and is still in flight when the listing hits the corruption.
   const release = bench.hold("sync");
   const write = bench.write(writeOf("k", "v2", 2));
@@ -232,7 +232,7 @@ test("corruption that a listing detects during a write of the key is repaired no
   await bench.settle();
   expect(write).toEqual(APPLIED);
   // Record repair makes this call after querying the other replicas.
-  const proof = bench.prove("k", writeOf("k", "v2", 2).record);
+  const proof = bench.repairFromQuorum("k", writeOf("k", "v2", 2).record);
   await bench.settle();
   expect(proof).toEqual(APPLIED);
   expect(bench.telemetry.gauge("quarantinedRecords")).toBe(0);
@@ -243,7 +243,7 @@ test("a read that began before a repair does not quarantine the key again", asyn
   const bench = await ReplicaBench.open();
   bench.write(writeOf("k", "v1", 1));
   await bench.settle();
-  bench.rot("k");
+  bench.corruptRecord("k");
   bench.read("k");
   await bench.settle();
   expect(bench.telemetry.gauge("quarantinedRecords")).toBe(1);
@@ -252,7 +252,7 @@ test("a read that began before a repair does not quarantine the key again", asyn
   bench.read("k");
   await bench.settle();
   bench.disk.pause = () => Promise.resolve();
-  expect(bench.prove("k", writeOf("k", "v1", 1).record)).toEqual([]);
+  expect(bench.repairFromQuorum("k", writeOf("k", "v1", 1).record)).toEqual([]);
   await bench.settle();
   expect(bench.telemetry.gauge("quarantinedRecords")).toBe(0);
   release();

@@ -255,7 +255,7 @@ describe("after a batch fails for lack of space", () => {
 
   test("a corrupt record stays quarantined when the storage is reopened", async () => {
     const bench = await benchWithFullDisk();
-    bench.rot("before");
+    bench.corruptRecord("before");
     expect(await readOf(bench, "before")).toEqual(refused("damaged-record"));
     bench.disk.capacityBytes = 1_000_000;
     await bench.time.advance(DISK_POLL_MS);

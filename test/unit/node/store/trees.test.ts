@@ -8,7 +8,7 @@ import { decodeMeta, encodeMeta, metaKey } from "../../../../src/node/store/meta
 import { sleep } from "../../../../src/ports/clock.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { withPrefix, wrongTrees } from "../../../support/virtual/stored-trees.ts";
+import { withPrefix, inconsistentTrees } from "../../../support/virtual/stored-trees.ts";
 import { addressOf, DISK_POLL_MS, keysOfPartitionZero, ReplicaBench, writeOf } from "../support.ts";
 
 const KEYS = keysOfPartitionZero(1_300);
@@ -71,7 +71,7 @@ test("a crash after the journal has wrapped around loses no update", async () =>
   }
   expect(withPrefix(bench.disk.entries(), "h").length).toBeLessThanOrEqual(4_096 + 256);
   expect((await open(bench.disk)).store.trees.hasStale).toBe(false);
-  expect(await wrongTrees(bench.disk)).toEqual([]);
+  expect(await inconsistentTrees(bench.disk)).toEqual([]);
 });
 
 test.for([1, 2, 3])(
@@ -91,7 +91,7 @@ test.for([1, 2, 3])(
     }
     expect(treeOf(bench)?.segmentCount).toBe(256);
     await bench.time.advance(100);
-    expect(await wrongTrees(bench.disk)).toEqual([]);
+    expect(await inconsistentTrees(bench.disk)).toEqual([]);
   },
 );
 
@@ -146,15 +146,15 @@ test.for(Object.entries(STALE))(
     expect(bench.store.trees.of(0)).toBeUndefined();
     await bench.time.advance(1_000);
     expect(treeOf(await open(disk))?.keys).toBe(2);
-    expect(await wrongTrees(disk)).toEqual([]);
+    expect(await inconsistentTrees(disk)).toEqual([]);
   },
 );
 
 test("the repair of a corrupt record rebuilds its partition's trees", async () => {
   const bench = await withOneKey();
-  bench.rot(KEY);
+  bench.corruptRecord(KEY);
   const { key, record } = writeOf(KEY, "newer", 2);
-  bench.prove(KEY, record);
+  bench.repairFromQuorum(KEY, record);
   await bench.time.advance(1_000);
   expect(treeOf(bench)?.root).toBe(recordHash(key, record));
 });
@@ -180,22 +180,22 @@ test("an indexed tree that grows to 4,096 segments is exact after a crash", asyn
   await bench.settle();
   const tree = treeOf(await open(bench.disk));
   expect([tree?.segmentCount, tree?.keys]).toEqual([4_096, KEYS.length - 1]);
-  expect(await wrongTrees(bench.disk)).toEqual([]);
+  expect(await inconsistentTrees(bench.disk)).toEqual([]);
 });
 
 test("100 corrupt records that are repaired over 50 s cost at most 5 rebuilds", async () => {
   const bench = await withOneKey();
   const scans = vi.spyOn(bench.store.trees, "observe");
   const repair = async (key: string): Promise<void> => {
-    bench.rot(key);
-    bench.prove(key, writeOf(key, "v").record);
+    bench.corruptRecord(key);
+    bench.repairFromQuorum(key, writeOf(key, "v").record);
     await bench.time.advance(500);
   };
   for (const key of KEYS.slice(2, 102)) await repair(key);
   await bench.time.advance(50_000);
   expect(scans.mock.calls.length).toBeLessThanOrEqual(5);
   expect(treeOf(bench)?.keys).toBe(101);
-  expect(await wrongTrees(bench.disk)).toEqual([]);
+  expect(await inconsistentTrees(bench.disk)).toEqual([]);
 
   // The backoff starts again after a quiet period.
   await bench.time.advance(600_000);
@@ -206,7 +206,9 @@ test("100 corrupt records that are repaired over 50 s cost at most 5 rebuilds", 
 
 test("the simulator's check exempts only the tree of a corrupted record", async () => {
   const bench = await withOneKey();
-  bench.rot(KEY);
-  expect(await wrongTrees(bench.disk, [addressOf(KEY)])).toEqual([]);
-  expect(await wrongTrees(bench.disk, [addressOf("elsewhere")])).toEqual([`0/${DEFAULT_BUCKET}`]);
+  bench.corruptRecord(KEY);
+  expect(await inconsistentTrees(bench.disk, [addressOf(KEY)])).toEqual([]);
+  expect(await inconsistentTrees(bench.disk, [addressOf("elsewhere")])).toEqual([
+    `0/${DEFAULT_BUCKET}`,
+  ]);
 });

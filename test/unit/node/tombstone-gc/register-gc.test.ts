@@ -45,8 +45,8 @@ async function restart(
 ): Promise<void> {
   await cluster.run(node.stop());
   await cluster.run(node.start(options));
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
 }
 
 /** Only the key's proposer, which sweeps rarely, still has its expired value. */
@@ -70,8 +70,8 @@ test("a value written over an old one while all clocks are set back does not cou
   const { version } = await cluster.run(cluster.node(2).put(key, "new", { ttlSeconds: 30 }));
   expect(msOfTimestamp(version.stamp) - msOfTimestamp(old.version.stamp)).toBeGreaterThan(10_000);
   await cluster.run(cluster.node(1).start());
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
   const refusal = await cluster.errorOf(cluster.node(1).put(key, "other", IF_ABSENT));
   expect(refusal.code).toBe("condition-unmet");
   expect(valueOf(await cluster.run(cluster.node(3).get(key)))).toBe("new");
@@ -186,8 +186,8 @@ describe.skipIf(!needsFormer())("after an upgrade from release 0.5.0", () => {
     expect(msOfTimestamp(version.stamp)).toBeLessThan(watermarkMs);
     expect(old.register(key)?.version?.expiresAt).toBeLessThan(watermarkMs);
     await cluster.run(n1.start());
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     const refusal = await cluster.errorOf(n1.put(key, "other", IF_ABSENT));
     expect(refusal.code).toBe("condition-unmet");
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("new");

@@ -29,7 +29,7 @@ async function openWithLateSweeps(): Promise<VirtualCluster> {
   await cluster.run(late.stop());
   await cluster.time.advance(1_000);
   await cluster.run(late.start());
-  await cluster.connected();
+  await cluster.untilConnected();
   return cluster;
 }
 
@@ -262,7 +262,7 @@ describe("availability under tombstone GC", () => {
       await cluster.time.advance(3_000);
       await cluster.run(node.stop());
       await cluster.run(node.start());
-      await cluster.connected();
+      await cluster.untilConnected();
     }
     await cluster.time.advance(60_000);
     for (const { clock } of cluster.nodes) clock.wallOffsetMs -= 3_600_000;

@@ -6,7 +6,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
-import { fullBytes } from "../../../support/virtual/full-bytes.ts";
+import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
 
 /** Anti-entropy runs constantly, and tombstones can be collected after 1 s. */
 const FAST_GC = {
@@ -56,7 +56,7 @@ describe("a record that is never collected", () => {
 
   /** The bytes that all disks together hold of the key. */
   const sizeOf = ({ nodes }: VirtualCluster, key: string): number =>
-    nodes.reduce((sum, { disk }) => sum + (fullBytes(disk, addressOf(key))?.length ?? 0), 0);
+    nodes.reduce((sum, { disk }) => sum + (fullRecordBytes(disk, addressOf(key))?.length ?? 0), 0);
 
   test.each([
     ["siblings", 3],
@@ -69,7 +69,7 @@ describe("a record that is never collected", () => {
     await cluster.time.advance(10_000);
     expect(sizeOf(cluster, "expired")).toBeLessThan(1_000);
     expect(sizeOf(cluster, "living")).toBeGreaterThan(nodes * VALUE.length);
-    expect(cluster.differing(["expired"])).toEqual([]);
+    expect(cluster.divergentKeys(["expired"])).toEqual([]);
     const repairs = cluster.nodes.reduce(
       (sum, { telemetry }) => sum + telemetry.count("antiEntropyKeys", "expired"),
       0,

@@ -24,7 +24,7 @@ test("a node restarted during handoff cleanup still changes its actor id, so its
   await cluster.time.runUntil(() => three.siblings(key) === undefined);
   await cluster.run(three.stop());
   await cluster.run(three.start());
-  await cluster.steady();
+  await cluster.untilRebalanced();
   await cluster.run(cluster.node(1).change({ kind: "remove-member", id: four.id }));
   await cluster.time.runUntil(() => three.clusterConfig.layout.transfer?.stage === "moving");
   const { context } = await cluster.run(three.put(key, "new"));

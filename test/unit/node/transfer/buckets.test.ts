@@ -32,7 +32,7 @@ test("a rebalance moves buckets of every N, including W=1 writes and buckets cre
     await cluster.run(two.change({ kind: "put", name: late.name, given: { n: 2 }, expect: "any" }));
     await cluster.run(Promise.all(KEYS.map((key) => two.put(key, "v", { bucket: late.name }))));
     buckets.push(late);
-    await cluster.steady();
+    await cluster.untilRebalanced();
     const { layout } = two.clusterConfig;
     for (const { n, name } of buckets) {
       const found = await cluster.run(

@@ -34,7 +34,7 @@ test.each([
     );
     if (key === undefined) throw new Error("some key moves");
     const holder = cluster.nodes.find((node) => node.record(key) !== undefined);
-    holder?.rot(key);
+    holder?.corruptRecord(key);
     expect(await isSteadyAfter(3, cluster)).toBe(completes);
     const line = four.telemetry.lines.find(
       ({ message }) => message === "copying partitions is blocked",
@@ -55,7 +55,7 @@ test("corrupt records do not block handoff cleanup, and cost each node at most o
   );
   for (const key of KEYS) {
     for (const node of cluster.nodes) {
-      if (!cluster.holders(key).includes(node.id) && node.record(key)) node.rot(key);
+      if (!cluster.replicaIdsOf(key).includes(node.id) && node.record(key)) node.corruptRecord(key);
     }
   }
   const actors = new Set(cluster.nodes.map(({ actor }) => actor));

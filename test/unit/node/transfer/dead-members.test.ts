@@ -63,7 +63,7 @@ async function rebalanceUnderLoad(
   const one = cluster.node(1);
   const client = new Client(one);
   await cluster.run(one.change({ ...NO_PLAN, ...change }));
-  await cluster.steady();
+  await cluster.untilRebalanced();
   const values = await cluster.run(client.stop());
   expect(client.errors).toEqual([]);
   await expectAll(cluster, values);
@@ -132,12 +132,12 @@ test.each([3, 4])(
     const joining = [cluster.machine({ later: 1 }), cluster.machine()];
     await cluster.run(Promise.all(joining.map((node) => node.start())));
     await cluster.run(one.change({ ...NO_PLAN, join: joining.map(memberOf) }));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expect(one.clusterConfig.layout.members).toHaveLength(nodes + 2);
     await expectAll(cluster, new Map(KEYS.map((key) => [key, "new"])));
 
     await cluster.run(three.start());
-    await cluster.steady();
+    await cluster.untilRebalanced();
     const r = { r: 3 };
     const found = await cluster.run(
       Promise.all(KEYS.map(async (key) => valueOf(await three.get(key, r)))),

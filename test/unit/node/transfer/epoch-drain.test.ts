@@ -32,7 +32,7 @@ function open(given: VirtualClusterOptions = {}): Promise<VirtualCluster> {
 async function msOf(cluster: VirtualCluster, change: () => Promise<unknown>): Promise<number> {
   const startedAt = cluster.time.now();
   await cluster.run(change());
-  await cluster.steady();
+  await cluster.untilRebalanced();
   return cluster.time.now() - startedAt;
 }
 
@@ -51,7 +51,7 @@ async function awaitedByJoin(cluster: VirtualCluster): Promise<unknown> {
 
 /** Drops the responses of this kind that are sent to the node. */
 function stall(cluster: VirtualCluster, node: VirtualNode, kind: PeerRequest["kind"]): void {
-  cluster.fate = ({ leg, to, request }) =>
+  cluster.deliveryPolicy = ({ leg, to, request }) =>
     leg === "answer" && to === node.id && decodeRequest(request).request.kind === kind
       ? []
       : [LATENCY_MS];
@@ -60,7 +60,7 @@ function stall(cluster: VirtualCluster, node: VirtualNode, kind: PeerRequest["ki
 async function restart(cluster: VirtualCluster, node: VirtualNode): Promise<void> {
   await cluster.run(node.stop());
   await cluster.run(node.start());
-  await cluster.connected();
+  await cluster.untilConnected();
 }
 
 describe("a rebalance completes without waiting out the request timeout", () => {
@@ -153,11 +153,13 @@ describe("a transfer reports that it is waiting for", () => {
 test("a peer without the feature is sent no drain report", async () => {
   const cluster = await open();
   const three = cluster.node(3);
-  three.pretence = { features: Object.keys(FEATURES).filter((name) => name !== "drain-reports") };
+  three.handshakeOverrides = {
+    features: Object.keys(FEATURES).filter((name) => name !== "drain-reports"),
+  };
   await restart(cluster, three);
   await cluster.coordinator();
   const informed = new Set<string>();
-  cluster.fate = (message) => {
+  cluster.deliveryPolicy = (message) => {
     if (message.leg !== "request" && message.leg !== "answer") return [LATENCY_MS];
     const { request } = decodeRequest(message.request);
     const isState = message.leg === "answer" && request.kind === "heartbeat";

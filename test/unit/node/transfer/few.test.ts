@@ -19,7 +19,7 @@ async function growToTwoNodes(mode: "lww" | "siblings" | "strong") {
   const one = cluster.node(1);
   await cluster.run(Promise.all(KEYS.map((key) => one.put(key, "v"))));
   const two = await cluster.join();
-  await cluster.steady();
+  await cluster.untilRebalanced();
   return { cluster, one, two };
 }
 
@@ -37,13 +37,13 @@ test.each(["lww", "siblings", "strong"] as const)(
     await cluster.run(two.change({ kind: "remove-member", id: one.id }));
     await cluster.time.runUntil(() => !one.isMember);
     one.kill();
-    await cluster.steady();
+    await cluster.untilRebalanced();
     await expectAll(cluster, two);
     one.disk = new MemoryDisk();
-    one.toldDocument = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1"));
+    one.initialConfig = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1"));
     await cluster.run(one.start());
     await cluster.run(two.change(additionOf(one)));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     await expectAll(cluster, one);
   },
 );
@@ -69,11 +69,11 @@ describe("a wiped node started with its original peer list", () => {
     const [one, two] = [cluster.node(1), cluster.node(2)];
     await cluster.run(one.put("k", "v"));
     await cluster.join();
-    await cluster.steady();
+    await cluster.untilRebalanced();
     const sizes = new Map([[DEFAULT_BUCKET, { n: 2 }]]);
     await cluster.run(one.change({ ...NO_PLAN, leave: [two.id], sizes }));
     await cluster.time.runUntil(() => !two.isMember);
-    await cluster.steady();
+    await cluster.untilRebalanced();
     two.kill();
     one.kill();
     one.disk = new MemoryDisk();
@@ -81,7 +81,7 @@ describe("a wiped node started with its original peer list", () => {
     await cluster.time.advance(60_000);
     expect((await cluster.errorOf(one.get("k"))).code).toBe("starting-or-draining");
     one.kill();
-    one.toldDocument = firstClusterConfig(parsePeers("n1=n1:1,n3=n3:1"));
+    one.initialConfig = firstClusterConfig(parsePeers("n1=n1:1,n3=n3:1"));
     await cluster.run(one.start({ acceptDataLoss: true }));
     await cluster.time.advance(60_000);
     expect(valueOf(await cluster.run(one.get("k")))).toBe("v");

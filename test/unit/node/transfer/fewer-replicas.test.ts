@@ -26,7 +26,7 @@ test("handoff cleanup covers a bucket with a lower N, so a later rebalance resur
   for (const key of keys) await cluster.run(one.put(key, "deleted", { bucket: PAIRS }));
 
   const four = await cluster.join();
-  await cluster.steady();
+  await cluster.untilRebalanced();
   const holds = (node: VirtualNode, key: string): boolean =>
     node.disk.get(addressIn(key)) !== undefined;
   const isReplica = (layout: Layout, node: VirtualNode, key: string): boolean =>

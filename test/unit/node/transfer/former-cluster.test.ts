@@ -11,14 +11,14 @@ const KEYS = Array.from({ length: 20 }, (_, i) => `key-${i}`);
 
 /** Runs the node standalone and creates buckets but no keys, then configures it for the cluster. */
 async function runStandalone(node: VirtualNode, cluster: VirtualCluster): Promise<void> {
-  node.toldDocument = firstClusterConfig(parsePeers(`${node.id}=${node.id}:1`));
+  node.initialConfig = firstClusterConfig(parsePeers(`${node.id}=${node.id}:1`));
   await cluster.run(node.start());
   for (const name of ["a", "b", "c", "d"]) {
     const created = { kind: "put", name: parseBucketName(name), given: {}, expect: "any" } as const;
     await cluster.run(node.change(created));
   }
   await cluster.run(node.stop());
-  node.toldDocument = cluster.clusterConfig;
+  node.initialConfig = cluster.clusterConfig;
 }
 
 describe("a node that previously ran standalone", () => {
@@ -29,12 +29,12 @@ describe("a node that previously ran standalone", () => {
     await cluster.run(n1.put("o", "paid", { bucket: ORDERS }));
     for (const key of KEYS) await cluster.run(n1.put(key, "v"));
     const n4 = cluster.machine();
-    const joinConfig = n4.toldDocument;
+    const joinConfig = n4.initialConfig;
     await runStandalone(n4, cluster);
-    n4.toldDocument = joinConfig;
+    n4.initialConfig = joinConfig;
     await cluster.run(n4.start());
     await cluster.run(n1.change(additionOf(n4)));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     for (const node of cluster.nodes) {
       expect([...node.clusterConfig.buckets.keys()]).toEqual(["default", "orders"]);
       expect(valueOf(await cluster.run(node.get("o", { bucket: ORDERS })))).toBe("paid");
@@ -48,8 +48,8 @@ describe("a node that previously ran standalone", () => {
     const cluster = VirtualCluster.stopped();
     await runStandalone(cluster.node(1), cluster);
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     await cluster.time.advance(3_000);
     const sizes = cluster.nodes.map(
       ({ clusterConfig }) => clusterConfig.buckets.get(parseBucketName("default"))?.n,

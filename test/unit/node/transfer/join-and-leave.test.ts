@@ -27,7 +27,7 @@ const untilMoving = (cluster: VirtualCluster): Promise<void> =>
 function expectPlaced(cluster: VirtualCluster): void {
   for (const key of KEYS) {
     const holders = cluster.nodes.filter((it) => it.isMember && it.record(key) !== undefined);
-    expect(holders.map(({ id }) => id).toSorted()).toEqual(cluster.holders(key).toSorted());
+    expect(holders.map(({ id }) => id).toSorted()).toEqual(cluster.replicaIdsOf(key).toSorted());
   }
 }
 
@@ -39,13 +39,13 @@ async function expectReadable(cluster: VirtualCluster, through: VirtualNode): Pr
 test("a fourth node takes its share of the keys, and gives them back when it leaves", async () => {
   const cluster = await clusterWithKeys();
   const four = await cluster.join();
-  await cluster.steady();
+  await cluster.untilRebalanced();
   expect(cluster.node(3).clusterConfig.layout.members).toHaveLength(4);
   expect(KEYS.some((key) => four.record(key) !== undefined)).toBe(true);
   expectPlaced(cluster);
   await expectReadable(cluster, four);
   await cluster.run(four.change(remove(four)));
-  await cluster.steady();
+  await cluster.untilRebalanced();
   expectPlaced(cluster);
   await expectReadable(cluster, cluster.node(3));
 });
@@ -57,7 +57,7 @@ describe("a joining node whose peer list includes a future member", () => {
     await cluster.run(four.start());
     four.disk.pause = (work) => (work === "sync" ? sleep(four.clock, 700) : Promise.resolve());
     await cluster.run(cluster.node(1).change(additionOf(four)));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expect(four.isInSync).toBe(true);
     expectPlaced(cluster);
   });
@@ -73,7 +73,7 @@ describe("a joining node whose peer list includes a future member", () => {
       );
       await cluster.time.advance(5 * options.requestTimeoutMaxMs);
     }
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expect(five.clusterConfig.layout.members).toHaveLength(5);
     expectPlaced(cluster);
     await expectReadable(cluster, five);
@@ -86,7 +86,7 @@ describe("a decommissioned node", () => {
     const one = cluster.node(1);
     await cluster.run(one.change(remove(one)));
     await cluster.time.runUntil(() => !one.isMember);
-    await cluster.steady();
+    await cluster.untilRebalanced();
     return { cluster, one };
   }
 
@@ -111,7 +111,7 @@ describe("a decommissioned node", () => {
     one.disk = new MemoryDisk();
     await cluster.run(one.start());
     await cluster.run(cluster.node(2).change(additionOf(one)));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expectPlaced(cluster);
     await expectReadable(cluster, one);
   });
@@ -128,7 +128,7 @@ describe("during a rebalance", () => {
     for (const key of KEYS) await cluster.run(cluster.node(2).put(key, `of ${key}`));
     expect(cluster.node(1).clusterConfig.layout.transfer?.stage).toBe("moving");
     await cluster.run(cluster.node(3).start());
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expectPlaced(cluster);
   });
 
@@ -138,7 +138,7 @@ describe("during a rebalance", () => {
     await cluster.time.runUntil(() => KEYS.some((key) => four.record(key) !== undefined));
     four.kill();
     await cluster.run(four.start());
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expectPlaced(cluster);
   });
 
@@ -152,7 +152,7 @@ describe("during a rebalance", () => {
     const before = copies();
     await cluster.time.runUntil(() => copies() > before);
     await cluster.run(cluster.node(2).change(additionOf(four)));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expect(cluster.node(1).clusterConfig.layout.members).toHaveLength(4);
     expectPlaced(cluster);
     await expectReadable(cluster, four);
@@ -169,7 +169,7 @@ describe("during a rebalance", () => {
       await cluster.run(Promise.all(KEYS.map((key) => one.put(key, `of ${key}`, { bucket }))));
     }
     const four = await cluster.join();
-    await cluster.steady();
+    await cluster.untilRebalanced();
     for (const bucket of ["siblings", "strong"].map(parseBucketName)) {
       for (const key of KEYS) {
         const { siblings, version } = await cluster.run(four.get(key, { bucket }));
@@ -196,18 +196,18 @@ test("a member may restart with a new node in its peer list only after that node
   const cluster = await clusterWithKeys();
   const three = cluster.node(3);
   const four = cluster.machine();
-  const restart = async (config: typeof four.toldDocument): Promise<void> => {
+  const restart = async (config: typeof four.initialConfig): Promise<void> => {
     three.kill();
-    three.toldDocument = config;
+    three.initialConfig = config;
     await cluster.run(three.start());
   };
-  await expect(restart(four.toldDocument)).rejects.toThrow("placed on the members n1,n2,n3, not");
+  await expect(restart(four.initialConfig)).rejects.toThrow("placed on the members n1,n2,n3, not");
   await restart(cluster.clusterConfig);
-  await cluster.time.runUntil(() => cluster.node(1).sees(three));
+  await cluster.time.runUntil(() => cluster.node(1).isConnectedTo(three));
   await cluster.run(cluster.node(1).change(additionOf(four)));
-  await restart(four.toldDocument);
+  await restart(four.initialConfig);
   await cluster.run(four.start());
-  await cluster.steady();
+  await cluster.untilRebalanced();
   expectPlaced(cluster);
 });
 

@@ -29,7 +29,7 @@ test("a delayed read repair to a previous replica does not resurrect a key that 
   const repairGate = new Promise<void>((resolve) => {
     deliverRepair = resolve;
   });
-  cluster.fate = ({ to, leg, request }) => {
+  cluster.deliveryPolicy = ({ to, leg, request }) => {
     if (leg !== "request" || to !== three.id) return [LATENCY_MS];
     const { kind } = decodeRequest(request).request;
     // n3 misses the write, and the read repair is delayed beyond every timeout.
@@ -37,11 +37,11 @@ test("a delayed read repair to a previous replica does not resurrect a key that 
   };
   await cluster.run(one.put(key, "deleted"));
   await cluster.errorOf(one.get(key, { r: 3 }));
-  await cluster.steady();
+  await cluster.untilRebalanced();
   expect(three.record(key)).toBeUndefined();
   deliverRepair();
   await cluster.time.advance(100);
-  expect(cluster.holders(key)).not.toContain(three.id);
+  expect(cluster.replicaIdsOf(key)).not.toContain(three.id);
   expect(three.record(key)).toBeDefined();
   await cluster.run(one.delete(key));
   await cluster.time.advance(60_000);

@@ -20,14 +20,15 @@ function withNDecreasing({ buckets, layout, ...others }: ClusterConfig): Cluster
 
 test("a read repairs all replicas while N is being lowered (N=3 to 2, W=3 to 2)", async () => {
   const cluster = VirtualCluster.stopped({ bucket: { n: 3, r: 1, w: 3 } });
-  for (const node of cluster.nodes) node.toldDocument = withNDecreasing(cluster.clusterConfig);
+  for (const node of cluster.nodes) node.initialConfig = withNDecreasing(cluster.clusterConfig);
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
   const one = cluster.node(1);
   const isLost = (request: Uint8Array): boolean =>
     ["write", "scan"].includes(decodeRequest(request).request.kind);
-  cluster.fate = ({ leg, request }) => (leg === "request" && isLost(request) ? [] : [LATENCY_MS]);
+  cluster.deliveryPolicy = ({ leg, request }) =>
+    leg === "request" && isLost(request) ? [] : [LATENCY_MS];
   await cluster.errorOf(one.put("key", "value", { timeoutMs: 100 }));
   expect(cluster.stored("key")).toEqual(["value", undefined, undefined]);
   expect(valueOf(await cluster.run(one.get("key")))).toBe("value");

@@ -17,7 +17,7 @@ test("changing N of one bucket does not copy the keys of other buckets", async (
   const scans = (): number => cluster.requests.filter(({ kind }) => kind === "scan").length;
   for (const n of [5, 3]) {
     await cluster.run(one.change({ kind: "put", name: SMALL, given: { n }, expect: "present" }));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expect(one.clusterConfig.buckets.get(SMALL)?.n).toBe(n);
   }
   expect(scans()).toBeGreaterThan(0);

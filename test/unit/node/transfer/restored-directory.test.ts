@@ -53,16 +53,16 @@ test("a node restored from an old disk resurrects no deleted key, even if its so
   // Let the peers learn the data directory's latest position.
   await cluster.time.advance(10_000);
   const joined = [await cluster.join()];
-  await cluster.steady();
+  await cluster.untilRebalanced();
   joined.push(await cluster.join());
-  await cluster.steady();
+  await cluster.untilRebalanced();
   one.kill();
   one.disk = older;
   await cluster.run(one.start());
   await cluster.time.runUntil(() => !one.isInSync);
   await cluster.time.runUntil(() => one.isInSync);
   const onlyTheirs = KEYS.filter((key) =>
-    [one, ...joined].every(({ id }) => cluster.holders(key).includes(id)),
+    [one, ...joined].every(({ id }) => cluster.replicaIdsOf(key).includes(id)),
   );
   expect(onlyTheirs).not.toEqual([]);
   const found = await cluster.run(

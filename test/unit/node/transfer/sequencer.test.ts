@@ -21,7 +21,7 @@ test("a node that is no longer a replica does not sequence writes, so no unseen 
   await cluster.run(cluster.node(1).change({ kind: "remove-member", id: five.id }));
   await cluster.time.runUntil(() => five.clusterConfig.layout.transfer?.stage === "moving");
   // Delay the messages from which n5 learns that it has left.
-  cluster.fate = ({ from, to, leg, request }) => {
+  cluster.deliveryPolicy = ({ from, to, leg, request }) => {
     if (leg !== "request" && leg !== "answer") return [LATENCY_MS];
     const { kind } = decodeRequest(request).request;
     const isLate = [from, to].includes(five.id) && (kind === "document" || kind === "heartbeat");
@@ -32,7 +32,7 @@ test("a node that is no longer a replica does not sequence writes, so no unseen 
   await cluster.run(five.put(key, "one"));
   const { context } = await cluster.run(five.put(key, "two"));
   expect(five.clusterConfig.layout.transfer?.stage).toBe("moving");
-  await cluster.steady();
+  await cluster.untilRebalanced();
   // The context of a client that has seen only "two".
   await cluster.run(cluster.node(1).put(key, "three", { context }));
   const { siblings } = await cluster.run(cluster.node(1).get(key));

@@ -16,7 +16,7 @@ const ACCEPTED = { changes: "ok", listing: "ok", session: "ok", context: "ok" };
 
 async function open(options: VirtualClusterOptions): Promise<VirtualCluster> {
   const cluster = await VirtualCluster.open({ bucket: { mode: "siblings" }, ...options });
-  await cluster.final();
+  await cluster.untilFinalised();
   const change = {
     kind: "put",
     name: DEFAULT_BUCKET,
@@ -66,8 +66,8 @@ async function restart(
   await cluster.run(node.stop());
   node.program = program;
   await cluster.run(node.start());
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
 }
 
 test("a replacement cluster with the same names and secret refuses all tokens of the lost one", async () => {

@@ -38,14 +38,14 @@ function killOldRelease(node: VirtualNode): void {
 async function startMixed(cluster: VirtualCluster): Promise<void> {
   cluster.node(3).isSilent = true;
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
 }
 
 async function upgradeLast(cluster: VirtualCluster): Promise<void> {
   killOldRelease(cluster.node(3));
   await cluster.run(cluster.node(3).start());
-  await cluster.connected();
+  await cluster.untilConnected();
 }
 
 async function mixed(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
@@ -85,7 +85,7 @@ describe("a new cluster", () => {
     await cluster.time.advance(10_000);
     expect([n1.clusterConfig.finality, n2.clusterConfig.finality]).toEqual([undefined, undefined]);
     await cluster.run(n3.start());
-    await cluster.final();
+    await cluster.untilFinalised();
   });
 });
 
@@ -138,7 +138,7 @@ describe("an upgrade", () => {
   test("of a previously finalised cluster also waits finaliseAfterMs, and keeps the cluster identity", async () => {
     const finality = { release: "0.1.0", identity: "0123456789abcdef" };
     const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: FINALISE_AFTER_MS } });
-    for (const node of cluster.nodes) node.toldDocument = { ...cluster.clusterConfig, finality };
+    for (const node of cluster.nodes) node.initialConfig = { ...cluster.clusterConfig, finality };
     await startMixed(cluster);
     await upgradeLast(cluster);
     await cluster.time.advance(FINALISE_AFTER_MS - 10_000);
@@ -194,7 +194,7 @@ describe("an upgrade", () => {
         const isFinal = stored !== undefined && latin1Text(stored[1]).includes("finality");
         expect(format).toBe(isFinal ? 2 : 1);
         await cluster.run(victim.start());
-        await cluster.connected();
+        await cluster.untilConnected();
         await cluster.run(cluster.node(3).change(FINALISE));
         for (const node of cluster.nodes) {
           expect(node.clusterConfig.finality?.identity).toBe(FINALISE.identity);
@@ -214,7 +214,7 @@ describe("an upgrade under clock skew", () => {
     n1.kill();
     n1.wallOffsetMs = dayMs + 1;
     await cluster.run(n1.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(10_000);
     expect(n1.clockProblem).toBeDefined();
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
@@ -229,7 +229,7 @@ describe("a member on a newer release", () => {
     async (number) => {
       const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: 0 } });
       const [later, other] = [cluster.node(number), cluster.node(3 - number)];
-      later.pretence = LATER;
+      later.handshakeOverrides = LATER;
       await startMixed(cluster);
       const serve = async (value: string): Promise<void> => {
         await cluster.run(later.put("key", value, { w: 3 }));
@@ -262,9 +262,9 @@ describe("in a finalised cluster", () => {
     n2.kill();
     n2.disk = new MemoryDisk();
     await cluster.run(n2.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     const n4 = await cluster.join();
-    await cluster.steady();
+    await cluster.untilRebalanced();
     const { finality } = cluster.node(1).clusterConfig;
     for (const node of [n2, n4]) {
       expect(node.clusterConfig.finality).toEqual(finality);
@@ -293,6 +293,6 @@ describe("in a finalised cluster", () => {
     n3.isSilent = true;
     await cluster.run(n3.start());
     await cluster.time.advance(3_000);
-    for (const node of [n1, n2]) expect(node.sees(n3)).toBe(false);
+    for (const node of [n1, n2]) expect(node.isConnectedTo(n3)).toBe(false);
   });
 });

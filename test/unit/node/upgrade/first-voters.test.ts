@@ -10,12 +10,12 @@ test("configuration changes are rejected until every member has switched to majo
   const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: 0 } });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   // Makes the cluster look upgraded, so that it waits for the finalise command.
-  for (const node of cluster.nodes) node.pretence = { since: 1 };
+  for (const node of cluster.nodes) node.handshakeOverrides = { since: 1 };
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.connected();
-  await cluster.whole();
-  const { fate } = cluster;
-  cluster.fate = (message) =>
+  await cluster.untilConnected();
+  await cluster.untilInSync();
+  const { deliveryPolicy: fate } = cluster;
+  cluster.deliveryPolicy = (message) =>
     message.to === n3.id && n1.clusterConfig.voters ? [] : fate(message);
   await cluster.errorOf(n1.change(FINALISE));
   await cluster.time.runUntil(() => n2.clusterConfig.voters !== undefined);
@@ -25,7 +25,7 @@ test("configuration changes are rejected until every member has switched to majo
   const { code, message } = await cluster.errorOf(n1.change(CREATE));
   expect(code).toBe("members-missing");
   expect(message).toContain("n3 did not confirm it. It takes effect only when every member has it");
-  cluster.fate = fate;
+  cluster.deliveryPolicy = fate;
   await cluster.time.runUntil(() => n3.clusterConfig.voters !== undefined);
   await cluster.run(n1.change(CREATE));
 });

@@ -11,7 +11,7 @@ async function formerCluster(): Promise<VirtualCluster> {
   const former = await formerNode();
   const programs = { 1: former, 2: former, 3: former };
   const cluster = await VirtualCluster.open({ bucket: { mode: "strong" }, programs });
-  await cluster.final();
+  await cluster.untilFinalised();
   return cluster;
 }
 
@@ -20,7 +20,7 @@ async function upgrade(cluster: VirtualCluster, numbers: readonly number[]): Pro
     await cluster.run(node.stop());
     node.program = Node;
     await cluster.run(node.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(2_000);
   }
 }

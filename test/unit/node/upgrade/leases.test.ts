@@ -16,7 +16,7 @@ describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
       options: { finaliseAfterMs: 0 },
       programs: { 1: former, 2: former, 3: former },
     });
-    await cluster.final();
+    await cluster.untilFinalised();
     for (const node of cluster.nodes.slice(1)) await upgrade(cluster, node);
     return cluster;
   }
@@ -25,7 +25,7 @@ describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
     await cluster.run(node.stop());
     node.program = Node;
     await cluster.run(node.start());
-    await cluster.connected();
+    await cluster.untilConnected();
     await cluster.time.advance(2_000);
   }
 

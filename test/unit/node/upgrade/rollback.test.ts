@@ -18,12 +18,12 @@ describe.skipIf(!needsFormer())("a member that is rolled back to the previous re
       options: { finaliseAfterMs: 0 },
       programs: { 1: former, 2: former, 3: former },
     });
-    await cluster.final();
+    await cluster.untilFinalised();
     for (const node of cluster.nodes) {
       await cluster.run(node.stop());
       node.program = Node;
       await cluster.run(node.start());
-      await cluster.connected();
+      await cluster.untilConnected();
     }
     return cluster;
   }
@@ -65,8 +65,8 @@ describe.skipIf(!needsFormer())("a member that is rolled back to the previous re
         if (isStarted) await cluster.time.advance(5_000);
         victim.kill();
         expect(await restart(cluster, victim, Node)).toBe(true);
-        await cluster.connected();
-        await cluster.whole();
+        await cluster.untilConnected();
+        await cluster.untilInSync();
         await cluster.run(coordinator.change(FINALISE));
         await cluster.run(victim.change({ kind: "put", name, given: {}, expect: "any" }));
         await cluster.run(victim.put("k", "v", { w: 3 }));

@@ -10,7 +10,7 @@ import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation
 import type { Program } from "../../../../src/simulation/machine.ts";
 import { formerNode } from "../../../support/former/former-node.ts";
 import { FORMER_VERSION, needsFormer } from "../../../support/former/release.ts";
-import { Copy } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/copy.ts";
 import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
@@ -28,7 +28,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
       options: { finaliseAfterMs: 0 },
       programs: { 1: former, 2: former, 3: former },
     });
-    await cluster.final();
+    await cluster.untilFinalised();
     return cluster;
   }
 
@@ -36,8 +36,8 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     await cluster.run(node.stop());
     node.program = program;
     await cluster.run(node.start());
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
   }
 
   /** Covers a configuration sequencer on either release. */
@@ -82,7 +82,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
       const join = [{ id: n4.id, zone: undefined, address: { host: n4.id, port: 1 } }];
       const adjust = [{ id: coordinator.id, weight: 2 }];
       await cluster.run(coordinator.change({ ...NO_PLAN, join, adjust, dead: [n3.id] }));
-      await cluster.steady();
+      await cluster.untilRebalanced();
       for (const node of [cluster.node(1), cluster.node(2), n4]) {
         const { buckets, finality, layout } = node.clusterConfig;
         expect(layout.members.map(({ id }) => id)).toEqual(["n1", "n2", "n4"]);
@@ -112,7 +112,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     await cluster.run(
       cluster.node(1).change({ kind: "put", name: DEFAULT_BUCKET, given, expect: "any" }),
     );
-    const copy = new Copy(cluster);
+    const copy = new FeedSubscriber(cluster);
     const expected = new Map<string, string>();
     for (const [step, program] of [Node, former].entries()) {
       for (const restarted of cluster.nodes) {
@@ -137,7 +137,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     await cluster.run(n4.start());
     const member = { id: n4.id, zone: undefined, address: { host: n4.id, port: 1 } };
     await cluster.run(cluster.node(1).change({ kind: "add-member", member }));
-    await cluster.steady();
+    await cluster.untilRebalanced();
     expect(valueOf(await cluster.run(n4.get("key")))).toBe("value");
   });
 
@@ -179,7 +179,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     oldNode.program = former;
     await cluster.run(oldNode.start());
     await cluster.time.advance(3_000);
-    for (const node of [n1, n2]) expect(oldNode.sees(node)).toBe(false);
+    for (const node of [n1, n2]) expect(oldNode.isConnectedTo(node)).toBe(false);
   });
 });
 

@@ -11,8 +11,8 @@ async function unfinalisedCluster({ buckets }: { buckets: number }): Promise<Vir
   const cluster = VirtualCluster.stopped({ seed: "another", options: { finaliseAfterMs: 0 } });
   cluster.node(3).isSilent = true;
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.connected();
-  await cluster.whole();
+  await cluster.untilConnected();
+  await cluster.untilInSync();
   for (let i = 0; i < buckets; i++) {
     const name = parseBucketName(`of-another-${i}`);
     await cluster.run(cluster.node(1).change({ kind: "put", name, given: {}, expect: "any" }));
@@ -78,6 +78,6 @@ test("a finalised cluster rejects a newer unfinalised configuration, keeps servi
   n1.kill();
   n1.disk = own;
   await cluster.run(n1.start());
-  await cluster.connected();
+  await cluster.untilConnected();
   expect(n1.clusterConfig.finality).toEqual(finality);
 });

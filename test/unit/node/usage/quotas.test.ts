@@ -20,7 +20,7 @@ function setQuota(node: VirtualNode, quotaBytes: number | undefined): Promise<un
 
 async function open(quotaBytes: number | undefined, options?: VirtualClusterOptions) {
   const cluster = await VirtualCluster.open(options);
-  await cluster.final();
+  await cluster.untilFinalised();
   await cluster.run(setQuota(cluster.node(1), quotaBytes));
   return { cluster, n1: cluster.node(1) };
 }
@@ -123,11 +123,11 @@ test("quota usage survives a rebalance and a crash of all members", async () => 
   const { cluster, n1 } = await full();
   const n4 = await cluster.join();
   expect(await cluster.errorOf(n1.put("new", VALUE))).toMatchObject(FULL);
-  await cluster.steady();
+  await cluster.untilRebalanced();
   expect((await usageOf(cluster))?.quota?.usedBytes).toBe(1_000);
   for (const node of cluster.nodes) node.kill();
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.connected();
+  await cluster.untilConnected();
   expect((await usageOf(cluster))?.quota?.usedBytes).toBe(1_000);
   expect(await cluster.errorOf(n4.put("new", VALUE))).toMatchObject(FULL);
 });

@@ -52,7 +52,7 @@ test("usage reflects overwrites, deletes and expiry, and survives a restart", as
   expect(await defaultOf(cluster)).toMatchObject(expired);
   n1.kill();
   await cluster.run(n1.start());
-  await cluster.connected();
+  await cluster.untilConnected();
   expect((await usageOf(cluster)).nodes[0]).toMatchObject(expired);
 });
 
@@ -74,7 +74,7 @@ test.each([
   "separately stored values are counted and listed with their size ($given.mode)",
   async ({ given, valueBytes, versions }) => {
     const cluster = await VirtualCluster.open();
-    await cluster.final();
+    await cluster.untilFinalised();
     const [n1, bucket] = [cluster.node(1), parseBucketName("large")];
     await cluster.run(n1.change({ kind: "put", name: bucket, given, expect: "absent" }));
     for (const size of [20_000, 30_000])
@@ -106,7 +106,7 @@ test("keys count once during and after a rebalance", async () => {
   const { clusterConfig } = cluster.node(1);
   expect(clusterConfig.layout.transfer).toBeDefined();
   expect(await defaultOf(cluster)).toMatchObject(HUNDRED);
-  await cluster.steady();
+  await cluster.untilRebalanced();
   await cluster.time.advance(2_000);
   const usage = await usageOf(cluster);
   expect(usage).toMatchObject({ partial: false, buckets: [HUNDRED] });
@@ -116,7 +116,7 @@ test("keys count once during and after a rebalance", async () => {
 describe("usage is marked as partial", () => {
   test("while a member is dead, when queried through a coordinator-only node", async () => {
     const cluster = await fill(await VirtualCluster.open());
-    await cluster.final();
+    await cluster.untilFinalised();
     const coordinator = await cluster.coordinator();
     cluster.node(3).kill();
     await cluster.time.advance(100);
@@ -130,10 +130,13 @@ describe("usage is marked as partial", () => {
   test("while a member runs 0.5.0, which is sent nothing that it cannot read", async () => {
     const cluster = VirtualCluster.stopped();
     const n3 = cluster.node(3);
-    n3.pretence = { release: "0.5.0", features: ["live-lists", "newer-formats", "reports"] };
+    n3.handshakeOverrides = {
+      release: "0.5.0",
+      features: ["live-lists", "newer-formats", "reports"],
+    };
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-    await cluster.connected();
-    await cluster.whole();
+    await cluster.untilConnected();
+    await cluster.untilInSync();
     const usage = await usageOf(await fill(cluster));
     expect(usage).toMatchObject({ partial: true, buckets: [HUNDRED] });
     expect(usage.nodes[2]?.reason).toContain("release 0.5.0");

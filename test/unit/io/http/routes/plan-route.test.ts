@@ -3,7 +3,7 @@ import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import type { ConfigChange } from "../../../../../src/core/layout/config-change.ts";
 import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { decidedDocument, fetchFrom, FIRST, openApi, statusOf } from "../api.ts";
+import { configWithVoters, fetchFrom, FIRST, openApi, statusOf } from "../api.ts";
 
 const FOUR = "n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4";
 
@@ -11,7 +11,7 @@ let api: HttpApi | undefined;
 afterEach(() => api?.drain());
 
 /** Opens a node that applies each change to this configuration and records the requests. */
-async function open(clusterConfig: ClusterConfig = decidedDocument(FOUR)) {
+async function open(clusterConfig: ClusterConfig = configWithVoters(FOUR)) {
   const asked: ConfigChange[] = [];
   const opened = await openApi({
     change: async (change) => {
@@ -38,7 +38,7 @@ test("GET /v1/plan returns the plan in progress, or null", async () => {
   });
   await api?.drain();
   const change = { kind: "remove-member", id: "n4" } as ConfigChange;
-  const busy = await open(changedConfig(decidedDocument(FOUR), change));
+  const busy = await open(changedConfig(configWithVoters(FOUR), change));
   const { plan } = (await (await busy.ask("GET")).json()) as { plan: { holdings: unknown } };
   expect(plan).toMatchObject({ stage: "planned", join: [], leave: ["n4"], dead: [], adjust: [] });
   const held = { n: 3, nextN: 3, buckets: ["default"] };
@@ -74,7 +74,7 @@ test("POST /v1/plan submits all changes at once, and DELETE cancels them", async
 });
 
 test("dryRun returns the plan or its rejection, and changes nothing", async () => {
-  const { ask, asked } = await open(decidedDocument(`${FOUR},n5=h5:5`));
+  const { ask, asked } = await open(configWithVoters(`${FOUR},n5=h5:5`));
   const dry = await ask("POST", { dead: ["n4"], dryRun: true });
   expect(await dry.json()).toMatchObject({ plan: { stage: "planned", dead: ["n4"] } });
   const lossy = await statusOf(await ask("POST", { dead: ["n3", "n4"], dryRun: true }));
