@@ -1,12 +1,11 @@
+import { join } from "node:path";
 import { InvalidArgumentError } from "commander";
 import { variableOf } from "../../core/config/config.ts";
-import { DevCluster } from "../dev/dev-cluster.ts";
-import { DevDirectory } from "../dev/dev-directory.ts";
-import { DevLock } from "../dev/lock.ts";
-import { PEER_PORT_OFFSET, planNodes, writeConfigs } from "../dev/dev-node.ts";
-import { refuseOccupied } from "../dev/occupied.ts";
-import { report, welcome } from "../dev/texts.ts";
-import { CliError, EXIT } from "../exit-code.ts";
+import { PEER_PORT_OFFSET } from "../dev/dev-node.ts";
+import { PORT_MAX, SITE_PORT_OFFSET, startSite } from "../dev/dev-site.ts";
+import type { DevSite, SiteOptions } from "../dev/dev-site.ts";
+import { report, siteDown, twoSitesWelcome, welcome } from "../dev/texts.ts";
+import { EXIT } from "../exit-code.ts";
 import { wholeNumber } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
@@ -15,14 +14,9 @@ import type { Shell } from "../shell.ts";
 
 /** Fewer than the distance between the two port ranges, and about as many as one machine can run. */
 const NODES_MAX = 50;
-const PORT_MAX = 65_535;
 
-interface DevFlags {
-  readonly nodes?: number;
-  readonly coordinators: number;
-  readonly port: number;
-  readonly data: string;
-  readonly verbose?: boolean;
+interface DevFlags extends SiteOptions {
+  readonly sites: number;
 }
 
 export function addDev(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -42,6 +36,12 @@ export function addDev(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
       nodeCount,
       0,
     )
+    .option(
+      "--sites <COUNT>",
+      `2 runs two independent clusters for mirrors, in DIR/a and DIR/b; the ports of b are ${SITE_PORT_OFFSET} higher`,
+      siteCount,
+      1,
+    )
     .option("--port <PORT>", "client port of the first node", portNumber, 7080)
     .option(
       "--data <DIR>",
@@ -53,56 +53,40 @@ export function addDev(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
       "kv dev",
       "kv dev --nodes 5 --port 9000 --data /tmp/five",
       "kv dev --coordinators 2",
+      "kv dev --sites 2                           # prints the commands that mirror a bucket",
       "KV_LOG_LEVEL=debug kv dev --verbose",
       "kv dev -o jsonl                            # prints one line for scripts when all nodes are ready",
     )
-    .action(wrapAction((output, flags: DevFlags) => runCluster(flags, { output, shell })));
+    .action(wrapAction((output, flags: DevFlags) => runSites(flags, output, shell)));
 }
 
-async function runCluster(
-  flags: DevFlags,
-  { output, shell }: { readonly output: Output; readonly shell: Shell },
-): Promise<number> {
-  const directory = new DevDirectory(flags.data);
-  await directory.create();
-  const nodes = await directory.nodeCount(flags.nodes);
-  const { coordinators, port } = flags;
-  if (port + PEER_PORT_OFFSET + nodes - 1 > PORT_MAX) {
-    throw new CliError(
-      EXIT.usage,
-      `--port ${port} is too high: the peer ports would exceed ${PORT_MAX}`,
-    );
-  }
-  const planned = planNodes(directory, { coordinators, nodes, port });
-  const lock = await DevLock.acquire(directory.lockFile, planned.map(({ url }) => url).join(", "));
+async function runSites(flags: DevFlags, output: Output, shell: Shell): Promise<number> {
+  const sites: DevSite[] = [];
   try {
-    const { mainFile, signal } = shell;
-    await refuseOccupied(planned, { output, signal });
-    const identity = await directory.identity(nodes);
-    await writeConfigs(planned, directory, identity);
-    const cluster = await DevCluster.start(planned, {
-      mainFile,
-      verbose: flags.verbose === true,
-    });
-    try {
-      await cluster.ready(signal);
-      const greet = async (): Promise<void> => {
-        if (output.forPrograms) return printCluster(cluster, { identity, directory, output });
-        const hasConsole = shell.env[variableOf("console")] !== "off";
-        return output.data(welcome(cluster, { identity, directory, hasConsole, mainFile }));
-      };
-      // Start watching before the greeting: its reader may send a control request immediately.
-      const [code] = await Promise.all([watch(cluster, output, shell), greet()]);
-      return code;
-    } finally {
-      await stopAll(cluster, output);
-    }
+    for (const options of siteOptions(flags)) sites.push(await startSite(options, output, shell));
+    for (const { cluster } of sites) await cluster.ready(shell.signal);
+    // Start watching before the greeting: its reader may send a control request immediately.
+    const [code] = await Promise.all([watch(sites, output, shell), greet(sites, output, shell)]);
+    return code;
   } catch (error) {
     if (shell.signal.aborted) return EXIT.ok;
     throw error;
   } finally {
-    await lock.release();
+    await stopAll(sites, output);
   }
+}
+
+function siteOptions(flags: DevFlags): readonly SiteOptions[] {
+  if (flags.sites === 1) return [flags];
+  return [
+    { ...flags, name: "a", data: join(flags.data, "a") },
+    { ...flags, name: "b", data: join(flags.data, "b"), port: flags.port + SITE_PORT_OFFSET },
+  ];
+}
+
+function siteCount(text: string): number {
+  if (text !== "1" && text !== "2") throw new InvalidArgumentError("It must be 1 or 2.");
+  return Number(text);
 }
 
 function nodeCount(text: string): number {
@@ -117,43 +101,53 @@ function portNumber(text: string): number {
   return value;
 }
 
-/** `-o json`: for a script that waits until the cluster is ready. Its JSON form is stable. */
-async function printCluster(
-  { nodes }: DevCluster,
-  {
-    identity: { clusterId },
-    directory,
-    output,
-  }: { identity: { clusterId: string }; directory: DevDirectory; output: Output },
+async function greet(
+  [a, b]: readonly DevSite[],
+  output: Output,
+  { env, mainFile }: Shell,
 ): Promise<void> {
+  if (a === undefined) return;
+  if (output.forPrograms)
+    return output.json(b ? { sites: [siteJson(a), siteJson(b)] } : siteJson(a));
+  const context = { hasConsole: env[variableOf("console")] !== "off", mainFile };
+  return output.data(b ? twoSitesWelcome(a, b, context) : welcome(a.cluster, { ...a, ...context }));
+}
+
+/** `-o json`: for a script that waits until the cluster is ready. Its JSON form is stable. */
+function siteJson({ cluster: { nodes }, identity: { clusterId }, directory }: DevSite): object {
   const rows = nodes.map(({ process: { pid }, about: { id, url, configFile } }) => ({
     id,
     url,
     pid,
     configFile,
   }));
-  await output.json({ clusterId, data: directory.path, nodes: rows });
+  return { clusterId, data: directory.path, nodes: rows };
 }
 
 /** Reports node events. Returns on a signal, or when no node is left. */
-async function watch(cluster: DevCluster, output: Output, shell: Shell): Promise<number> {
+async function watch(sites: readonly DevSite[], output: Output, shell: Shell): Promise<number> {
   const { signal, mainFile } = shell;
   const interrupted = new Promise<void>((resolve) => {
     if (signal.aborted) resolve();
     else signal.addEventListener("abort", () => resolve(), { once: true });
   });
-  const noneLeft = cluster.watch(async (event) => {
-    if (!signal.aborted) await report(event, { mainFile, output });
+  const ends = sites.map(async (site) => {
+    const { name } = site.options;
+    await site.cluster.watch(async (event) => {
+      if (!signal.aborted) await report(event, { mainFile, output, site: name });
+    });
+    await site.close();
+    if (name !== undefined && !signal.aborted) await output.warn(siteDown(site, mainFile));
   });
-  await Promise.race([interrupted, noneLeft]);
+  await Promise.race([interrupted, Promise.all(ends)]);
   if (signal.aborted) return EXIT.ok;
   await output.warn("no node is left");
   return EXIT.internal;
 }
 
-async function stopAll(cluster: DevCluster, output: Output): Promise<void> {
-  if (cluster.nodes.some(({ state }) => state !== "ended"))
+async function stopAll(sites: readonly DevSite[], output: Output): Promise<void> {
+  if (sites.flatMap(({ cluster }) => cluster.nodes).some(({ state }) => state !== "ended"))
     await output.note("stopping the nodes…");
-  const killed = await cluster.stop();
+  const killed = (await Promise.all(sites.map((site) => site.close()))).flat();
   if (killed.length > 0) await output.warn(`${killed.join(", ")} did not stop in time: killed`);
 }

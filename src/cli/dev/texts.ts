@@ -6,6 +6,7 @@ import type { DevCluster } from "./dev-cluster.ts";
 import type { DevEvent } from "./dev-control.ts";
 import type { DevDirectory, DevIdentity } from "./dev-directory.ts";
 import type { DevNode } from "./dev-node.ts";
+import type { DevSite } from "./dev-site.ts";
 
 interface Welcome {
   readonly identity: DevIdentity;
@@ -30,7 +31,7 @@ export function welcome(
       ? [`Open ${first.url}/ in a browser: store keys, kill nodes, and see what happens.`, ""]
       : []),
     `Cluster ${identity.clusterId} is ready, its data is in ${directory.path}`,
-    ...nodes.map(({ about, process: { pid } }) => `  ${about.id}  ${about.url}  process ${pid}`),
+    ...nodeLines(nodes),
     "",
     "Try it from another terminal:",
     `  curl -X PUT -H 'Content-Type: text/plain' --data-binary 'hello' ${first.url}${key}`,
@@ -45,13 +46,66 @@ export function welcome(
   ].join("\n");
 }
 
+/** What `kv dev --sites 2` prints when all nodes are ready. */
+export function twoSitesWelcome(
+  a: DevSite,
+  b: DevSite,
+  { hasConsole, mainFile }: Pick<Welcome, "hasConsole" | "mainFile">,
+): string {
+  const kv = launcher(mainFile);
+  const urls = ({ cluster }: DevSite): string =>
+    cluster.nodes.map(({ about }) => about.url).join(",");
+  return [
+    ...[a, b].flatMap(({ cluster, directory, options }) => [
+      `Site ${options.name} is ready, its data is in ${directory.path}`,
+      ...nodeLines(cluster.nodes),
+    ]),
+    ...(hasConsole ? ["Open any of these URLs in a browser for the console of its site."] : []),
+    "",
+    "Mirror a bucket from another terminal:",
+    `  A=${urls(a)}`,
+    `  B=${urls(b)}`,
+    `  ${kv} put greeting hello -e $A`,
+    `  ${kv} mirror add default --to $B -e $A`,
+    `  ${kv} mirror add default --from $A -e $B`,
+    `  ${kv} get greeting -e $B`,
+    "",
+    `Kill site a:    kill -9 $(cat ${typedDirectory(a)}/*.pid)`,
+    `Start it again: ${devCommand(a, mainFile)}`,
+    "Ctrl-C stops all nodes that were started here.",
+    "",
+  ].join("\n");
+}
+
+export function siteDown(site: DevSite, mainFile: string): string {
+  return `site ${site.options.name} is down\n  start it again from another terminal: ${devCommand(site, mainFile)}`;
+}
+
+function nodeLines(nodes: DevCluster["nodes"]): readonly string[] {
+  return nodes.map(({ about, process: { pid } }) => `  ${about.id}  ${about.url}  process ${pid}`);
+}
+
+function devCommand(site: DevSite, mainFile: string): string {
+  const { coordinators, port } = site.options;
+  const command = `${launcher(mainFile)} dev --data ${typedDirectory(site)} --port ${port}`;
+  return coordinators === 0 ? command : `${command} --coordinators ${coordinators}`;
+}
+
+function typedDirectory({ directory }: DevSite): string {
+  return shellWord(typedPath(directory.path, process.cwd()));
+}
+
 /** Prints a node event to the terminal. */
 export async function report(
   event: DevEvent,
-  { mainFile, output }: { readonly mainFile: string; readonly output: Output },
+  {
+    mainFile,
+    output,
+    site,
+  }: { readonly mainFile: string; readonly output: Output; readonly site?: string | undefined },
 ): Promise<void> {
   const { about, process: own } = event.node;
-  const { id } = about;
+  const id = site === undefined ? about.id : `${about.id} of site ${site}`;
   const again = `from another terminal: ${serveCommand(about, mainFile)}`;
   switch (event.kind) {
     case "ended": {

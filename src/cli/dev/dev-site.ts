@@ -1,0 +1,64 @@
+import { CliError, EXIT } from "../exit-code.ts";
+import type { Output } from "../output/output.ts";
+import type { Shell } from "../shell.ts";
+import { DevCluster } from "./dev-cluster.ts";
+import { DevDirectory } from "./dev-directory.ts";
+import type { DevIdentity } from "./dev-directory.ts";
+import { PEER_PORT_OFFSET, planNodes, writeConfigs } from "./dev-node.ts";
+import { DevLock } from "./lock.ts";
+import { refuseOccupied } from "./occupied.ts";
+
+export const PORT_MAX = 65_535;
+/** The second site's ports follow the first site's client and peer ranges. */
+export const SITE_PORT_OFFSET = 2 * PEER_PORT_OFFSET;
+
+export interface SiteOptions {
+  /** undefined if there is only one site. */
+  readonly name?: string;
+  readonly nodes?: number;
+  readonly coordinators: number;
+  readonly port: number;
+  readonly data: string;
+  readonly verbose?: boolean;
+}
+
+/** A cluster whose directory is locked. The sites share nothing, so a plain `kv dev` can run either one. */
+export interface DevSite {
+  readonly options: SiteOptions;
+  readonly directory: DevDirectory;
+  readonly identity: DevIdentity;
+  readonly cluster: DevCluster;
+  /** Stops the nodes and releases the directory. @returns the ids of the nodes that had to be killed */
+  close(): Promise<readonly string[]>;
+}
+
+/** Starts the nodes, without waiting until they are ready. */
+export async function startSite(
+  options: SiteOptions,
+  output: Output,
+  { mainFile, signal }: Shell,
+): Promise<DevSite> {
+  const { coordinators, name, port, verbose = false } = options;
+  const directory = new DevDirectory(options.data);
+  await directory.create();
+  const nodes = await directory.nodeCount(options.nodes);
+  if (port + PEER_PORT_OFFSET + nodes - 1 > PORT_MAX) {
+    const what = name === undefined ? `${port} is too high` : `is too high for site ${name}`;
+    throw new CliError(EXIT.usage, `--port ${what}: the peer ports would exceed ${PORT_MAX}`);
+  }
+  const planned = planNodes(directory, { coordinators, nodes, port });
+  const lock = await DevLock.acquire(directory.lockFile, planned.map(({ url }) => url).join(", "));
+  try {
+    await refuseOccupied(planned, { output, signal });
+    const identity = await directory.identity(nodes);
+    await writeConfigs(planned, directory, identity);
+    const cluster = await DevCluster.start(planned, { mainFile, verbose });
+    // Only once: by a second call, another `kv dev` may hold the lock.
+    let closed: Promise<readonly string[]> | undefined;
+    const close: DevSite["close"] = () => (closed ??= cluster.stop().finally(() => lock.release()));
+    return { options, directory, identity, cluster, close };
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+}
