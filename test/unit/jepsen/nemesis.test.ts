@@ -14,8 +14,8 @@ test("the nemesis restarts a node that has not joined yet without waiting for it
       start: () => done.push(`${id} was started`),
       restart: () => Promise.resolve(done.push(`${id} was waited for`)),
     }) as unknown as ClusterNode;
-  const [member, outsider] = [nodeOf("n1"), nodeOf("n4")];
-  const context = { rng: new SeededRng("1"), outsiders: new Set([outsider]) };
+  const [member, joiner] = [nodeOf("n1"), nodeOf("n4")];
+  const context = { rng: new SeededRng("1"), unjoinedNodes: new Set([joiner]) };
   const nemesis = await new Promise<Nemesis>((resolve) => {
     const kill: Fault = {
       name: "kill",
@@ -23,7 +23,7 @@ test("the nemesis restarts a node that has not joined yet without waiting for it
       needs: [],
       begin() {
         resolve(begun);
-        return { what: "both", down: [member, outsider], end() {} };
+        return { what: "both", down: [member, joiner], end() {} };
       },
     };
     const folder = temporaryFolder();

@@ -22,7 +22,7 @@ async function startedOn(folder: string, { id, ready }: { id: string; ready: boo
     running: true,
     kill: () => Promise.resolve(),
     start: () => undefined,
-    expectEnd: () => undefined,
+    expectExit: () => undefined,
     ended: () => (ready ? never : Promise.resolve({ code: null, signal: "SIGABRT" })),
     waitReady: () => (ready ? Promise.resolve() : Promise.reject(new Error("it ended"))),
     log: () => "its log",
